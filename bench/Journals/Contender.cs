@@ -21,8 +21,13 @@ internal sealed class Contender(IHost host, string readJournal) : IAsyncDisposab
 
     public static async Task<Contender> StartAsync(string readJournal, Action<AkkaConfigurationBuilder> addPlugin)
     {
-        var host = new HostBuilder().ConfigureServices(services => services.AddAkka(
-            "bench", akka => addPlugin(akka.AddHocon("akka.loglevel = WARNING", HoconAddMode.Prepend)))).Build();
+        var host = new HostBuilder()
+            .ConfigureServices(services =>
+                services.AddAkka("bench", akka =>
+                    addPlugin(akka.AddHocon("akka.loglevel = WARNING", HoconAddMode.Prepend))
+                )
+            )
+            .Build();
         await host.StartAsync();
         return new Contender(host, readJournal);
     }
@@ -32,24 +37,34 @@ internal sealed class Contender(IHost host, string readJournal) : IAsyncDisposab
     {
         var actors = await StartEntitiesAsync(entities);
         var watch = Stopwatch.StartNew();
-        var counts = await Task.WhenAll(actors.Select(async actor =>
-        {
-            var written = 0L;
-            while (watch.Elapsed < _duration)
-                written = await actor.Ask<long>(Events(1, tag));
-            _system.Stop(actor);
-            return written;
-        })).WaitAsync(_timeout);
+        var counts = await Task.WhenAll(
+                actors.Select(async actor =>
+                {
+                    var written = 0L;
+                    while (watch.Elapsed < _duration)
+                        written = await actor.Ask<long>(Events(1, tag));
+                    _system.Stop(actor);
+                    return written;
+                })
+            )
+            .WaitAsync(_timeout);
         return counts.Sum() / watch.Elapsed.TotalSeconds;
     }
 
     /// <summary>Returns the 99th percentile of the milliseconds from a command to the arrival of its event in a live query.</summary>
     public async Task<double> FollowAsync()
     {
-        const int count = 3000, perTick = 5, unmeasured = 500;
+        const int count = 3000,
+            perTick = 5,
+            unmeasured = 500;
         var (tag, actors) = (NewName(), await StartEntitiesAsync(100));
-        var query = _system.ReadJournalFor<IEventsByTagQuery>(readJournal).EventsByTag(tag, Offset.NoOffset()).Take(count)
-            .Select(envelope => Stopwatch.GetElapsedTime(BitConverter.ToInt64((byte[])envelope.Event)).TotalMilliseconds)
+        var query = _system
+            .ReadJournalFor<IEventsByTagQuery>(readJournal)
+            .EventsByTag(tag, Offset.NoOffset())
+            .Take(count)
+            .Select(envelope =>
+                Stopwatch.GetElapsedTime(BitConverter.ToInt64((byte[])envelope.Event)).TotalMilliseconds
+            )
             .RunWith(Sink.Seq<double>(), _system);
         using var ticks = new PeriodicTimer(TimeSpan.FromMilliseconds(10));
         for (var i = 0; i < count; i++)
@@ -67,7 +82,8 @@ internal sealed class Contender(IHost host, string readJournal) : IAsyncDisposab
     /// <summary>Returns the milliseconds that an entity takes to recover 100,000 events.</summary>
     public async Task<double> RecoverAsync()
     {
-        const int count = 100_000, perWrite = 500;
+        const int count = 100_000,
+            perWrite = 500;
         if (_longHistory is null)
         {
             var writer = Start(_longHistory = NewName());
@@ -80,7 +96,9 @@ internal sealed class Contender(IHost host, string readJournal) : IAsyncDisposab
         var actor = Start(_longHistory);
         var recovered = await actor.Ask<long>("count", _timeout);
         _system.Stop(actor);
-        return recovered == count ? watch.Elapsed.TotalMilliseconds : throw new InvalidDataException($"{recovered} events were recovered");
+        return recovered == count
+            ? watch.Elapsed.TotalMilliseconds
+            : throw new InvalidDataException($"{recovered} events were recovered");
     }
 
     public async ValueTask DisposeAsync()
@@ -91,13 +109,20 @@ internal sealed class Contender(IHost host, string readJournal) : IAsyncDisposab
 
     private static string NewName() => Guid.NewGuid().ToString();
 
-    private static object[] Events(int count, string? tag) => [.. Enumerable.Range(0, count).Select(object (_) =>
-    {
-        var bytes = new byte[100];
-        Random.Shared.NextBytes(bytes);
-        BitConverter.TryWriteBytes(bytes, Stopwatch.GetTimestamp());
-        return tag is null ? bytes : new Tagged(bytes, [tag]);
-    })];
+    private static object[] Events(int count, string? tag) =>
+        [
+            .. Enumerable
+                .Range(0, count)
+                .Select(
+                    object (_) =>
+                    {
+                        var bytes = new byte[100];
+                        Random.Shared.NextBytes(bytes);
+                        BitConverter.TryWriteBytes(bytes, Stopwatch.GetTimestamp());
+                        return tag is null ? bytes : new Tagged(bytes, [tag]);
+                    }
+                ),
+        ];
 
     private IActorRef Start(string id) => _system.ActorOf(Props.Create(() => new Counter(id)));
 

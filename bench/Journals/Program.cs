@@ -7,17 +7,21 @@ using TiKvActors.Persistence;
 
 if (args is not [var tikv, var postgres])
 {
-    Console.Error.WriteLine("Usage: Journals TIKV-CONNECTION-STRING POSTGRESQL-CONNECTION-STRING\nBoth databases should be empty.");
+    Console.Error.WriteLine(
+        "Usage: Journals TIKV-CONNECTION-STRING POSTGRESQL-CONNECTION-STRING\nBoth databases should be empty."
+    );
     return 2;
 }
 
 await using var ours = await Contender.StartAsync(TikvReadJournal.Identifier, akka => akka.WithTikvPersistence(tikv));
-await using var sql = await Contender.StartAsync(SqlReadJournal.Identifier, akka => akka
-    .WithSqlPersistence(postgres, LinqToDB.ProviderName.PostgreSQL15)
-    // Its queries poll as often as ours. Both defaults are 1 s.
-    .AddHocon(
-        $"{SqlReadJournal.Identifier} {{ refresh-interval = 50ms, journal-sequence-retrieval.query-delay = 50ms }}",
-        HoconAddMode.Prepend));
+await using var sql = await Contender.StartAsync(SqlReadJournal.Identifier, akka =>
+    akka.WithSqlPersistence(postgres, LinqToDB.ProviderName.PostgreSQL15)
+        // Its queries poll as often as ours. Both defaults are 1 s.
+        .AddHocon(
+            $"{SqlReadJournal.Identifier} {{ refresh-interval = 50ms, journal-sequence-retrieval.query-delay = 50ms }}",
+            HoconAddMode.Prepend
+        )
+);
 
 Console.WriteLine("| work | TiKvActors | range | PostgreSQL | range |\n| --- | ---: | ---: | ---: | ---: |");
 await CompareAsync("events a second, 1 entity", journal => journal.WriteAsync(entities: 1, tag: null));
@@ -29,7 +33,8 @@ return 0;
 
 async Task CompareAsync(string work, Func<Contender, Task<double>> measure)
 {
-    const int warmups = 2, rounds = 3;
+    const int warmups = 2,
+        rounds = 3;
     var (own, other) = (new List<double>(), new List<double>());
     for (var round = 0; round < warmups + rounds; round++)
     {

@@ -47,7 +47,8 @@ internal readonly record struct Spread(double Lowest, double Highest)
 {
     public double Deviation => Math.Max(1 - Lowest, Highest - 1);
 
-    public static Spread Of(IReadOnlyCollection<long> values) => new(values.Min() / values.Average(), values.Max() / values.Average());
+    public static Spread Of(IReadOnlyCollection<long> values) =>
+        new(values.Min() / values.Average(), values.Max() / values.Average());
 }
 
 /// <summary>
@@ -107,15 +108,27 @@ internal sealed class LargeCluster
         var config = new PdConfig(Replicas, Protocol.Kvrpcpb.APIVersion.V2)
         {
             Scheduling = options.Scheduling,
-            Schedulers = [BalanceLeader.Name, BalanceRegion.Name, HotRegions.Reads, HotRegions.Writes, SchedulerTable.EvictSlowStore],
+            Schedulers =
+            [
+                BalanceLeader.Name,
+                BalanceRegion.Name,
+                HotRegions.Reads,
+                HotRegions.Writes,
+                SchedulerTable.EvictSlowStore,
+            ],
             SplitsKeyspaces = true,
         };
         _pd = new PdState(config, ByteString.CopyFromUtf8("simulation"));
         Persist(_pd.Start(Founding.New(config, Cluster)));
         AddStores(options.Stores);
-        _firstRegion = Ask<IsBootstrappedResponse>(PdWork.Changes, new IsBootstrappedRequest { Header = Header }).FirstRegion.Id;
+        _firstRegion = Ask<IsBootstrappedResponse>(
+            PdWork.Changes,
+            new IsBootstrappedRequest { Header = Header }
+        ).FirstRegion.Id;
         var ids = Ask<AllocIDResponse>(
-            PdWork.Changes, new AllocIDRequest { Header = Header, Count = (uint)(options.Regions * IdsPerRegion) });
+            PdWork.Changes,
+            new AllocIDRequest { Header = Header, Count = (uint)(options.Regions * IdsPerRegion) }
+        );
         _firstId = ids.Id - ids.Count + 1;
         for (var i = 0; i < _regions.Length; i++)
             _regions[i] = NewRegion(i);
@@ -156,12 +169,25 @@ internal sealed class LargeCluster
         for (var i = 0; i < count; i++)
         {
             var id = (ulong)_stores.Count + 1;
-            _stores.Add(new StoreStats { StoreId = id, Capacity = 16ul << 40, Available = 16ul << 40 });
+            _stores.Add(
+                new StoreStats
+                {
+                    StoreId = id,
+                    Capacity = 16ul << 40,
+                    Available = 16ul << 40,
+                }
+            );
             _sizes.Add(0);
             _leaders.Add(0);
             _receivesUntil.Add(Now);
             Ask<PutStoreResponse>(
-                PdWork.Changes, new PutStoreRequest { Header = Header, Store = new Store { Id = id, Address = $"host:{id}" } });
+                PdWork.Changes,
+                new PutStoreRequest
+                {
+                    Header = Header,
+                    Store = new Store { Id = id, Address = $"host:{id}" },
+                }
+            );
             // The stores don't report at the same time.
             At(Now + _storeInterval * _random.NextDouble(), () => ReportStore(id));
         }
@@ -192,16 +218,28 @@ internal sealed class LargeCluster
     {
         for (var left = count; left > 0; left -= MaxHeartbeats)
         {
-            var requests = Enumerable.Range(0, Math.Min(left, MaxHeartbeats)).Select(_ => KeyOf(_random.Next(_regions.Length)))
-                .Select(key => limit == 1
-                    ? (IMessage)new GetRegionRequest { Header = Header, RegionKey = key }
-                    : new ScanRegionsRequest { Header = Header, StartKey = key, Limit = limit }).ToList();
+            var requests = Enumerable
+                .Range(0, Math.Min(left, MaxHeartbeats))
+                .Select(_ => KeyOf(_random.Next(_regions.Length)))
+                .Select(key =>
+                    limit == 1
+                        ? (IMessage)new GetRegionRequest { Header = Header, RegionKey = key }
+                        : new ScanRegionsRequest
+                        {
+                            Header = Header,
+                            StartKey = key,
+                            Limit = limit,
+                        }
+                )
+                .ToList();
             var encoded = requests.ConvertAll(r => r.ToByteArray());
             var began = _options.CpuTime();
             for (var i = 0; i < requests.Count; i++)
                 requests[i] = requests[i].Descriptor.Parser.ParseFrom(encoded[i]);
             var decoded = _options.CpuTime();
-            var answers = requests.ConvertAll(r => _pd.Process(r, Now, wall: (long)Now.TotalMilliseconds)!.Value.Answer);
+            var answers = requests.ConvertAll(r =>
+                _pd.Process(r, Now, wall: (long)Now.TotalMilliseconds)!.Value.Answer
+            );
             var decided = _options.CpuTime();
             answers.ForEach(a => a.ToByteArray());
             _cpu[(int)PdWork.Queries] += decided - decoded;
@@ -330,10 +368,23 @@ internal sealed class LargeCluster
         if (step.TransferLeader is { } transfer)
             In(_random.Next(10, 50), () => Lead(index, step.TargetPeer.Id, transfer.Peer));
         else if (step.ChangePeerV2 is { } changes)
-            In(_random.Next(5, 20), () => Change(index, step.RegionEpoch.ConfVer, new ChangePeerV2Request
-            {
-                Changes = { changes.Changes.Select(c => new ChangePeerRequest { ChangeType = c.ChangeType, Peer = c.Peer }) },
-            }));
+            In(_random.Next(5, 20), () =>
+                Change(
+                    index,
+                    step.RegionEpoch.ConfVer,
+                    new ChangePeerV2Request
+                    {
+                        Changes =
+                        {
+                            changes.Changes.Select(c => new ChangePeerRequest
+                            {
+                                ChangeType = c.ChangeType,
+                                Peer = c.Peer,
+                            }),
+                        },
+                    }
+                )
+            );
     }
 
     private void Lead(int index, ulong from, Peer to)
@@ -380,7 +431,8 @@ internal sealed class LargeCluster
         _sizes[(int)peer.StoreId - 1] += size;
         // A store receives one snapshot after the other.
         ref var receivesUntil = ref CollectionsMarshal.AsSpan(_receivesUntil)[(int)peer.StoreId - 1];
-        receivesUntil = (receivesUntil > Now ? receivesUntil : Now) + TimeSpan.FromSeconds(size / SnapshotBytesPerSecond);
+        receivesUntil =
+            (receivesUntil > Now ? receivesUntil : Now) + TimeSpan.FromSeconds(size / SnapshotBytesPerSecond);
         At(receivesUntil + TimeSpan.FromMilliseconds(200), () =>
         {
             _regions[index].Pending = 0;
@@ -419,7 +471,10 @@ internal sealed class LargeCluster
             RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 2 },
             Peers =
             {
-                placed.Select((store, n) => new Peer { Id = _firstId + (ulong)(index * IdsPerRegion + 1 + n), StoreId = (ulong)store + 1 }),
+                placed.Select(
+                    (store, n) =>
+                        new Peer { Id = _firstId + (ulong)(index * IdsPerRegion + 1 + n), StoreId = (ulong)store + 1 }
+                ),
             },
         };
         // A region is split at 96 MiB into halves.
@@ -454,7 +509,8 @@ internal sealed class LargeCluster
     }
 
     /// <summary>Sends a request to PD, and returns its answer.</summary>
-    private T Ask<T>(PdWork work, IMessage request) where T : IPdResponse
+    private T Ask<T>(PdWork work, IMessage request)
+        where T : IPdResponse
     {
         var (parser, bytes) = (request.Descriptor.Parser, request.ToByteArray());
         var began = _options.CpuTime();
@@ -467,7 +523,10 @@ internal sealed class LargeCluster
         var pushes = _pd.TakePushes();
         var decided = _options.CpuTime();
         _ = decision.Answer.ToByteArray();
-        Events = (Events.Count + decision.Events.Count, Events.Bytes + decision.Events.Sum(e => e.ToByteArray().Length));
+        Events = (
+            Events.Count + decision.Events.Count,
+            Events.Bytes + decision.Events.Sum(e => e.ToByteArray().Length)
+        );
         _cpu[(int)work] += decided - decoded;
         _cpu[(int)PdWork.Encoding] += _options.CpuTime() - decided + (decoded - began);
         foreach (var step in pushes.SelectMany(p => p.Steps.Steps))

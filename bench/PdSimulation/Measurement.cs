@@ -25,7 +25,7 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
     }
 
     private static void Print(string what, FormattableString value) =>
-        Console.WriteLine($"{what,-65} {value.ToString(CultureInfo.InvariantCulture)}");
+        Console.WriteLine($"{what, -65} {value.ToString(CultureInfo.InvariantCulture)}");
 
     private void MeasureMemory()
     {
@@ -41,7 +41,11 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
     private void MeasureIdle()
     {
         const int Minutes = 2;
-        var (heartbeats, scheduling, encoding) = (CpuOf(PdWork.Heartbeats), CpuOf(PdWork.Scheduling), CpuOf(PdWork.Encoding));
+        var (heartbeats, scheduling, encoding) = (
+            CpuOf(PdWork.Heartbeats),
+            CpuOf(PdWork.Scheduling),
+            CpuOf(PdWork.Encoding)
+        );
         var count = cluster.Heartbeats;
         cluster.LongestRun = default;
         cluster.Run(Minutes * _minute);
@@ -55,7 +59,10 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
     private void PrintScheduling(double before, int minutes)
     {
         var (seconds, longest) = ((CpuOf(PdWork.Scheduling) - before) / minutes, cluster.LongestRun.TotalMilliseconds);
-        Print("CPU time for patrol and schedulers", $"{seconds:N1} s in a virtual minute, at most {longest:N0} ms at once");
+        Print(
+            "CPU time for patrol and schedulers",
+            $"{seconds:N1} s in a virtual minute, at most {longest:N0} ms at once"
+        );
     }
 
     private double CpuOf(PdWork work) => cluster.CpuOf(work).TotalSeconds;
@@ -70,22 +77,32 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
             (queries, encoding) = (CpuOf(PdWork.Queries) - queries, CpuOf(PdWork.Encoding) - encoding);
             Print(
                 $"answers to {what} in a second of CPU time",
-                $"{Count / queries:N0} by PD's actor, {Count / (queries + encoding):N0} with decoding and encoding");
+                $"{Count / queries:N0} by PD's actor, {Count / (queries + encoding):N0} with decoding and encoding"
+            );
         }
     }
 
     private void Balance(int added, int minutes, string? csv)
     {
-        var (stores, events, changes, scheduling) =
-            (cluster.DataOfStores.Count, cluster.Events, CpuOf(PdWork.Changes), CpuOf(PdWork.Scheduling));
+        var (stores, events, changes, scheduling) = (
+            cluster.DataOfStores.Count,
+            cluster.Events,
+            CpuOf(PdWork.Changes),
+            CpuOf(PdWork.Scheduling)
+        );
         var (peersBefore, leadersBefore) = (cluster.PeerMoves, cluster.LeaderMoves);
         Print("stores", $"{stores}, then {stores + added}");
         cluster.AddStores(added);
         cluster.LongestRun = default;
         Print("deviation from the mean, data and leaders", $"{Data.Deviation:P1}, {Leaders.Deviation:P1}");
         if (csv is not null)
-            File.WriteAllText(csv, "minute,data lowest,data highest,leaders lowest,leaders highest,peers moved,leaders moved\n");
-        int minute = 0, balancedAt = 0, quiet = 0;
+            File.WriteAllText(
+                csv,
+                "minute,data lowest,data highest,leaders lowest,leaders highest,peers moved,leaders moved\n"
+            );
+        int minute = 0,
+            balancedAt = 0,
+            quiet = 0;
         for (; minute < minutes && quiet < QuietMinutes; minute++)
         {
             Note();
@@ -99,25 +116,42 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
         Note();
         var (peers, leaders) = (cluster.PeerMoves, cluster.LeaderMoves);
         var least = (double)added / (stores + added);
-        Print("virtual time until balanced within 5 %", $"{(balancedAt > 0 ? $"{balancedAt} min" : $"not in {minute} min")}");
-        Print("virtual time until nothing moved any more", $"{(quiet == QuietMinutes ? $"{minute - quiet} min" : $"not in {minute} min")}");
+        Print(
+            "virtual time until balanced within 5 %",
+            $"{(balancedAt > 0 ? $"{balancedAt} min" : $"not in {minute} min")}"
+        );
+        Print(
+            "virtual time until nothing moved any more",
+            $"{(quiet == QuietMinutes ? $"{minute - quiet} min" : $"not in {minute} min")}"
+        );
         Print("deviation from the mean, data and leaders", $"{Data.Deviation:P1}, {Leaders.Deviation:P1}");
-        Print("peers moved",
-            $"{peers.All - peersBefore.All:N0}; at least {3 * regions * least:N0} had to; {peers.Back - peersBefore.Back:N0} moved back");
-        Print("leaders moved",
-            $"{leaders.All - leadersBefore.All:N0}; {regions * least:N0} had to; {leaders.Back - leadersBefore.Back:N0} moved back");
+        Print(
+            "peers moved",
+            $"{peers.All - peersBefore.All:N0}; at least {3 * regions * least:N0} had to; {peers.Back - peersBefore.Back:N0} moved back"
+        );
+        Print(
+            "leaders moved",
+            $"{leaders.All - leadersBefore.All:N0}; {regions * least:N0} had to; {leaders.Back - leadersBefore.Back:N0} moved back"
+        );
         Print("CPU time of these changes in a virtual minute", $"{(CpuOf(PdWork.Changes) - changes) / minute:N1} s");
         PrintScheduling(scheduling, minute);
-        Print("events in the journal", $"{cluster.Events.Count - events.Count:N0}, {(cluster.Events.Bytes - events.Bytes) / 1e6:N1} MB");
+        Print(
+            "events in the journal",
+            $"{cluster.Events.Count - events.Count:N0}, {(cluster.Events.Bytes - events.Bytes) / 1e6:N1} MB"
+        );
 
         void Note()
         {
             if (csv is null)
                 return;
             var values = string.Create(
-                CultureInfo.InvariantCulture, $"{Data.Lowest:0.000},{Data.Highest:0.000},{Leaders.Lowest:0.000},{Leaders.Highest:0.000}");
+                CultureInfo.InvariantCulture,
+                $"{Data.Lowest:0.000},{Data.Highest:0.000},{Leaders.Lowest:0.000},{Leaders.Highest:0.000}"
+            );
             File.AppendAllText(
-                csv, $"{minute},{values},{cluster.PeerMoves.All - peersBefore.All},{cluster.LeaderMoves.All - leadersBefore.All}\n");
+                csv,
+                $"{minute},{values},{cluster.PeerMoves.All - peersBefore.All},{cluster.LeaderMoves.All - leadersBefore.All}\n"
+            );
         }
     }
 }

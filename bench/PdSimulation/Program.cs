@@ -4,10 +4,21 @@ using System.CommandLine;
 using TiKvActors.PdSimulation;
 using TiKvActors.Placement.Tables;
 
-var regions =
-    new Option<int>("--regions") { Description = "Number of regions, each with three replicas", DefaultValueFactory = _ => 1_000_000 };
-var stores = new Option<int>("--stores") { Description = "Number of stores at the beginning", DefaultValueFactory = _ => 100 };
-var added = new Option<int>("--add-stores") { Description = "Number of stores that are added", DefaultValueFactory = _ => 100 };
+var regions = new Option<int>("--regions")
+{
+    Description = "Number of regions, each with three replicas",
+    DefaultValueFactory = _ => 1_000_000,
+};
+var stores = new Option<int>("--stores")
+{
+    Description = "Number of stores at the beginning",
+    DefaultValueFactory = _ => 100,
+};
+var added = new Option<int>("--add-stores")
+{
+    Description = "Number of stores that are added",
+    DefaultValueFactory = _ => 100,
+};
 var minutes = new Option<int>("--minutes")
 {
     Description = "How many virtual minutes PD may take to balance the cluster",
@@ -27,19 +38,33 @@ var settings = new Option<string[]>("--set")
 var csv = new Option<FileInfo?>("--csv") { Description = "File for the balance in each virtual minute" };
 var root = new RootCommand("Measures PD with many regions and simulated stores, in virtual time.")
 {
-    regions, stores, added, minutes, seed, heartbeat, settings, csv,
+    regions,
+    stores,
+    added,
+    minutes,
+    seed,
+    heartbeat,
+    settings,
+    csv,
 };
 root.SetAction(parsed =>
 {
-    var scheduling = parsed.GetValue(settings)!.Select(s => s.Split('=', 2))
+    var scheduling = parsed
+        .GetValue(settings)!
+        .Select(s => s.Split('=', 2))
         .Aggregate(new SchedulingConfig(), (c, s) => SchedulingSettings.Change(c, s[0], s[1]));
-    var cluster = new LargeCluster(new LargeClusterOptions(parsed.GetValue(regions), parsed.GetValue(stores), parsed.GetValue(seed))
-    {
-        Scheduling = scheduling,
-        RegionHeartbeatInterval = TimeSpan.FromSeconds(parsed.GetValue(heartbeat)),
-        CpuTime = ThreadTime.Now,
-    });
-    new Measurement(cluster, parsed.GetValue(regions))
-        .Run(parsed.GetValue(added), parsed.GetValue(minutes), parsed.GetValue(csv)?.FullName);
+    var cluster = new LargeCluster(
+        new LargeClusterOptions(parsed.GetValue(regions), parsed.GetValue(stores), parsed.GetValue(seed))
+        {
+            Scheduling = scheduling,
+            RegionHeartbeatInterval = TimeSpan.FromSeconds(parsed.GetValue(heartbeat)),
+            CpuTime = ThreadTime.Now,
+        }
+    );
+    new Measurement(cluster, parsed.GetValue(regions)).Run(
+        parsed.GetValue(added),
+        parsed.GetValue(minutes),
+        parsed.GetValue(csv)?.FullName
+    );
 });
 return root.Parse(args).Invoke();

@@ -15,9 +15,10 @@ internal static class ThreadTime
     }
 
     /// <summary>Returns the elapsed time on systems other than Linux.</summary>
-    public static TimeSpan Now() => !OperatingSystem.IsLinux() || GetTime(ThreadClock, out var time) != 0
-        ? Stopwatch.GetElapsedTime(0)
-        : new TimeSpan(time.Seconds * TimeSpan.TicksPerSecond + time.Nanoseconds / TimeSpan.NanosecondsPerTick);
+    public static TimeSpan Now() =>
+        !OperatingSystem.IsLinux() || GetTime(ThreadClock, out var time) != 0
+            ? Stopwatch.GetElapsedTime(0)
+            : new TimeSpan(time.Seconds * TimeSpan.TicksPerSecond + time.Nanoseconds / TimeSpan.NanosecondsPerTick);
 
     [DllImport("libc", EntryPoint = "clock_gettime")]
     [DefaultDllImportSearchPaths(DllImportSearchPath.System32)]

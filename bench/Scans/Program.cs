@@ -54,7 +54,12 @@ static void Fill(DataEngine data, int keys, int version)
         for (var i = 0; i < keys; i++)
         {
             random.NextBytes(value);
-            var record = new WriteRecord { Kind = WriteKind.Put, StartTs = ts, ShortValue = ByteString.CopyFrom(value) };
+            var record = new WriteRecord
+            {
+                Kind = WriteKind.Put,
+                StartTs = ts,
+                ShortValue = ByteString.CopyFrom(value),
+            };
             batch.Put(ColumnFamily.Write, MvccKeys.Versioned(Key(i), ts + 1), record.Encode());
             if (i % 1000 != 999)
                 continue;
@@ -88,7 +93,11 @@ static void FindFirst(DataSnapshot snapshot, ClearedRanges? cleared, string how)
         throw new InvalidOperationException("the last key was not found, although it was not deleted");
     var milliseconds = (Process.GetCurrentProcess().TotalProcessorTime - cpu).TotalMilliseconds;
     Console.WriteLine(
-        string.Create(CultureInfo.InvariantCulture, $"finding the first key after the deleted ones, {how}: {milliseconds:0.0} ms of CPU"));
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"finding the first key after the deleted ones, {how}: {milliseconds:0.0} ms of CPU"
+        )
+    );
 }
 
 static int Scan(DataSnapshot snapshot, bool isReverse, bool keysOnly)
@@ -98,7 +107,13 @@ static int Scan(DataSnapshot snapshot, bool isReverse, bool keysOnly)
     var page = new ScanResponse();
     while (scanner.MoveNext() == true)
     {
-        page.Pairs.Add(new KvPair { Key = UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(scanner.Key)), Value = scanner.Row.Value });
+        page.Pairs.Add(
+            new KvPair
+            {
+                Key = UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(scanner.Key)),
+                Value = scanner.Row.Value,
+            }
+        );
         if (++found % PageKeys != 0)
             continue;
         page.ToByteArray();
@@ -132,10 +147,13 @@ static void Measure(string what, Func<int> run)
     var allocated = GC.GetTotalAllocatedBytes();
     var found = run();
     var cpuSeconds = (Process.GetCurrentProcess().TotalProcessorTime - cpu).TotalSeconds;
-    Console.WriteLine(string.Create(
-        CultureInfo.InvariantCulture,
-        $"{what}: {found:N0} in {watch.Elapsed.TotalSeconds:0.00} s, {found / cpuSeconds:N0} per second of CPU time, "
-            + $"{(GC.GetTotalAllocatedBytes() - allocated) / found} bytes allocated for each"));
+    Console.WriteLine(
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{what}: {found:N0} in {watch.Elapsed.TotalSeconds:0.00} s, {found / cpuSeconds:N0} per second of CPU time, "
+                + $"{(GC.GetTotalAllocatedBytes() - allocated) / found} bytes allocated for each"
+        )
+    );
 }
 
 static byte[] Key(int i) => Memcomparable.Encode(System.Text.Encoding.UTF8.GetBytes($"x\0\0\0user{i:D10}"));

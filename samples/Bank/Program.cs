@@ -13,12 +13,18 @@ await client.Transactions.RunAsync(async opening =>
 });
 
 // After a conflict, RunAsync runs the transfer again.
-await Task.WhenAll(Enumerable.Range(0, 100).Select(_ => client.Transactions.RunAsync(async transfer =>
-{
-    var (from, to) = (accounts[Random.Shared.Next(4)], accounts[Random.Shared.Next(4)]);
-    await transfer.PutObjectAsync(from, await transfer.GetObjectAsync<int>(from) - 1);
-    await transfer.PutObjectAsync(to, await transfer.GetObjectAsync<int>(to) + 1);
-})));
+await Task.WhenAll(
+    Enumerable
+        .Range(0, 100)
+        .Select(_ =>
+            client.Transactions.RunAsync(async transfer =>
+            {
+                var (from, to) = (accounts[Random.Shared.Next(4)], accounts[Random.Shared.Next(4)]);
+                await transfer.PutObjectAsync(from, await transfer.GetObjectAsync<int>(from) - 1);
+                await transfer.PutObjectAsync(to, await transfer.GetObjectAsync<int>(to) + 1);
+            })
+        )
+);
 
 using var snapshot = await client.Transactions.SnapshotAsync();
 var balances = await snapshot.ScanObjectsAsync<int>("bank:").ToListAsync();

@@ -18,17 +18,27 @@ var builder = Host.CreateApplicationBuilder(args);
 builder.Logging.SetMinimumLevel(LogLevel.Warning);
 builder.Configuration["Tikv:DataDirectory"] ??= "data/embedded";
 builder.Services.AddAkka("greetings", akka => akka.WithTikv(builder.Configuration.GetSection("Tikv"), node =>
-{
-    node.Setups.Add(TikvHyperion.Allow(typeof(Greet), typeof(Greeting)));
-    node.WithActors((system, client) => TikvSharding.Get(system).StartAsync(
-        "person", _ => Props.Create(() => new Person(client)), new PlacementExtractor(Person.Shards)));
-}));
+    {
+        node.Setups.Add(TikvHyperion.Allow(typeof(Greet), typeof(Greeting)));
+        node.WithActors(
+            (system, client) =>
+                TikvSharding
+                    .Get(system)
+                    .StartAsync(
+                        "person",
+                        _ => Props.Create(() => new Person(client)),
+                        new PlacementExtractor(Person.Shards)
+                    )
+        );
+    }));
 
 using var host = builder.Build();
 await host.StartAsync();
 var tikv = host.Services.GetRequiredService<ActorSystem>().GetTikv();
 await tikv.ReadyAsync();
-Console.WriteLine(await Person.All(tikv.System).Ask<string>(Person.To("ada", new Greet("ada", "grace")), TimeSpan.FromSeconds(30)));
+Console.WriteLine(
+    await Person.All(tikv.System).Ask<string>(Person.To("ada", new Greet("ada", "grace")), TimeSpan.FromSeconds(30))
+);
 await host.StopAsync();
 
 internal sealed record Greet(string From, string To);

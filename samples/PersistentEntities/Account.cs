@@ -39,12 +39,12 @@ internal sealed class Account : ReceivePersistentActor
         Recover<Deposited>(Apply);
         Command<GetDeposits>(_ => Sender.Tell(_state));
         Command<Deposit>(deposit => Persist(new Deposited(deposit.Amount), deposited =>
-        {
-            Apply(deposited);
-            Sender.Tell(_state);
-            if (LastSequenceNr % EventsPerSnapshot == 0)
-                SaveSnapshot(_state);
-        }));
+            {
+                Apply(deposited);
+                Sender.Tell(_state);
+                if (LastSequenceNr % EventsPerSnapshot == 0)
+                    SaveSnapshot(_state);
+            }));
         Command<SaveSnapshotSuccess>(_ => { });
     }
 

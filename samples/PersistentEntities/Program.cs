@@ -5,8 +5,8 @@ using Akka.Cluster.Sharding;
 using Akka.Hosting;
 using Akka.Remote.Hosting;
 using TiKvActors.Client;
-using TiKvActors.Hosting;
 using TiKvActors.Client.Locks;
+using TiKvActors.Hosting;
 using TiKvActors.Persistence;
 
 var builder = WebApplication.CreateBuilder(args);
@@ -21,16 +21,27 @@ builder.Services.AddTiKvActors(node =>
     node.Port = 2550 + offset + self;
     node.ClientPortOffset = offset + self - 1;
 });
-builder.Services.AddAkka("bank", akka => akka
-    .WithRemoting("127.0.0.1", 8110 + offset + self)
-    .WithClustering(new ClusterOptions { SeedNodes = [.. nodes.Select(n => $"akka.tcp://bank@127.0.0.1:{8110 + offset + n}")] })
-    .WithAkkaClusterReadinessCheck()
-    .AddHocon("akka.loglevel = WARNING\nakka.cluster.split-brain-resolver.stable-after = 10s", HoconAddMode.Prepend)
-    .WithTikvPersistence(journalBuilder: journal => journal.AddWriteEventAdapter<DepositTagger>("tagger", [typeof(Deposited)]))
-    .WithShardRegion<Account>(
-        "account", id => Props.Create(() => new Account(id)),
-        HashCodeMessageExtractor.Create(30, message => (message as IAccountCommand)?.Id),
-        new ShardOptions { StateStoreMode = StateStoreMode.DData, PassivateIdleEntityAfter = TimeSpan.FromSeconds(5) }));
+builder.Services.AddAkka("bank", akka =>
+    akka.WithRemoting("127.0.0.1", 8110 + offset + self)
+        .WithClustering(
+            new ClusterOptions { SeedNodes = [.. nodes.Select(n => $"akka.tcp://bank@127.0.0.1:{8110 + offset + n}")] }
+        )
+        .WithAkkaClusterReadinessCheck()
+        .AddHocon("akka.loglevel = WARNING\nakka.cluster.split-brain-resolver.stable-after = 10s", HoconAddMode.Prepend)
+        .WithTikvPersistence(journalBuilder: journal =>
+            journal.AddWriteEventAdapter<DepositTagger>("tagger", [typeof(Deposited)])
+        )
+        .WithShardRegion<Account>(
+            "account",
+            id => Props.Create(() => new Account(id)),
+            HashCodeMessageExtractor.Create(30, message => (message as IAccountCommand)?.Id),
+            new ShardOptions
+            {
+                StateStoreMode = StateStoreMode.DData,
+                PassivateIdleEntityAfter = TimeSpan.FromSeconds(5),
+            }
+        )
+);
 builder.Services.AddTikvLocks().AddHostedService<StatementProjection>().AddHealthChecks();
 
 var app = builder.Build();
@@ -40,11 +51,15 @@ app.MapGet("/accounts/{id}", (string id) => AskAsync(new GetDeposits(id)));
 app.MapGet("/statements", async (ITikvClient tikv) =>
 {
     using var snapshot = await tikv.Transactions.SnapshotAsync();
-    return await snapshot.ScanObjectsAsync<int[]>(StatementProjection.Prefix)
+    return await snapshot
+        .ScanObjectsAsync<int[]>(StatementProjection.Prefix)
         .ToDictionaryAsync(pair => pair.Key.ToString()[StatementProjection.Prefix.Length..], pair => pair.Value);
 });
 app.MapGet("/awake", async (IRequiredActor<Account> accounts) =>
-    (await accounts.ActorRef.Ask<ShardRegionStats>(GetShardRegionStats.Instance, TimeSpan.FromSeconds(10))).Stats.Values.Sum());
+    (
+        await accounts.ActorRef.Ask<ShardRegionStats>(GetShardRegionStats.Instance, TimeSpan.FromSeconds(10))
+    ).Stats.Values.Sum()
+);
 app.Run($"http://127.0.0.1:{5000 + offset + self}");
 
 async Task<IResult> AskAsync(IAccountCommand command)

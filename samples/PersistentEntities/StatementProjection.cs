@@ -10,8 +10,12 @@ using TiKvActors.Persistence;
 /// Appends each deposit to its account's statement, exactly once: the statements and the offset change in one transaction. The election
 /// only keeps the three nodes from doing the same work.
 /// </summary>
-internal sealed class StatementProjection(ActorSystem system, ITikvClient tikv, TikvLockProvider locks, ILogger<StatementProjection> log)
-    : BackgroundService
+internal sealed class StatementProjection(
+    ActorSystem system,
+    ITikvClient tikv,
+    TikvLockProvider locks,
+    ILogger<StatementProjection> log
+) : BackgroundService
 {
     public const string Prefix = "statements/";
 
@@ -34,8 +38,13 @@ internal sealed class StatementProjection(ActorSystem system, ITikvClient tikv, 
 
     private async Task ProjectAsync(CancellationToken token)
     {
-        var offset = await tikv.Transactions.RunAsync(transaction => transaction.GetObjectAsync<long>(OffsetKey, token), null, token);
-        await system.ReadJournalFor<TikvReadJournal>(TikvReadJournal.Identifier)
+        var offset = await tikv.Transactions.RunAsync(
+            transaction => transaction.GetObjectAsync<long>(OffsetKey, token),
+            null,
+            token
+        );
+        await system
+            .ReadJournalFor<TikvReadJournal>(TikvReadJournal.Identifier)
             .EventsByTag(DepositTagger.Tag, Offset.Sequence(offset))
             .GroupedWithin(500, TimeSpan.FromMilliseconds(100))
             .Via(token.AsFlow<IEnumerable<EventEnvelope>>(cancelGracefully: true))
@@ -49,10 +58,17 @@ internal sealed class StatementProjection(ActorSystem system, ITikvClient tikv, 
         // A commit of an earlier run may have arrived after this run read its offset.
         var offset = await transaction.GetObjectAsync<long>(OffsetKey);
         var accounts = events.Where(e => OffsetOf(e) > offset).GroupBy(e => Prefix + e.PersistenceId).ToList();
-        foreach (var (account, stored) in accounts.Zip(await transaction.BatchGetAsync(accounts.Select(account => account.Key))))
+        foreach (
+            var (account, stored) in accounts.Zip(
+                await transaction.BatchGetAsync(accounts.Select(account => account.Key))
+            )
+        )
         {
             var before = stored is null ? [] : transaction.Serializer.Deserialize<int[]>(stored)!;
-            await transaction.PutObjectAsync(account.Key, before.Concat(account.Select(e => ((Deposited)e.Event).Amount)));
+            await transaction.PutObjectAsync(
+                account.Key,
+                before.Concat(account.Select(e => ((Deposited)e.Event).Amount))
+            );
         }
 
         offset = Math.Max(offset, OffsetOf(events.Last()));

@@ -8,7 +8,8 @@ using TiKvActors.Client;
 
 var builder = WebApplication.CreateBuilder(args);
 builder.Services.AddTikvClient(builder.Configuration.GetConnectionString("Tikv") ?? "127.0.0.1:2379");
-builder.Services.AddOpenTelemetry()
+builder
+    .Services.AddOpenTelemetry()
     .WithTracing(traces => traces.AddSource("Microsoft.AspNetCore", TikvClient.TelemetryName).AddConsoleExporter());
 
 var app = builder.Build();

@@ -23,10 +23,12 @@ internal static class Arguments
         return (key.Bytes, value.Bytes);
     }
 
-    public static List<(ByteString Key, ByteString Value)> Pairs(IEnumerable<(RequestBytes Key, RequestBytes Value)> pairs) =>
-        NotEmpty([.. pairs.Select(pair => Pair(pair.Key, pair.Value))]);
+    public static List<(ByteString Key, ByteString Value)> Pairs(
+        IEnumerable<(RequestBytes Key, RequestBytes Value)> pairs
+    ) => NotEmpty([.. pairs.Select(pair => Pair(pair.Key, pair.Value))]);
 
-    public static void Range(RequestBytes start, RequestBytes end) => ThrowIfRefused(RequestLimits.CheckRange(start.Span, end.Span));
+    public static void Range(RequestBytes start, RequestBytes end) =>
+        ThrowIfRefused(RequestLimits.CheckRange(start.Span, end.Span));
 
     public static uint Limit(int limit)
     {

@@ -47,7 +47,8 @@ public sealed class RawRequests
 
     /// <summary>Builds a request for the seconds until a key expires. The answer 0 means never.</summary>
     /// <exception cref="ArgumentException">The key is empty or too long.</exception>
-    public RawGetKeyTTLRequest GetTtl(RequestBytes key) => new() { Context = NewContext(), Key = Encode(Arguments.Key(key)) };
+    public RawGetKeyTTLRequest GetTtl(RequestBytes key) =>
+        new() { Context = NewContext(), Key = Encode(Arguments.Key(key)) };
 
     /// <summary>Builds a request that writes a key.</summary>
     /// <param name="ttl">The time until the key expires, rounded up to seconds; null for never. API mode V1 refuses it.</param>
@@ -55,22 +56,40 @@ public sealed class RawRequests
     public RawPutRequest Put(RequestBytes key, RequestBytes value, TimeSpan? ttl = null)
     {
         var pair = Arguments.Pair(key, value);
-        return new() { Context = NewContext(), Key = Encode(pair.Key), Value = pair.Value, Ttl = Arguments.TtlSeconds(ttl) };
+        return new()
+        {
+            Context = NewContext(),
+            Key = Encode(pair.Key),
+            Value = pair.Value,
+            Ttl = Arguments.TtlSeconds(ttl),
+        };
     }
 
     /// <summary>Builds a request that writes several keys. It is not atomic: after an error, some keys may have been written.</summary>
     /// <param name="ttl">The time until the keys expire, as in <see cref="Put"/>.</param>
     /// <exception cref="ArgumentException">There are no pairs, or a key, a value or the time is outside of its limits.</exception>
-    public RawBatchPutRequest BatchPut(IEnumerable<(RequestBytes Key, RequestBytes Value)> pairs, TimeSpan? ttl = null) => new()
-    {
-        Context = NewContext(),
-        Pairs = { Arguments.Pairs(pairs).Select(pair => new KvPair { Key = Encode(pair.Key), Value = pair.Value }) },
-        Ttls = { Arguments.TtlSeconds(ttl) },
-    };
+    public RawBatchPutRequest BatchPut(
+        IEnumerable<(RequestBytes Key, RequestBytes Value)> pairs,
+        TimeSpan? ttl = null
+    ) =>
+        new()
+        {
+            Context = NewContext(),
+            Pairs =
+            {
+                Arguments.Pairs(pairs).Select(pair => new KvPair { Key = Encode(pair.Key), Value = pair.Value }),
+            },
+            Ttls = { Arguments.TtlSeconds(ttl) },
+        };
 
     /// <summary>Builds a request that writes a key only if it has the expected value. The response says whether it did.</summary>
     /// <inheritdoc cref="Put"/>
-    public RawCASRequest CompareAndSwap(RequestBytes key, RequestBytes expected, RequestBytes value, TimeSpan? ttl = null)
+    public RawCASRequest CompareAndSwap(
+        RequestBytes key,
+        RequestBytes expected,
+        RequestBytes value,
+        TimeSpan? ttl = null
+    )
     {
         var request = PutIfAbsent(key, value, ttl);
         (request.PreviousNotExist, request.PreviousValue) = (false, expected.Bytes);
@@ -82,12 +101,20 @@ public sealed class RawRequests
     public RawCASRequest PutIfAbsent(RequestBytes key, RequestBytes value, TimeSpan? ttl = null)
     {
         var put = Put(key, value, ttl);
-        return new() { Context = put.Context, Key = put.Key, Value = put.Value, Ttl = put.Ttl, PreviousNotExist = true };
+        return new()
+        {
+            Context = put.Context,
+            Key = put.Key,
+            Value = put.Value,
+            Ttl = put.Ttl,
+            PreviousNotExist = true,
+        };
     }
 
     /// <summary>Builds a request that deletes a key.</summary>
     /// <exception cref="ArgumentException">The key is empty or too long.</exception>
-    public RawDeleteRequest Delete(RequestBytes key) => new() { Context = NewContext(), Key = Encode(Arguments.Key(key)) };
+    public RawDeleteRequest Delete(RequestBytes key) =>
+        new() { Context = NewContext(), Key = Encode(Arguments.Key(key)) };
 
     /// <summary>Builds a request that deletes several keys. It is not atomic: after an error, some keys may have been deleted.</summary>
     /// <exception cref="ArgumentException">There are no keys, or one is empty or too long.</exception>
@@ -101,7 +128,12 @@ public sealed class RawRequests
     public RawDeleteRangeRequest DeleteRange(RequestBytes start, RequestBytes end)
     {
         Arguments.Range(start, end);
-        return new() { Context = NewContext(), StartKey = _keys.ToRequestStart(start.Span), EndKey = _keys.ToRequestEnd(end.Span) };
+        return new()
+        {
+            Context = NewContext(),
+            StartKey = _keys.ToRequestStart(start.Span),
+            EndKey = _keys.ToRequestEnd(end.Span),
+        };
     }
 
     /// <summary>Builds a request that reads a range. See <see cref="KeyOf"/> and <see cref="ContinueScan"/> for the response.</summary>
@@ -112,7 +144,12 @@ public sealed class RawRequests
     /// <param name="keysOnly">Whether to leave the values out.</param>
     /// <exception cref="ArgumentException">A bound is too long, the start is after the end, or the limit is not positive.</exception>
     public RawScanRequest Scan(
-        RequestBytes start, RequestBytes end, int limit = Arguments.DefaultLimit, bool reverse = false, bool keysOnly = false)
+        RequestBytes start,
+        RequestBytes end,
+        int limit = Arguments.DefaultLimit,
+        bool reverse = false,
+        bool keysOnly = false
+    )
     {
         Arguments.Range(start, end);
         var (low, high) = (_keys.ToRequestStart(start.Span), _keys.ToRequestEnd(end.Span));
@@ -130,8 +167,11 @@ public sealed class RawRequests
     /// <summary>Builds a request that reads the keys with a prefix. The other parameters are those of <see cref="Scan"/>.</summary>
     /// <exception cref="ArgumentException">The prefix is too long, or the limit is not positive.</exception>
     public RawScanRequest ScanPrefix(
-        RequestBytes prefix, int limit = Arguments.DefaultLimit, bool reverse = false, bool keysOnly = false) =>
-        Scan(prefix, KeyRanges.EndOfPrefix(prefix.Span), limit, reverse, keysOnly);
+        RequestBytes prefix,
+        int limit = Arguments.DefaultLimit,
+        bool reverse = false,
+        bool keysOnly = false
+    ) => Scan(prefix, KeyRanges.EndOfPrefix(prefix.Span), limit, reverse, keysOnly);
 
     /// <summary>Builds the request for the rest of a scan whose response has reached <see cref="MaxResponseBytes"/>.</summary>
     /// <returns>Null if the scan has failed, or has reached its limit or the end of its range.</returns>
@@ -142,7 +182,11 @@ public sealed class RawRequests
         if (response.ResumeKey.IsEmpty || response.Kvs.Count >= request.Limit)
             return null;
         var rest = request.Clone();
-        (rest.Context, rest.StartKey, rest.Limit) = (NewContext(), response.ResumeKey, request.Limit - (uint)response.Kvs.Count);
+        (rest.Context, rest.StartKey, rest.Limit) = (
+            NewContext(),
+            response.ResumeKey,
+            request.Limit - (uint)response.Kvs.Count
+        );
         return rest;
     }
 
@@ -157,5 +201,10 @@ public sealed class RawRequests
     private ByteString Encode(ByteString key) => _keys.ToRequestKey(key.Span);
 
     private Context NewContext() =>
-        new() { ApiVersion = _keys.ApiVersion, KeyspaceId = _keys.Keyspace.Value, MaxResponseBytes = MaxResponseBytes };
+        new()
+        {
+            ApiVersion = _keys.ApiVersion,
+            KeyspaceId = _keys.Keyspace.Value,
+            MaxResponseBytes = MaxResponseBytes,
+        };
 }

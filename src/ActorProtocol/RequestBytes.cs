@@ -10,7 +10,10 @@ namespace TiKvActors.ActorProtocol;
 public readonly struct RequestBytes
 {
     // The usual encoding replaces what it can't encode, so different strings would become the same key.
-    private static readonly UTF8Encoding _strictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+    private static readonly UTF8Encoding _strictUtf8 = new(
+        encoderShouldEmitUTF8Identifier: false,
+        throwOnInvalidBytes: true
+    );
 
     private readonly ByteString? _bytes;
 
@@ -22,7 +25,8 @@ public readonly struct RequestBytes
 
     /// <summary>Encodes a string as UTF-8.</summary>
     /// <exception cref="ArgumentException">The string is null, or contains half of a surrogate pair.</exception>
-    public static implicit operator RequestBytes(string text) => new(UnsafeByteOperations.UnsafeWrap(_strictUtf8.GetBytes(text)));
+    public static implicit operator RequestBytes(string text) =>
+        new(UnsafeByteOperations.UnsafeWrap(_strictUtf8.GetBytes(text)));
 
     /// <summary>Copies an array.</summary>
     /// <exception cref="ArgumentNullException">The array is null.</exception>
@@ -37,5 +41,6 @@ public readonly struct RequestBytes
 
     /// <summary>Uses the bytes of a response, without a copy.</summary>
     /// <exception cref="ArgumentNullException">The bytes are null.</exception>
-    public static implicit operator RequestBytes(ByteString bytes) => new(bytes ?? throw new ArgumentNullException(nameof(bytes)));
+    public static implicit operator RequestBytes(ByteString bytes) =>
+        new(bytes ?? throw new ArgumentNullException(nameof(bytes)));
 }

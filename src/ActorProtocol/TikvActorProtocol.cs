@@ -45,7 +45,8 @@ public sealed class TikvActorProtocol : IExtension
 
     /// <summary>Selects the actor that answers <see cref="TxnRequests"/>. Any node will do. A node that is down gives no answer.</summary>
     /// <inheritdoc cref="Raw"/>
-    public ActorSelection Transactions(string node, string systemName = NodeSystemName) => Select(node, systemName, "txn");
+    public ActorSelection Transactions(string node, string systemName = NodeSystemName) =>
+        Select(node, systemName, "txn");
 
     /// <summary>Selects the actor that takes <see cref="WatchRequests"/>. Any node will do. A node that is down gives no answer.</summary>
     /// <inheritdoc cref="Raw"/>
@@ -56,24 +57,33 @@ public sealed class TikvActorProtocol : IExtension
         ArgumentNullException.ThrowIfNull(node);
         ArgumentException.ThrowIfNullOrEmpty(systemName);
         var protocol = _system.Provider.DefaultAddress.Protocol;
-        return NetworkAddress.Split(node) is not null
-            && ActorPath.TryParse($"{protocol}://{systemName}@{NetworkAddress.Normalize(node)}/user/tikv/{actor}", out var path)
+        return
+            NetworkAddress.Split(node) is not null
+            && ActorPath.TryParse(
+                $"{protocol}://{systemName}@{NetworkAddress.Normalize(node)}/user/tikv/{actor}",
+                out var path
+            )
             ? _system.ActorSelection(path)
-            : throw new ArgumentException($"\"{node}\" is not the address of a node: use host:port, such as 127.0.0.1:2551", nameof(node));
+            : throw new ArgumentException(
+                $"\"{node}\" is not the address of a node: use host:port, such as 127.0.0.1:2551",
+                nameof(node)
+            );
     }
 
     // Each class is bound by itself. Akka.Remote binds Google.Protobuf.IMessage, and among matching interfaces Akka picks any.
     private static Config CreateConfig()
     {
         var bindings = Manifests.All.Select(row => $"\"{NameOf(row.Message.ClrType)}\" = {Alias}");
-        return ConfigurationFactory.ParseString($$"""
+        return ConfigurationFactory.ParseString(
+            $$"""
             akka.actor {
               serializers.{{Alias}} = "{{NameOf(typeof(ProtocolSerializer))}}"
               serialization-bindings {
                 {{string.Join('\n', bindings)}}
               }
             }
-            """);
+            """
+        );
 
         static string NameOf(Type type) => $"{type.FullName}, {type.Assembly.GetName().Name}";
     }
@@ -81,18 +91,33 @@ public sealed class TikvActorProtocol : IExtension
     private static void Check(ExtendedActorSystem system)
     {
         if (system.Serialization.FindSerializerForType(typeof(RawGetRequest)) is not ProtocolSerializer)
-            throw new ConfigurationException("the actor system lacks the serializer: add .WithFallback(TikvActorProtocol.Config)");
+            throw new ConfigurationException(
+                "the actor system lacks the serializer: add .WithFallback(TikvActorProtocol.Config)"
+            );
         if (system.Provider is LocalActorRefProvider)
-            throw new ConfigurationException("the actor system can't reach nodes: set akka.actor.provider to remote or cluster");
+            throw new ConfigurationException(
+                "the actor system can't reach nodes: set akka.actor.provider to remote or cluster"
+            );
 
         // If two serializers have the same identifier, Akka silently passes the incoming messages of both to one of them.
-        var bound = system.Settings.Config.GetConfig("akka.actor.serialization-bindings").AsEnumerable()
-            .Select(binding => Type.GetType(binding.Key)).OfType<Type>().Select(type => system.Serialization.FindSerializerForType(type));
+        var bound = system
+            .Settings.Config.GetConfig("akka.actor.serialization-bindings")
+            .AsEnumerable()
+            .Select(binding => Type.GetType(binding.Key))
+            .OfType<Type>()
+            .Select(type => system.Serialization.FindSerializerForType(type));
         var added = system.Settings.Setup.Get<SerializationSetup>() is { HasValue: true } setup
             ? setup.Value.CreateSerializers(system).Select(details => details.Serializer)
             : [];
-        if (bound.Concat(added).FirstOrDefault(s => s is not ProtocolSerializer && s.Identifier == ProtocolSerializer.Id) is { } other)
-            throw new ConfigurationException($"{other.GetType()} has the identifier {ProtocolSerializer.Id}, which TiKvActors needs");
+        if (
+            bound
+                .Concat(added)
+                .FirstOrDefault(s => s is not ProtocolSerializer && s.Identifier == ProtocolSerializer.Id) is
+            { } other
+        )
+            throw new ConfigurationException(
+                $"{other.GetType()} has the identifier {ProtocolSerializer.Id}, which TiKvActors needs"
+            );
     }
 
     private sealed class Provider : ExtensionIdProvider<TikvActorProtocol>

@@ -33,16 +33,28 @@ public sealed class TxnRequests
     /// </summary>
     public uint MaxResponseBytes { get; init; }
 
-    private string Session => _session
-        ?? throw new InvalidOperationException("the transaction has not begun: send Begin(), and pass its response to Observe");
+    private string Session =>
+        _session
+        ?? throw new InvalidOperationException(
+            "the transaction has not begun: send Begin(), and pass its response to Observe"
+        );
 
     /// <summary>Builds the request that begins the transaction. It can be sent again if it gets no response.</summary>
     /// <param name="pessimistic">Whether keys are locked when they are written, instead of at the commit.</param>
     /// <param name="placementKey">A key on whose leader's node the session should run; empty for any node.</param>
     /// <exception cref="InvalidOperationException">The transaction has already begun.</exception>
-    public TxnBeginRequest Begin(bool pessimistic = false, RequestBytes placementKey = default) => _session is null
-        ? new() { Id = _id, Pessimistic = pessimistic, PlacementKey = placementKey.Bytes, MaxResponseBytes = MaxResponseBytes }
-        : throw new InvalidOperationException("the transaction has already begun: use a new TxnRequests for each transaction");
+    public TxnBeginRequest Begin(bool pessimistic = false, RequestBytes placementKey = default) =>
+        _session is null
+            ? new()
+            {
+                Id = _id,
+                Pessimistic = pessimistic,
+                PlacementKey = placementKey.Bytes,
+                MaxResponseBytes = MaxResponseBytes,
+            }
+            : throw new InvalidOperationException(
+                "the transaction has already begun: use a new TxnRequests for each transaction"
+            );
 
     /// <summary>Takes note of a response: of the session's name, the primary key, and locks that were refused.</summary>
     /// <returns>False if the response belongs to another session, such as that of an earlier transaction. It is ignored then.</returns>
@@ -52,8 +64,10 @@ public sealed class TxnRequests
         if (_session is null)
         {
             // The name of a session ends with its id. A begin can be refused before it has a name.
-            if (response is not TxnBeginResponse
-                || (response.Session.Length > 0 && !response.Session.EndsWith(_id, StringComparison.Ordinal)))
+            if (
+                response is not TxnBeginResponse
+                || (response.Session.Length > 0 && !response.Session.EndsWith(_id, StringComparison.Ordinal))
+            )
                 return false;
             if (response.Error is null)
                 (_session, _startTimestamp) = (response.Session, response.StartTimestamp);
@@ -73,7 +87,8 @@ public sealed class TxnRequests
     /// <summary>Builds a request that reads keys. The response has one value for each key, in the same order.</summary>
     /// <exception cref="ArgumentException">There are no keys, or one is empty or too long.</exception>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
-    public TxnGetRequest Get(params IEnumerable<RequestBytes> keys) => new() { Session = Session, Keys = { Arguments.Keys(keys) } };
+    public TxnGetRequest Get(params IEnumerable<RequestBytes> keys) =>
+        new() { Session = Session, Keys = { Arguments.Keys(keys) } };
 
     /// <summary>Builds a request that reads the first page of a range. See <see cref="ContinueScan"/> for the next one.</summary>
     /// <inheritdoc cref="RawRequests.Scan" path="/param[@name!='limit']"/>
@@ -81,7 +96,12 @@ public sealed class TxnRequests
     /// <exception cref="ArgumentException">A bound is too long, the start is after the end, or the size is not positive.</exception>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
     public TxnScanRequest Scan(
-        RequestBytes start, RequestBytes end, int pageSize = Arguments.DefaultLimit, bool reverse = false, bool keysOnly = false)
+        RequestBytes start,
+        RequestBytes end,
+        int pageSize = Arguments.DefaultLimit,
+        bool reverse = false,
+        bool keysOnly = false
+    )
     {
         Arguments.Range(start, end);
         return new()
@@ -99,8 +119,11 @@ public sealed class TxnRequests
     /// <exception cref="ArgumentException">The prefix is too long, or the size is not positive.</exception>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
     public TxnScanRequest ScanPrefix(
-        RequestBytes prefix, int pageSize = Arguments.DefaultLimit, bool reverse = false, bool keysOnly = false) =>
-        Scan(prefix, KeyRanges.EndOfPrefix(prefix.Span), pageSize, reverse, keysOnly);
+        RequestBytes prefix,
+        int pageSize = Arguments.DefaultLimit,
+        bool reverse = false,
+        bool keysOnly = false
+    ) => Scan(prefix, KeyRanges.EndOfPrefix(prefix.Span), pageSize, reverse, keysOnly);
 
     /// <summary>Builds the request for the next page of a scan.</summary>
     /// <returns>Null if the scan has failed, or has reached the end of its range.</returns>
@@ -113,7 +136,9 @@ public sealed class TxnRequests
             return null;
         var next = request.Clone();
         next.Session = Session;
-        (next.StartKey, next.EndKey) = request.Reverse ? (request.StartKey, response.ResumeKey) : (response.ResumeKey, request.EndKey);
+        (next.StartKey, next.EndKey) = request.Reverse
+            ? (request.StartKey, response.ResumeKey)
+            : (response.ResumeKey, request.EndKey);
         return next;
     }
 
@@ -125,7 +150,8 @@ public sealed class TxnRequests
     /// <summary>Builds a request that writes several keys, and counts it as a write.</summary>
     /// <exception cref="ArgumentException">There are no pairs, or a key or a value is outside of its limits.</exception>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
-    public TxnPutRequest Put(params IEnumerable<(RequestBytes Key, RequestBytes Value)> pairs) => Write(pairs, insert: false);
+    public TxnPutRequest Put(params IEnumerable<(RequestBytes Key, RequestBytes Value)> pairs) =>
+        Write(pairs, insert: false);
 
     /// <summary>
     /// Builds a request that writes a new key, and counts it as a write. If the key exists, this request or the commit fails with
@@ -157,7 +183,10 @@ public sealed class TxnRequests
         {
             Session = Session,
             Keys = { Arguments.Keys(keys) },
-            WaitTimeout = wait is not { } time ? 0 : time == TimeSpan.Zero ? -1 : (long)Math.Ceiling(time.TotalMilliseconds),
+            WaitTimeout =
+                wait is not { } time ? 0
+                : time == TimeSpan.Zero ? -1
+                : (long)Math.Ceiling(time.TotalMilliseconds),
         };
         CountWrite(request.Keys[0]);
         return request;
@@ -182,13 +211,18 @@ public sealed class TxnRequests
     /// <exception cref="InvalidOperationException">
     /// The primary key is unknown: the transaction has no writes, or a lock was refused and no other write was answered.
     /// </exception>
-    public TxnOutcomeRequest Outcome() => new()
-    {
-        StartTimestamp = _startTimestamp,
-        PrimaryKey = _primaryKey ?? _firstKey ?? throw new InvalidOperationException(_writes == 0
-            ? "the transaction has no writes, so it has no outcome"
-            : "the primary key is unknown: after a refused lock, wait for the response to a write before you commit"),
-    };
+    public TxnOutcomeRequest Outcome() =>
+        new()
+        {
+            StartTimestamp = _startTimestamp,
+            PrimaryKey = _primaryKey
+                ?? _firstKey
+                ?? throw new InvalidOperationException(
+                    _writes == 0
+                        ? "the transaction has no writes, so it has no outcome"
+                        : "the primary key is unknown: after a refused lock, wait for the response to a write before you commit"
+                ),
+        };
 
     private TxnPutRequest Write(IEnumerable<(RequestBytes Key, RequestBytes Value)> pairs, bool insert)
     {

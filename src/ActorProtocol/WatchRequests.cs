@@ -12,7 +12,8 @@ public static class WatchRequests
 {
     /// <summary>Builds the subscription to one key.</summary>
     /// <exception cref="ArgumentException">The key is empty or too long.</exception>
-    public static SubscribeRequest Key(RequestBytes key) => Subscribe(Arguments.Key(key), ByteString.CopyFrom([.. key.Span, 0]));
+    public static SubscribeRequest Key(RequestBytes key) =>
+        Subscribe(Arguments.Key(key), ByteString.CopyFrom([.. key.Span, 0]));
 
     /// <summary>Builds the subscription to the keys that begin with a prefix.</summary>
     /// <exception cref="ArgumentException">The prefix is too long.</exception>
@@ -34,5 +35,10 @@ public static class WatchRequests
     }
 
     private static SubscribeRequest Subscribe(ByteString start, ByteString end) =>
-        new() { Id = Guid.NewGuid().ToString("n"), StartKey = start, EndKey = end };
+        new()
+        {
+            Id = Guid.NewGuid().ToString("n"),
+            StartKey = start,
+            EndKey = end,
+        };
 }

@@ -28,8 +28,7 @@ internal sealed class Admission(int limit, long byteLimit = long.MaxValue)
         }
 
         int peak;
-        do
-            peak = Peak;
+        do peak = Peak;
         while (inFlight > peak && Interlocked.CompareExchange(ref _peak, inFlight, peak) != peak);
         return true;
     }

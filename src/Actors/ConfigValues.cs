@@ -29,7 +29,10 @@ public static class ConfigValues
         else
         {
             // Where a name occurs twice, the first value is in force.
-            values.TryAdd(name, value.IsArray() ? $"[{string.Join(", ", value.GetStringList())}]" : value.GetString() ?? "");
+            values.TryAdd(
+                name,
+                value.IsArray() ? $"[{string.Join(", ", value.GetStringList())}]" : value.GetString() ?? ""
+            );
         }
     }
 }

@@ -14,5 +14,10 @@ namespace TiKvActors.Actors;
 /// restarts itself.
 /// </param>
 internal sealed record FormationSettings(
-    TimeSpan RetryInterval, TimeSpan CheckInterval, TimeSpan AnswerTimeout, TimeSpan JoinTimeout, TimeSpan ForgottenTimeout,
-    TimeSpan QuarantineTimeout);
+    TimeSpan RetryInterval,
+    TimeSpan CheckInterval,
+    TimeSpan AnswerTimeout,
+    TimeSpan JoinTimeout,
+    TimeSpan ForgottenTimeout,
+    TimeSpan QuarantineTimeout
+);

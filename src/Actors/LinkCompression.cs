@@ -22,7 +22,11 @@ internal static class LinkCompression
         var plain = message.ToByteArray();
         var packed = GC.AllocateUninitializedArray<byte>(plain.Length - plain.Length / 10);
         return BrotliEncoder.TryCompress(plain, packed, out var length, quality: 0, window: 18)
-            ? new CompressedMessage { Size = (uint)plain.Length, Data = UnsafeByteOperations.UnsafeWrap(packed.AsMemory(0, length)) }
+            ? new CompressedMessage
+            {
+                Size = (uint)plain.Length,
+                Data = UnsafeByteOperations.UnsafeWrap(packed.AsMemory(0, length)),
+            }
             : null;
     }
 

@@ -10,12 +10,15 @@ namespace TiKvActors.Actors;
 internal static class LiveLog
 {
     /// <summary>Returns the log of an actor.</summary>
-    public static ILoggingAdapter Of(IActorContext context) => new Adapter(context.System, LogSource.Create(context, context.System));
+    public static ILoggingAdapter Of(IActorContext context) =>
+        new Adapter(context.System, LogSource.Create(context, context.System));
 
     /// <summary>Returns the log of a class that is no actor.</summary>
-    public static ILoggingAdapter Of(ActorSystem system, Type source) => new Adapter(system, LogSource.Create(source, system));
+    public static ILoggingAdapter Of(ActorSystem system, Type source) =>
+        new Adapter(system, LogSource.Create(source, system));
 
-    private sealed class Adapter(ActorSystem system, LogSource source) : LoggingAdapterBase(system.Settings.LogFormatter)
+    private sealed class Adapter(ActorSystem system, LogSource source)
+        : LoggingAdapterBase(system.Settings.LogFormatter)
     {
         private readonly LoggingBus _bus = system.EventStream;
 
@@ -27,12 +30,15 @@ internal static class LiveLog
 
         public override bool IsErrorEnabled => _bus.LogLevel <= LogLevel.ErrorLevel;
 
-        protected override void NotifyLog(LogLevel logLevel, object message, Exception? cause = null) => _bus.Publish(logLevel switch
-        {
-            LogLevel.DebugLevel => new Debug(cause, source.Source, source.Type, message),
-            LogLevel.InfoLevel => new Info(cause, source.Source, source.Type, message),
-            LogLevel.WarningLevel => new Warning(cause, source.Source, source.Type, message),
-            _ => new Error(cause, source.Source, source.Type, message),
-        });
+        protected override void NotifyLog(LogLevel logLevel, object message, Exception? cause = null) =>
+            _bus.Publish(
+                logLevel switch
+                {
+                    LogLevel.DebugLevel => new Debug(cause, source.Source, source.Type, message),
+                    LogLevel.InfoLevel => new Info(cause, source.Source, source.Type, message),
+                    LogLevel.WarningLevel => new Warning(cause, source.Source, source.Type, message),
+                    _ => new Error(cause, source.Source, source.Type, message),
+                }
+            );
     }
 }

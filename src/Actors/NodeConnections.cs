@@ -105,7 +105,8 @@ internal sealed class NodeConnections : IExtension
                     connections.MarkUnreachable(HostAndPort(error.RemoteAddress));
                     if (_failures.Count == MaxUnreachable)
                         _failures.Clear();
-                    var failures = _failures[error.RemoteAddress] = _failures.GetValueOrDefault(error.RemoteAddress) + 1;
+                    var failures = _failures[error.RemoteAddress] =
+                        _failures.GetValueOrDefault(error.RemoteAddress) + 1;
                     // During its own shutdown, the node doesn't report others that stop at the same time.
                     if (failures == FailuresToLog && CoordinatedShutdown.Get(Context.System).ShutdownReason is null)
                         _log.NodeUnreachable(HostAndPort(error.RemoteAddress), error.Cause.GetBaseException().Message);

@@ -26,18 +26,23 @@ internal sealed class NodeInstruments(string address) : IDisposable
 
     private readonly KeyValuePair<string, object?> _node = new("node", address);
 
-    public void Gauge(string name, string description, Func<double> read) => Gauge(name, description, () => [new Sample(read())]);
+    public void Gauge(string name, string description, Func<double> read) =>
+        Gauge(name, description, () => [new Sample(read())]);
 
-    public void Gauge(string name, string description, Func<IEnumerable<Sample>> read) => Add(name, description, read, isCounter: false);
+    public void Gauge(string name, string description, Func<IEnumerable<Sample>> read) =>
+        Add(name, description, read, isCounter: false);
 
     /// <summary>Publishes a value that only grows, apart from restarts. Prometheus' exporter appends <c>_total</c> to its name.</summary>
-    public void Counter(string name, string description, Func<double> read) => Counter(name, description, () => [new Sample(read())]);
+    public void Counter(string name, string description, Func<double> read) =>
+        Counter(name, description, () => [new Sample(read())]);
 
     /// <inheritdoc cref="Counter(string,string,Func{double})"/>
-    public void Counter(string name, string description, Func<IEnumerable<Sample>> read) => Add(name, description, read, isCounter: true);
+    public void Counter(string name, string description, Func<IEnumerable<Sample>> read) =>
+        Add(name, description, read, isCounter: true);
 
     /// <summary>Publishes a counter whose name in TiKV or PD doesn't end in <c>_total</c>. Only a gauge keeps such a name.</summary>
-    public void CounterWithoutSuffix(string name, string description, Func<IEnumerable<Sample>> read) => Gauge(name, description, read);
+    public void CounterWithoutSuffix(string name, string description, Func<IEnumerable<Sample>> read) =>
+        Gauge(name, description, read);
 
     public void Dispose()
     {

@@ -24,9 +24,11 @@ internal static class NodePaths
     public const string ShardMovesName = "tikv-sharding";
 
     /// <summary>Returns the path of an actor of another node, which has the same system name and protocol as this one.</summary>
-    public static string UserActor(ActorSystem system, string address, string name) => $"{Root(system, address)}/user/tikv/{name}";
+    public static string UserActor(ActorSystem system, string address, string name) =>
+        $"{Root(system, address)}/user/tikv/{name}";
 
-    public static string Membership(ActorSystem system, string address) => $"{Root(system, address)}/system/{MembershipName}";
+    public static string Membership(ActorSystem system, string address) =>
+        $"{Root(system, address)}/system/{MembershipName}";
 
     public static string Pd(ActorSystem system, string address) => UserActor(system, address, "pd");
 

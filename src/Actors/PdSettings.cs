@@ -14,7 +14,8 @@ internal sealed record PdSettings(
     TimestampOracleConfig Timestamps,
     TimeSpan ReleaseTimeout,
     TimeSpan RestartBackoff,
-    TimeSpan RestartBackoffMax)
+    TimeSpan RestartBackoffMax
+)
 {
     /// <summary>The id under which PD persists its events.</summary>
     public const string PersistenceId = "pd";

@@ -33,18 +33,29 @@ internal static class PdSingleton
     public static string ManagerName(string site) => site.Length == 0 ? "pd-singleton" : "pd-singleton-site";
 
     /// <param name="release">Tells the singleton to hand over to its successor.</param>
-    public static Props Manager(ActorSystem system, string site, Props singleton, object release) => ClusterSingletonManager.Props(
-        singleton, release,
-        ClusterSingletonManagerSettings.Create(system)
-            .WithRole(RoleOf(site)).WithSingletonName(SingletonName).WithRemovalMargin(_removalMargin));
+    public static Props Manager(ActorSystem system, string site, Props singleton, object release) =>
+        ClusterSingletonManager.Props(
+            singleton,
+            release,
+            ClusterSingletonManagerSettings
+                .Create(system)
+                .WithRole(RoleOf(site))
+                .WithSingletonName(SingletonName)
+                .WithRemovalMargin(_removalMargin)
+        );
 
-    public static Props Proxy(ActorSystem system, string site) => ClusterSingletonProxy.Props(
-        $"/user/tikv/{ManagerName(site)}",
-        ClusterSingletonProxySettings.Create(system).WithRole(RoleOf(site)).WithSingletonName(SingletonName));
+    public static Props Proxy(ActorSystem system, string site) =>
+        ClusterSingletonProxy.Props(
+            $"/user/tikv/{ManagerName(site)}",
+            ClusterSingletonProxySettings.Create(system).WithRole(RoleOf(site)).WithSingletonName(SingletonName)
+        );
 
     /// <summary>Returns the node on which a site's singleton runs or is about to start; null if there is none.</summary>
     public static Member? NodeOf(string site, ClusterEvent.CurrentClusterState state) =>
-        state.Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(RoleOf(site))).Order(Member.AgeOrdering).FirstOrDefault();
+        state
+            .Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(RoleOf(site)))
+            .Order(Member.AgeOrdering)
+            .FirstOrDefault();
 
     /// <summary>Returns whether this is the path of PD on any node.</summary>
     public static bool IsPdPath(ActorPath path) =>

@@ -15,17 +15,29 @@ internal static class RegionLogging
     public static void RegionInfo(this ILoggingAdapter log, string format, ulong regionId, params object?[] values) =>
         log.Info(FormatFor(regionId, format), ValuesFor(regionId, values));
 
-    public static void RegionWarning(this ILoggingAdapter log, string format, ulong regionId, params object?[] values) =>
-        log.Warning(FormatFor(regionId, format), ValuesFor(regionId, values));
+    public static void RegionWarning(
+        this ILoggingAdapter log,
+        string format,
+        ulong regionId,
+        params object?[] values
+    ) => log.Warning(FormatFor(regionId, format), ValuesFor(regionId, values));
 
     public static void RegionError(this ILoggingAdapter log, string format, ulong regionId, params object?[] values) =>
         log.Error(FormatFor(regionId, format), ValuesFor(regionId, values));
 
-    public static void RegionError(this ILoggingAdapter log, Exception cause, string format, ulong regionId, params object?[] values) =>
-        log.Error(cause, FormatFor(regionId, format), ValuesFor(regionId, values));
+    public static void RegionError(
+        this ILoggingAdapter log,
+        Exception cause,
+        string format,
+        ulong regionId,
+        params object?[] values
+    ) => log.Error(cause, FormatFor(regionId, format), ValuesFor(regionId, values));
 
     private static string FormatFor(ulong regionId, string format) =>
-        regionId == MetaRegion.Id ? format.Replace("Region {RegionId}", "The meta group", StringComparison.Ordinal) : format;
+        regionId == MetaRegion.Id
+            ? format.Replace("Region {RegionId}", "The meta group", StringComparison.Ordinal)
+            : format;
 
-    private static object[] ValuesFor(ulong regionId, object?[] values) => (regionId == MetaRegion.Id ? values : [regionId, .. values])!;
+    private static object[] ValuesFor(ulong regionId, object?[] values) =>
+        (regionId == MetaRegion.Id ? values : [regionId, .. values])!;
 }

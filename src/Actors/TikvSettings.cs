@@ -78,7 +78,8 @@ public sealed partial record TikvSettings
     /// Returns the embedded reference.conf of this and all lower layers. An actor system that runs a node needs it as a fallback.
     /// </summary>
     public static Config Reference() =>
-        ConfigurationFactory.FromResource("TiKvActors.Actors.reference.conf", typeof(TikvSettings).Assembly)
+        ConfigurationFactory
+            .FromResource("TiKvActors.Actors.reference.conf", typeof(TikvSettings).Assembly)
             .WithFallback(StorageHocon.Reference())
             .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference))
             .WithFallback(ClusterSharding.DefaultConfig())
@@ -99,14 +100,18 @@ public sealed partial record TikvSettings
         var budget = ResourceBudget.From(system);
         if (pd.ReadBoolean("enabled") && meta.Members.Count == 0)
             throw new ArgumentException(
-                "tikv.meta.members is empty: a node that runs PD needs a meta group, of which it can be the only member");
+                "tikv.meta.members is empty: a node that runs PD needs a meta group, of which it can be the only member"
+            );
         APIVersion? apiVersion = pd.GetString("api-version") is { Length: > 0 } mode ? ParseApiVersion(mode) : null;
         return new TikvSettings
         {
-            DataDirectory = config.GetString("data-directory") is var directory
+            DataDirectory =
+                config.GetString("data-directory") is var directory
                 && (directory.Length > 0 || !config.ReadBoolean("store.enabled"))
-                ? directory
-                : throw new ArgumentException("tikv.data-directory is not set: a node needs a directory for its store"),
+                    ? directory
+                    : throw new ArgumentException(
+                        "tikv.data-directory is not set: a node needs a directory for its store"
+                    ),
             PdEnabled = pd.ReadBoolean("enabled"),
             StoreEnabled = config.ReadBoolean("store.enabled"),
             PdEndpoint = NetworkAddress.Normalize(pd.GetString("endpoint")),
@@ -132,7 +137,8 @@ public sealed partial record TikvSettings
                 ReadTimestamps(pd),
                 Positive(pd, "release-timeout"),
                 Positive(pd, "restart-backoff"),
-                Positive(pd, "restart-backoff-max"))
+                Positive(pd, "restart-backoff-max")
+            )
             {
                 ScheduleInterval = Positive(pd, "schedule-interval"),
                 Etcd = ReadEtcd(pd),
@@ -148,28 +154,41 @@ public sealed partial record TikvSettings
                 Count(store, "scan-readers"),
                 Positive(store, "peer-restart-backoff"),
                 Positive(store, "peer-restart-backoff-max"),
-                Positive(store, "engine-restart-backoff"))
+                Positive(store, "engine-restart-backoff")
+            )
             {
                 Labels = ReadLabels(config),
                 HibernateCheckInterval = Positive(region, "hibernate-check-interval"),
                 SafeTsInterval = Positive(store, "safe-ts-interval"),
                 ApplyGatherTime = NotNegative(store, "apply-gather-time"),
             },
-            Collector = new CollectorSettings(Count(config, "gc.records-per-second"), Positive(config, "gc.lock-check-interval")),
+            Collector = new CollectorSettings(
+                Count(config, "gc.records-per-second"),
+                Positive(config, "gc.lock-check-interval")
+            ),
             HandOverTimeout = NotNegative(store, "hand-over-timeout"),
             Disk = new DiskSettings(
                 config.ReadByteSize("disk.reserve") is { } reserve and > 0
                     ? reserve
                     : throw Invalid("disk.reserve", config.GetString("disk.reserve"), "a positive size"),
                 Positive(config, "disk.check-interval"),
-                Positive(config, "disk.reclaim-interval")),
+                Positive(config, "disk.reclaim-interval")
+            ),
             Link = new LinkSettings(
-                Bytes(config, "link.batch-size"), Count(config, "link.max-waiting"), config.ReadBoolean("link.compress")),
+                Bytes(config, "link.batch-size"),
+                Count(config, "link.max-waiting"),
+                config.ReadBoolean("link.compress")
+            ),
             Peer = ReadPeer(region, raft, tick) with { LockMemory = new MemoryQuota(budget.LockBytes) },
             Snapshot = new SnapshotSettings(
-                Count(config, "snapshot.max-receiving"), Positive(config, "snapshot.chunk-timeout"), ReadSnapshotRate(config)),
+                Count(config, "snapshot.max-receiving"),
+                Positive(config, "snapshot.chunk-timeout"),
+                ReadSnapshotRate(config)
+            ),
             RequestMonitor = new RequestMonitorSettings(
-                NotNegative(config, "monitoring.slow-threshold"), Ratio(config, "monitoring.trace-sample-ratio")),
+                NotNegative(config, "monitoring.slow-threshold"),
+                Ratio(config, "monitoring.trace-sample-ratio")
+            ),
             Gateway = new GatewaySettings(
                 Count(config, "gateway.max-requests"),
                 SizeOrAuto(config, "gateway.max-requests-size", budget.RequestBytes),
@@ -177,7 +196,8 @@ public sealed partial record TikvSettings
                 Bytes(config, "gateway.batch-response-size"),
                 Bytes(config, "gateway.max-response-size"),
                 Positive(config, "gateway.default-deadline"),
-                Positive(config, "gateway.attempt-timeout"))
+                Positive(config, "gateway.attempt-timeout")
+            )
             {
                 MaxResponsesBytes = SizeOrAuto(config, "gateway.max-responses-size", budget.ResponseBytes),
             },
@@ -193,9 +213,14 @@ public sealed partial record TikvSettings
         var calls = new MetaCallSettings(
             Positive(config, "meta.call-deadline"),
             Positive(config, "meta.attempt-timeout"),
-            Positive(config, "meta.retry-backoff"));
+            Positive(config, "meta.retry-backoff")
+        );
         return new MetaSettings(
-            ReadMembers(config), calls, config.GetString("data-directory"), Positive(config, "meta.member-check-interval"));
+            ReadMembers(config),
+            calls,
+            config.GetString("data-directory"),
+            Positive(config, "meta.member-check-interval")
+        );
     }
 
     /// <summary>Reads only <c>tikv.cluster</c>.</summary>
@@ -209,7 +234,8 @@ public sealed partial record TikvSettings
             Positive(config, "cluster.answer-timeout"),
             Positive(config, "cluster.join-timeout"),
             Positive(config, "cluster.forgotten-timeout"),
-            Positive(config, "cluster.quarantine-timeout"));
+            Positive(config, "cluster.quarantine-timeout")
+        );
     }
 
     /// <summary>Reads only <c>tikv.sharding</c>, for a system that may have no store.</summary>
@@ -222,17 +248,21 @@ public sealed partial record TikvSettings
             Positive(config, "sharding.retry-interval"),
             Positive(config, "sharding.move-timeout"),
             Count(config, "sharding.max-moving"),
-            NotNegative(config, "sharding.passivate-idle-after"));
+            NotNegative(config, "sharding.passivate-idle-after")
+        );
     }
 
     /// <exception cref="ArgumentException">The text is none of the three modes.</exception>
-    public static APIVersion ParseApiVersion(string text) => text switch
-    {
-        "v2" => APIVersion.V2,
-        "v1" => APIVersion.V1,
-        "v1ttl" => APIVersion.V1Ttl,
-        _ => throw new ArgumentException($"tikv.pd.api-version = \"{text}\" is unknown: it must be v2, v1 or v1ttl"),
-    };
+    public static APIVersion ParseApiVersion(string text) =>
+        text switch
+        {
+            "v2" => APIVersion.V2,
+            "v1" => APIVersion.V1,
+            "v1ttl" => APIVersion.V1Ttl,
+            _ => throw new ArgumentException(
+                $"tikv.pd.api-version = \"{text}\" is unknown: it must be v2, v1 or v1ttl"
+            ),
+        };
 
     private static SchedulingConfig ReadScheduling(Config pd)
     {
@@ -270,23 +300,28 @@ public sealed partial record TikvSettings
         var unknown = names.FirstOrDefault(n => !SchedulerTable.Initial.Contains(n));
         return unknown is null
             ? [.. names]
-            : throw new ArgumentException($"tikv.pd.schedulers has {unknown}: use {string.Join(", ", SchedulerTable.Initial)}");
+            : throw new ArgumentException(
+                $"tikv.pd.schedulers has {unknown}: use {string.Join(", ", SchedulerTable.Initial)}"
+            );
     }
 
-    private static SplitSettings ReadSplit(Config region) => new()
-    {
-        Bytes = Bytes(region, "split-size"),
-        Rows = Count(region, "split-keys"),
-        ReadsPerSecond = Count(region, "split-qps"),
-        ReadBytesPerSecond = Bytes(region, "split-bytes"),
-        ScanTimePerSecond = Positive(region, "split-scan-time"),
-    };
+    private static SplitSettings ReadSplit(Config region) =>
+        new()
+        {
+            Bytes = Bytes(region, "split-size"),
+            Rows = Count(region, "split-keys"),
+            ReadsPerSecond = Count(region, "split-qps"),
+            ReadBytesPerSecond = Bytes(region, "split-bytes"),
+            ScanTimePerSecond = Positive(region, "split-scan-time"),
+        };
 
     /// <summary>
     /// Snapshots delay clients mostly by the CPU time that they take, so the default depends on the number of cores (bench/README.md).
     /// </summary>
     private static int ReadSnapshotRate(Config config) =>
-        NotNegativeBytes(config, "snapshot.max-rate") is > 0 and var rate ? rate : Environment.ProcessorCount * (2 << 20);
+        NotNegativeBytes(config, "snapshot.max-rate") is > 0 and var rate
+            ? rate
+            : Environment.ProcessorCount * (2 << 20);
 
     private static PeerConfig ReadPeer(Config region, Config raft, TimeSpan tick)
     {
@@ -321,8 +356,10 @@ public sealed partial record TikvSettings
             IdleCompactionTicks = Ticks(region, "idle-compaction-interval", tick),
             IdleLogEntries = (ulong)Count(region, "idle-log-entries"),
             UndeterminedAfterTicks = Ticks(region, "undetermined-after", tick),
-            HibernateAfterTicks = NotNegative(region, "hibernate-after") is var after && after > TimeSpan.Zero
-                ? Ticks(region, "hibernate-after", tick) : 0,
+            HibernateAfterTicks =
+                NotNegative(region, "hibernate-after") is var after && after > TimeSpan.Zero
+                    ? Ticks(region, "hibernate-after", tick)
+                    : 0,
             LockWaitLimit = Positive(region, "max-lock-wait"),
             // In-memory locks are persisted in one entry, so together they must fit into it.
             MaxLockBytes = Math.Min(NotNegativeBytes(region, "max-lock-memory"), maxEntry),
@@ -334,9 +371,10 @@ public sealed partial record TikvSettings
         };
     }
 
-    private static EtcdConfig ReadEtcd(Config pd) => Bytes(pd, "etcd.quota") is var quota && quota <= EtcdConfig.MaxQuotaBytes
-        ? new EtcdConfig(quota, Bytes(pd, "etcd.history-size"))
-        : throw Invalid("etcd.quota", pd.GetString("etcd.quota"), $"at most {EtcdConfig.MaxQuotaBytes >> 20} MiB");
+    private static EtcdConfig ReadEtcd(Config pd) =>
+        Bytes(pd, "etcd.quota") is var quota && quota <= EtcdConfig.MaxQuotaBytes
+            ? new EtcdConfig(quota, Bytes(pd, "etcd.history-size"))
+            : throw Invalid("etcd.quota", pd.GetString("etcd.quota"), $"at most {EtcdConfig.MaxQuotaBytes >> 20} MiB");
 
     private static TimestampOracleConfig ReadTimestamps(Config pd)
     {
@@ -344,14 +382,20 @@ public sealed partial record TikvSettings
         return new TimestampOracleConfig(
             Positive(pd, "tso.window"),
             Positive(pd, "tso.lease"),
-            drift is >= 0 and < 1 ? drift : throw Invalid("pd.tso.clock-drift-bound", drift, "at least 0 and less than 1"),
-            Count(pd, "tso.max-waiting"));
+            drift is >= 0 and < 1
+                ? drift
+                : throw Invalid("pd.tso.clock-drift-bound", drift, "at least 0 and less than 1"),
+            Count(pd, "tso.max-waiting")
+        );
     }
 
     private static IReadOnlyList<MetaMember> ReadMembers(Config config)
     {
         var members = config.GetStringList("meta.members").Select(ParseMember).ToList();
-        if (members.DistinctBy(m => m.Id).Count() < members.Count || members.DistinctBy(m => m.Address).Count() < members.Count)
+        if (
+            members.DistinctBy(m => m.Id).Count() < members.Count
+            || members.DistinctBy(m => m.Address).Count() < members.Count
+        )
             throw Invalid("meta.members", string.Join(", ", members), "a list without duplicate ids and addresses");
         return members;
     }
@@ -359,8 +403,12 @@ public sealed partial record TikvSettings
     private static MetaMember ParseMember(string text)
     {
         var at = text.IndexOf('@', StringComparison.Ordinal);
-        if (at < 1 || at + 1 == text.Length
-            || !ulong.TryParse(text.AsSpan(0, at), NumberStyles.None, CultureInfo.InvariantCulture, out var id) || id == 0)
+        if (
+            at < 1
+            || at + 1 == text.Length
+            || !ulong.TryParse(text.AsSpan(0, at), NumberStyles.None, CultureInfo.InvariantCulture, out var id)
+            || id == 0
+        )
         {
             throw Invalid("meta.members", text, "of the form 1@host:port, with an id above 0");
         }
@@ -372,18 +420,24 @@ public sealed partial record TikvSettings
     {
         var labels = config.GetStringList("store.labels").Select(ParseLabel).ToList();
         if (labels.DistinctBy(l => l.Key).Count() < labels.Count)
-            throw Invalid("store.labels", string.Join(", ", labels.Select(l => l.Key)), "a list without duplicate keys");
+            throw Invalid(
+                "store.labels",
+                string.Join(", ", labels.Select(l => l.Key)),
+                "a list without duplicate keys"
+            );
         return labels;
     }
 
-    private static StoreLabel ParseLabel(string text) => LabelForm().Match(text) is { Success: true } label
-        ? new StoreLabel { Key = label.Groups[1].Value, Value = label.Groups[2].Value }
-        : throw Invalid("store.labels", text, "of the form zone=z1, with only letters, digits and -_./");
+    private static StoreLabel ParseLabel(string text) =>
+        LabelForm().Match(text) is { Success: true } label
+            ? new StoreLabel { Key = label.Groups[1].Value, Value = label.Groups[2].Value }
+            : throw Invalid("store.labels", text, "of the form zone=z1, with only letters, digits and -_./");
 
     [GeneratedRegex(@"^([A-Za-z0-9][-A-Za-z0-9_./]*)=([-A-Za-z0-9_./]+)$")]
     private static partial Regex LabelForm();
 
-    private static int Ticks(Config config, string key, TimeSpan tick) => Math.Max(1, (int)(Positive(config, key) / tick));
+    private static int Ticks(Config config, string key, TimeSpan tick) =>
+        Math.Max(1, (int)(Positive(config, key) / tick));
 
     private static int Count(Config config, string key)
     {
@@ -392,7 +446,8 @@ public sealed partial record TikvSettings
     }
 
     private static double Ratio(Config config, string key) =>
-        double.TryParse(config.GetString(key), NumberStyles.Float, CultureInfo.InvariantCulture, out var ratio) && ratio is >= 0 and <= 1
+        double.TryParse(config.GetString(key), NumberStyles.Float, CultureInfo.InvariantCulture, out var ratio)
+        && ratio is >= 0 and <= 1
             ? ratio
             : throw Invalid(key, config.GetString(key), "a number from 0 to 1");
 
@@ -427,17 +482,32 @@ public sealed partial record TikvSettings
 /// </param>
 /// <param name="DataDirectory">Empty on a system without a store.</param>
 internal sealed record MetaSettings(
-    IReadOnlyList<MetaMember> Members, MetaCallSettings Calls, string DataDirectory, TimeSpan MemberCheckInterval);
+    IReadOnlyList<MetaMember> Members,
+    MetaCallSettings Calls,
+    string DataDirectory,
+    TimeSpan MemberCheckInterval
+);
 
 internal sealed record LinkSettings(int BatchBytes, int MaxWaiting, bool Compresses);
 
 /// <param name="PassivateIdleAfter">Zero if idle entities are never stopped.</param>
 internal sealed record ShardingSettings(
-    TimeSpan LeaderTimeout, TimeSpan RetryInterval, TimeSpan MoveTimeout, int MaxMoving, TimeSpan PassivateIdleAfter);
+    TimeSpan LeaderTimeout,
+    TimeSpan RetryInterval,
+    TimeSpan MoveTimeout,
+    int MaxMoving,
+    TimeSpan PassivateIdleAfter
+);
 
 internal sealed record GatewaySettings(
-    int MaxRequests, long MaxRequestsBytes, int MaxRoutedRequests, int BatchResponseBytes,
-    int MaxResponseBytes, TimeSpan DefaultDeadline, TimeSpan AttemptTimeout)
+    int MaxRequests,
+    long MaxRequestsBytes,
+    int MaxRoutedRequests,
+    int BatchResponseBytes,
+    int MaxResponseBytes,
+    TimeSpan DefaultDeadline,
+    TimeSpan AttemptTimeout
+)
 {
     /// <summary>The limit of all responses that are being built or sent.</summary>
     public long MaxResponsesBytes { get; init; }

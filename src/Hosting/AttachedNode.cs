@@ -24,19 +24,32 @@ internal static class AttachedNode
         var resolver = system.Settings.Setup.Get<DependencyResolverSetup>();
         var services = resolver.HasValue ? resolver.Value.DependencyResolver.GetService<IServiceProvider>() : null;
         var recipe = system.Settings.Setup.Get<Recipe>();
-        return (recipe.HasValue && services is not null ? recipe.Value.NodeOf(system, services) : services?.GetService<TikvService>())
+        return (
+            recipe.HasValue && services is not null
+                ? recipe.Value.NodeOf(system, services)
+                : services?.GetService<TikvService>()
+        )
             ?? throw new InvalidOperationException(
-                $"the application of the actor system \"{system.Name}\" has no node: call WithTikv or AddTiKvActors");
+                $"the application of the actor system \"{system.Name}\" has no node: call WithTikv or AddTiKvActors"
+            );
     }
 
-    private static TikvService Start(ActorSystem system, IServiceProvider services, TikvNodeOptions options, MemberSetup? member)
+    private static TikvService Start(
+        ActorSystem system,
+        IServiceProvider services,
+        TikvNodeOptions options,
+        MemberSetup? member
+    )
     {
         if (services.GetService<TikvService>() is not null)
             throw new ConfigurationException(SecondNode);
         var lifetime = services.GetService<IHostApplicationLifetime>();
         var node = new TikvService(
-            options, services.GetService<ILoggerFactory>() ?? NullLoggerFactory.Instance, lifetime,
-            member is null ? null : () => member.StartAsync(system));
+            options,
+            services.GetService<ILoggerFactory>() ?? NullLoggerFactory.Instance,
+            lifetime,
+            member is null ? null : () => member.StartAsync(system)
+        );
         // No service can be added any more. This event is the only other way to make the host wait for the node.
         lifetime?.ApplicationStopped.Register(new NodeLifecycle(node).Dispose);
         // The event never comes if the host fails to start, or is disposed of without being stopped.

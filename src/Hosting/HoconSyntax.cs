@@ -34,8 +34,11 @@ internal static partial class HoconSyntax
     /// Matches whole strings and comments, so that brackets in them don't count; brackets; and a quote that doesn't begin a
     /// complete string.
     /// </summary>
-    [GeneratedRegex("""
-        \"{3}.*?\"{3}|"(?:\\.|[^"\\\n])*"|(?:\#|//)[^\n]*|[{}\[\]"]
-        """, RegexOptions.Singleline | RegexOptions.IgnorePatternWhitespace)]
+    [GeneratedRegex(
+        """
+            \"{3}.*?\"{3}|"(?:\\.|[^"\\\n])*"|(?:\#|//)[^\n]*|[{}\[\]"]
+            """,
+        RegexOptions.Singleline | RegexOptions.IgnorePatternWhitespace
+    )]
     private static partial Regex Tokens();
 }

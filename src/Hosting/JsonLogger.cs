@@ -19,7 +19,10 @@ internal sealed class JsonLogger : MinimalLogger
     private const string FormatKey = "tikv.monitoring.log-format";
     private const string Tcp = "akka.remote.dot-netty.tcp";
 
-    private static readonly JsonWriterOptions _options = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
+    private static readonly JsonWriterOptions _options = new()
+    {
+        Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+    };
 
     /// <summary>The node whose actor system this thread is creating. Akka passes no arguments to the constructor.</summary>
     [ThreadStatic]
@@ -29,16 +32,21 @@ internal sealed class JsonLogger : MinimalLogger
 
     /// <summary>The setting with which Akka uses this class.</summary>
     public static Config AkkaConfig { get; } =
-        ConfigurationFactory.ParseString($"akka.stdout-logger-class = \"{typeof(JsonLogger).FullName}, TiKvActors.Hosting\"");
+        ConfigurationFactory.ParseString(
+            $"akka.stdout-logger-class = \"{typeof(JsonLogger).FullName}, TiKvActors.Hosting\""
+        );
 
     /// <summary>Returns whether a configuration asks for JSON.</summary>
     /// <exception cref="ConfigurationException">The format is unknown.</exception>
-    public static bool IsChosenIn(Config config) => config.GetString(FormatKey, "text") switch
-    {
-        "text" => false,
-        "json" => true,
-        var other => throw new ConfigurationException($"{FormatKey} = {other} is not allowed, it must be text or json"),
-    };
+    public static bool IsChosenIn(Config config) =>
+        config.GetString(FormatKey, "text") switch
+        {
+            "text" => false,
+            "json" => true,
+            var other => throw new ConfigurationException(
+                $"{FormatKey} = {other} is not allowed, it must be text or json"
+            ),
+        };
 
     /// <summary>Creates an actor system that prints its log in the format that its configuration names.</summary>
     /// <inheritdoc cref="IsChosenIn" path="/exception"/>
@@ -47,8 +55,11 @@ internal sealed class JsonLogger : MinimalLogger
         if (!IsChosenIn(config))
             return create(config);
         _starting = NetworkAddress.Join(
-            config.GetString($"{Tcp}.public-hostname", "") is { Length: > 0 } host ? host : config.GetString($"{Tcp}.hostname", ""),
-            config.GetInt($"{Tcp}.public-port") is > 0 and var port ? port : config.GetInt($"{Tcp}.port"));
+            config.GetString($"{Tcp}.public-hostname", "") is { Length: > 0 } host
+                ? host
+                : config.GetString($"{Tcp}.hostname", ""),
+            config.GetInt($"{Tcp}.public-port") is > 0 and var port ? port : config.GetInt($"{Tcp}.port")
+        );
         try
         {
             return create(AkkaConfig.WithFallback(config));
@@ -84,7 +95,10 @@ internal sealed class JsonLogger : MinimalLogger
         using (var json = new Utf8JsonWriter(line, _options))
         {
             json.WriteStartObject();
-            json.WriteString("time", entry.Timestamp.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture));
+            json.WriteString(
+                "time",
+                entry.Timestamp.ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture)
+            );
             json.WriteString("level", entry.LogLevel().StringFor().ToLowerInvariant());
             json.WriteString("node", node);
             json.WriteString("source", entry.LogSource);
@@ -101,7 +115,10 @@ internal sealed class JsonLogger : MinimalLogger
     private static void WriteProperties(Utf8JsonWriter json, LogEvent entry)
     {
         // Akka's own templates number their arguments.
-        if (!entry.TryGetProperties(out var all) || all!.Where(p => !p.Key.All(char.IsAsciiDigit)).ToList() is not { Count: > 0 } named)
+        if (
+            !entry.TryGetProperties(out var all)
+            || all!.Where(p => !p.Key.All(char.IsAsciiDigit)).ToList() is not { Count: > 0 } named
+        )
             return;
         json.WriteStartObject("properties");
         foreach (var (name, value) in named)

@@ -22,13 +22,25 @@ internal static partial class LogMessages
     public static partial void NodeLeft(this ILogger log);
 
     public static void SessionsNotStarted(this ILoggingAdapter log, Exception cause) =>
-        log.Error(cause, "TKA801 Cannot start transaction sessions, so this node offers none until it restarts: {Reason}", cause.Message);
+        log.Error(
+            cause,
+            "TKA801 Cannot start transaction sessions, so this node offers none until it restarts: {Reason}",
+            cause.Message
+        );
 
-    public static void SessionsRolledBack(this ILoggingAdapter log, int sessionCount, TimeSpan timeout) => log.Warning(
-        "TKA802 Rolling back {SessionCount} transaction sessions that did not end within {TimeoutSeconds} s, because this node is stopping",
-        sessionCount, timeout.TotalSeconds);
+    public static void SessionsRolledBack(this ILoggingAdapter log, int sessionCount, TimeSpan timeout) =>
+        log.Warning(
+            "TKA802 Rolling back {SessionCount} transaction sessions that did not end within {TimeoutSeconds} s, because this node is stopping",
+            sessionCount,
+            timeout.TotalSeconds
+        );
 
     public static void RequestFailed(this ILoggingAdapter log, string request, string sessionId, Exception cause) =>
         log.Error(
-            cause, "TKA803 {Request} of transaction session {SessionId} failed unexpectedly: {Reason}", request, sessionId, cause.Message);
+            cause,
+            "TKA803 {Request} of transaction session {SessionId} failed unexpectedly: {Reason}",
+            request,
+            sessionId,
+            cause.Message
+        );
 }

@@ -19,7 +19,6 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
         // These keep messages from creating objects of any type.
         "akka.actor.serializers",
         "akka.actor.serialization-settings",
-
         // The node has read these already, so it would show the later values and ignore them.
         "tikv.access",
         "tikv.allow-plaintext",
@@ -27,7 +26,6 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
         "tikv.data-directory",
         "tikv.grpc",
         "tikv.tls",
-
         // Akka.Hosting's methods for remoting and clustering change these, and the cluster relies on them.
         "akka.remote.dot-netty.tcp.hostname",
         "akka.remote.dot-netty.tcp.port",
@@ -43,12 +41,17 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
         if (builder.Configuration.HasValue && builder.Configuration.Value.GetValue("tikv") is { } earlier)
             options.UseConfig(Only("tikv", earlier));
 #pragma warning disable VSTHRD002 // The builder can't await. Only the lookup of a host name waits.
-        var plan = NodePlan.Of(NodeNames.WithAddressFamilyAsync(options.ToCheckedConfig()).GetAwaiter().GetResult(), options.Setups);
+        var plan = NodePlan.Of(
+            NodeNames.WithAddressFamilyAsync(options.ToCheckedConfig()).GetAwaiter().GetResult(),
+            options.Setups
+        );
 #pragma warning restore VSTHRD002
         builder.AddHocon(plan.Config, HoconAddMode.Prepend).WithActorRefProvider(ProviderSelection.Cluster.Instance);
         foreach (var setup in plan.Setups)
             builder.AddSetup(setup);
-        builder.AddSetup(new LogLevelGuard(_ => "the node runs in the actor system of an application, which sets the level itself"));
+        builder.AddSetup(
+            new LogLevelGuard(_ => "the node runs in the actor system of an application, which sets the level itself")
+        );
         var serializers = AddSerializerCheck(builder, plan.Config);
         if (!builder.Setups.OfType<LogFilterSetup>().Any())
             builder.AddSetup(RemotingLog.WithoutLostConnections);
@@ -59,7 +62,10 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
     public Task<TikvHost> StartAsync(ActorSystem system)
     {
         CheckUnchanged(plan.Config, system);
-        if (serializers is not null && !ReferenceEquals(system.Settings.Setup.Get<SerializationSetup>().Value, serializers))
+        if (
+            serializers is not null
+            && !ReferenceEquals(system.Settings.Setup.Get<SerializationSetup>().Value, serializers)
+        )
             throw new ConfigurationException(NodePlan.OneSerializationSetup);
         return TikvHost.StartInAsync(system, plan);
     }
@@ -92,13 +98,16 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
             if (actual != needed)
                 throw new ConfigurationException(
                     $"a call after WithTikvMembership has changed {key} from \"{needed}\" to \"{actual}\": "
-                        + $"move that call before WithTikvMembership, and set the node's address and roles in {nameof(TikvNodeOptions)}");
+                        + $"move that call before WithTikvMembership, and set the node's address and roles in {nameof(TikvNodeOptions)}"
+                );
         }
     }
 
-    private static bool IsIn(string section, string key) => key == section || key.StartsWith($"{section}.", StringComparison.Ordinal);
+    private static bool IsIn(string section, string key) =>
+        key == section || key.StartsWith($"{section}.", StringComparison.Ordinal);
 
-    private static string? TextOf(HoconValue value) => value.IsArray() ? string.Join(", ", value.GetStringList()) : value.GetString();
+    private static string? TextOf(HoconValue value) =>
+        value.IsArray() ? string.Join(", ", value.GetStringList()) : value.GetString();
 
     private static Config Only(string key, HoconValue value)
     {

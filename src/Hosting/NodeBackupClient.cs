@@ -21,7 +21,11 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
     }
 
     public async Task<StoredBackup> CreateAsync(
-        BackupScheduleSpec spec, string name, Action<BackupRunProgress> report, CancellationToken cancellationToken)
+        BackupScheduleSpec spec,
+        string name,
+        Action<BackupRunProgress> report,
+        CancellationToken cancellationToken
+    )
     {
         var options = new BackupOptions
         {
@@ -34,7 +38,9 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
         using var location = BackupLocation.Open(spec.Location);
         var client = createClient();
         await using (client.ConfigureAwait(false))
-            return Describe(await client.Backups.CreateAsync(location, options, cancellationToken).ConfigureAwait(false));
+            return Describe(
+                await client.Backups.CreateAsync(location, options, cancellationToken).ConfigureAwait(false)
+            );
     }
 
     public async Task DeleteAsync(string location, string name, CancellationToken cancellationToken)
@@ -49,7 +55,9 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
         using var location = BackupLocation.Open(feed.Spec.Location);
         var client = createClient();
         await using (client.ConfigureAwait(false))
-            await new LogJob(new BulkClient(client), location, feed, key, report).RunAsync(cancellationToken).ConfigureAwait(false);
+            await new LogJob(new BulkClient(client), location, feed, key, report)
+                .RunAsync(cancellationToken)
+                .ConfigureAwait(false);
     }
 
     public async Task FinishImportAsync(Import import, CancellationToken cancellationToken)
@@ -60,16 +68,32 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
     }
 
     private static BackupKey? ReadKey(string file, string variable) =>
-        file.Length > 0 ? BackupKey.FromFile(file) : variable.Length > 0 ? BackupKey.FromEnvironment(variable) : null;
+        file.Length > 0 ? BackupKey.FromFile(file)
+        : variable.Length > 0 ? BackupKey.FromEnvironment(variable)
+        : null;
 
-    private static StoredBackup Describe(BackupInfo backup) => new(
-        backup.Name, backup.State == BackupState.Complete, backup.Keys, backup.Bytes, backup.StoredBytes,
-        IsDamaged: backup.State == BackupState.Damaged, OmitsImports: backup.OmittedImports.Count > 0);
+    private static StoredBackup Describe(BackupInfo backup) =>
+        new(
+            backup.Name,
+            backup.State == BackupState.Complete,
+            backup.Keys,
+            backup.Bytes,
+            backup.StoredBytes,
+            IsDamaged: backup.State == BackupState.Damaged,
+            OmitsImports: backup.OmittedImports.Count > 0
+        );
 
     /// <summary>Passes reports on in their order, which <see cref="Progress{T}"/> would not keep.</summary>
     private sealed class ProgressRelay(Action<BackupRunProgress> report) : IProgress<TransferProgress>
     {
         public void Report(TransferProgress value) =>
-            report(new BackupRunProgress { Keys = value.Keys, Bytes = value.Bytes, TotalBytes = value.TotalBytes });
+            report(
+                new BackupRunProgress
+                {
+                    Keys = value.Keys,
+                    Bytes = value.Bytes,
+                    TotalBytes = value.TotalBytes,
+                }
+            );
     }
 }

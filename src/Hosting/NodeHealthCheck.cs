@@ -7,8 +7,10 @@ internal sealed class NodeHealthCheck(TikvService node) : IHealthCheck
 {
     public const string Name = "tikv-node";
 
-    public Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default) =>
-        CheckAsync(node, cancellationToken);
+    public Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default
+    ) => CheckAsync(node, cancellationToken);
 
     public static async Task<HealthCheckResult> CheckAsync(TikvService node, CancellationToken cancellationToken) =>
         await node.MissingAsync().WaitAsync(cancellationToken).ConfigureAwait(false) is { Length: > 0 } missing

@@ -29,21 +29,30 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
     private static readonly int[] _routineIds = [106, 201, 206, 602, 603];
 
     private readonly ILogger _own = Context.System.Settings.Setup.Get<Target>().Value.Loggers.CreateLogger(Category);
-    private readonly ILogger _akka = Context.System.Settings.Setup.Get<Target>().Value.Loggers.CreateLogger(AkkaCategory);
+    private readonly ILogger _akka = Context
+        .System.Settings.Setup.Get<Target>()
+        .Value.Loggers.CreateLogger(AkkaCategory);
     private readonly LogFilterEvaluator _filter = Context.System.Settings.LogFilter;
 
     /// <summary>Returns the settings with which an actor system logs through this class, and only what the logger wants.</summary>
     public static Config ConfigFor(ILogger log)
     {
-        var level = log.IsEnabled(LogLevel.Debug) ? "DEBUG" : log.IsEnabled(LogLevel.Information) ? "INFO" : "WARNING";
+        var level =
+            log.IsEnabled(LogLevel.Debug) ? "DEBUG"
+            : log.IsEnabled(LogLevel.Information) ? "INFO"
+            : "WARNING";
         return ConfigurationFactory.ParseString(
-            $"akka {{ loglevel = {level}, loggers = [\"{typeof(NodeLogger).AssemblyQualifiedName}\"] }}");
+            $"akka {{ loglevel = {level}, loggers = [\"{typeof(NodeLogger).AssemblyQualifiedName}\"] }}"
+        );
     }
 
     /// <summary>Returns a setup that refuses to make the log more verbose than the logger allows: it would drop the messages.</summary>
-    public static LogLevelGuard GuardFor(ILogger log) => new(level => log.IsEnabled(LevelOf(level))
-        ? null
-        : $"the node's application drops such messages. First enable the level {LevelOf(level)} for its logging category {Category}");
+    public static LogLevelGuard GuardFor(ILogger log) =>
+        new(level =>
+            log.IsEnabled(LevelOf(level))
+                ? null
+                : $"the node's application drops such messages. First enable the level {LevelOf(level)} for its logging category {Category}"
+        );
 
     protected override void OnReceive(object message)
     {
@@ -60,7 +69,10 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
         var text = entry.Message?.ToString() ?? "";
         var id = IdOf(text);
         var log = id == 0 ? _akka : _own;
-        var level = entry.LogLevel() == AkkaLevel.InfoLevel && IsRoutine(entry, id) ? LogLevel.Debug : LevelOf(entry.LogLevel());
+        var level =
+            entry.LogLevel() == AkkaLevel.InfoLevel && IsRoutine(entry, id)
+                ? LogLevel.Debug
+                : LevelOf(entry.LogLevel());
         if (!log.IsEnabled(level) || !_filter.ShouldTryKeepMessage(entry, out _))
             return;
         List<KeyValuePair<string, object?>> values = [new("LogSource", entry.LogSource)];
@@ -72,7 +84,8 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
 
     /// <summary>Returns 604 for a message that begins with TKA604, and 0 for a message of Akka.</summary>
     private static int IdOf(string text) =>
-        text.StartsWith(IdPrefix, StringComparison.Ordinal) && text.Length >= IdPrefix.Length + IdDigits
+        text.StartsWith(IdPrefix, StringComparison.Ordinal)
+        && text.Length >= IdPrefix.Length + IdDigits
         && int.TryParse(text.AsSpan(IdPrefix.Length, IdDigits), CultureInfo.InvariantCulture, out var id)
             ? id
             : 0;
@@ -81,13 +94,14 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
     private static bool IsRoutine(LogEvent entry, int id) =>
         id == 0 ? entry.LogClass?.Namespace?.Split('.')[0] == "Akka" : _routineIds.Contains(id);
 
-    private static LogLevel LevelOf(AkkaLevel level) => level switch
-    {
-        AkkaLevel.DebugLevel => LogLevel.Debug,
-        AkkaLevel.InfoLevel => LogLevel.Information,
-        AkkaLevel.WarningLevel => LogLevel.Warning,
-        _ => LogLevel.Error,
-    };
+    private static LogLevel LevelOf(AkkaLevel level) =>
+        level switch
+        {
+            AkkaLevel.DebugLevel => LogLevel.Debug,
+            AkkaLevel.InfoLevel => LogLevel.Information,
+            AkkaLevel.WarningLevel => LogLevel.Warning,
+            _ => LogLevel.Error,
+        };
 
     /// <summary>Passes the loggers to the actor system.</summary>
     public sealed class Target(ILoggerFactory loggers) : Setup

@@ -23,20 +23,31 @@ internal static class NodeNames
     /// <param name="report">Told what is missing: at once, and then every five seconds.</param>
     /// <exception cref="ConfigurationException">A host is malformed, so it would never resolve.</exception>
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
-    public static async Task WaitAsync(IEnumerable<string> hosts, Action<string> report, CancellationToken cancellationToken)
+    public static async Task WaitAsync(
+        IEnumerable<string> hosts,
+        Action<string> report,
+        CancellationToken cancellationToken
+    )
     {
         Stopwatch? reported = null;
         foreach (var name in hosts.Where(IsName))
         {
             if (Uri.CheckHostName(name) == UriHostNameType.Unknown)
-                throw new ConfigurationException($"the host \"{name}\" is neither an IP address nor a valid name; it must have no port");
-            while (await ResolveAsync(name, cancellationToken).ConfigureAwait(false) is var addresses && !addresses.Any(IsOwn))
+                throw new ConfigurationException(
+                    $"the host \"{name}\" is neither an IP address nor a valid name; it must have no port"
+                );
+            while (
+                await ResolveAsync(name, cancellationToken).ConfigureAwait(false) is var addresses
+                && !addresses.Any(IsOwn)
+            )
             {
                 if (reported is null || reported.Elapsed >= _reportInterval)
                 {
-                    report(addresses.Length == 0
-                        ? $"this node's name {name} does not resolve yet"
-                        : $"this node's name {name} resolves to {addresses[0]}, which is not an address of this machine");
+                    report(
+                        addresses.Length == 0
+                            ? $"this node's name {name} does not resolve yet"
+                            : $"this node's name {name} resolves to {addresses[0]}, which is not an address of this machine"
+                    );
                     reported = Stopwatch.StartNew();
                 }
 
@@ -47,7 +58,11 @@ internal static class NodeNames
 
     /// <summary>Waits for the names of the actor protocol and of the ports for clients.</summary>
     internal static Task WaitAsync(Config config, Action<string> report, CancellationToken cancellationToken) =>
-        WaitAsync([config.GetString($"{Tcp}.hostname", ""), config.GetString("tikv.grpc.host", "")], report, cancellationToken);
+        WaitAsync(
+            [config.GetString($"{Tcp}.hostname", ""), config.GetString("tikv.grpc.host", "")],
+            report,
+            cancellationToken
+        );
 
     /// <summary>
     /// Chooses whether the actor protocol resolves names to IPv4 or to IPv6 addresses, unless the configuration does. Akka can't use both.
@@ -58,10 +73,16 @@ internal static class NodeNames
         if (config.HasPath(UseIPv6))
             return config;
         string[] own = [config.GetString($"{Tcp}.hostname", ""), config.GetString($"{Tcp}.public-hostname", "")];
-        var members = config.GetStringList("tikv.meta.members", [])
-            .Select(member => NetworkAddress.Split(member[(member.IndexOf('@', StringComparison.Ordinal) + 1)..])?.Host ?? "");
+        var members = config
+            .GetStringList("tikv.meta.members", [])
+            .Select(member =>
+                NetworkAddress.Split(member[(member.IndexOf('@', StringComparison.Ordinal) + 1)..])?.Host ?? ""
+            );
         var usesIPv6 = own.Any(NetworkAddress.IsIPv6);
-        foreach (var name in own.Concat(members).Where(host => IsName(host) && Uri.CheckHostName(host) != UriHostNameType.Unknown))
+        foreach (
+            var name in own.Concat(members)
+                .Where(host => IsName(host) && Uri.CheckHostName(host) != UriHostNameType.Unknown)
+        )
         {
             var addresses = await ResolveAsync(name, CancellationToken.None).ConfigureAwait(false);
             if (addresses.Select(a => a.AddressFamily).Distinct().ToList() is not [var family])
@@ -74,7 +95,10 @@ internal static class NodeNames
     }
 
     private static bool IsName(string host) =>
-        host.Length > 0 && !Path.IsPathRooted(host) && !NetworkAddress.IsIPv6(host) && Uri.CheckHostName(host) != UriHostNameType.IPv4;
+        host.Length > 0
+        && !Path.IsPathRooted(host)
+        && !NetworkAddress.IsIPv6(host)
+        && Uri.CheckHostName(host) != UriHostNameType.IPv4;
 
     /// <returns>Empty if the name doesn't exist, or no name server answers.</returns>
     private static async Task<IPAddress[]> ResolveAsync(string name, CancellationToken cancellationToken)
@@ -97,7 +121,8 @@ internal static class NodeNames
             socket.Bind(new IPEndPoint(address, 0));
             return true;
         }
-        catch (SocketException e) when (e.SocketErrorCode is SocketError.AddressNotAvailable or SocketError.AddressFamilyNotSupported)
+        catch (SocketException e)
+            when (e.SocketErrorCode is SocketError.AddressNotAvailable or SocketError.AddressFamilyNotSupported)
         {
             return false;
         }

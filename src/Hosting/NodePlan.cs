@@ -14,7 +14,9 @@ internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, Grpc
     public const string OneSerializationSetup =
         "Akka keeps only one SerializationSetup: list all types in one TikvHyperion.Allow, and other serializers in HOCON";
 
-    private static readonly Config _withTls = ConfigurationFactory.ParseString("akka.remote.dot-netty.tcp.enable-ssl = on");
+    private static readonly Config _withTls = ConfigurationFactory.ParseString(
+        "akka.remote.dot-netty.tcp.enable-ssl = on"
+    );
 
     /// <summary>Adds what TLS, the ports for clients and the node's reports need.</summary>
     /// <exception cref="ConfigurationException">A setting is out of range, or a port would have no TLS where it needs it.</exception>
@@ -28,7 +30,9 @@ internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, Grpc
         else if (grpc.Enabled)
             PortSecurity.CheckPlaintext(config, grpc.Common.Host, "the ports for clients (tikv.grpc)");
         var origins = (setups.OfType<SettingOrigins>().LastOrDefault() ?? SettingOrigins.OfApplication)
-            .WithDefaults(TikvNodeOptions.Defaults).WithDefaults(_withTls).WithDefaults(JsonLogger.AkkaConfig);
+            .WithDefaults(TikvNodeOptions.Defaults)
+            .WithDefaults(_withTls)
+            .WithDefaults(JsonLogger.AkkaConfig);
         setups = [.. setups.Where(setup => setup is not SettingOrigins), origins, new NodeRecords()];
         return new NodePlan(config, grpc.Enabled ? [.. setups, grpc.Advertised] : [.. setups], grpc);
     }

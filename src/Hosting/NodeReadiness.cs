@@ -35,24 +35,31 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
     private static readonly TimeSpan _pdTimeout = TimeSpan.FromSeconds(1);
 
     /// <summary>True if the node can be used.</summary>
-    public bool IsReady => StorageOpen && MemberUp && PdKnown && Accepted && Outages.Count == 0 && CatchingUp.Length == 0;
+    public bool IsReady =>
+        StorageOpen && MemberUp && PdKnown && Accepted && Outages.Count == 0 && CatchingUp.Length == 0;
 
     /// <summary>Describes what is missing; empty if the node is ready.</summary>
-    public string Missing => string.Join(", ", ((string?[])
-    [
-        StorageOpen ? null : "the store is not open",
-        .. Outages,
-        MemberUp ? null
-            : Obstacle.Length > 0 ? $"not a member of the cluster: {Obstacle}"
-            : "not a member of the cluster yet (a new cluster needs all PD nodes, with the same tikv.meta.members; "
-                + "later, a majority is enough)",
-        PdKnown ? null : "PD does not answer",
-        PdKnown && !Accepted && Refusals.Count == 0
-            ? "PD has not registered the node's store yet, or the meta group has not accepted its member"
-            : null,
-        .. Refusals,
-        CatchingUp.Length == 0 ? null : CatchingUp,
-    ]).OfType<string>());
+    public string Missing =>
+        string.Join(
+            ", ",
+            (
+                (string?[])
+                    [
+                        StorageOpen ? null : "the store is not open",
+                        .. Outages,
+                        MemberUp ? null
+                        : Obstacle.Length > 0 ? $"not a member of the cluster: {Obstacle}"
+                        : "not a member of the cluster yet (a new cluster needs all PD nodes, with the same tikv.meta.members; "
+                            + "later, a majority is enough)",
+                        PdKnown ? null : "PD does not answer",
+                        PdKnown && !Accepted && Refusals.Count == 0
+                            ? "PD has not registered the node's store yet, or the meta group has not accepted its member"
+                            : null,
+                        .. Refusals,
+                        CatchingUp.Length == 0 ? null : CatchingUp,
+                    ]
+            ).OfType<string>()
+        );
 
     /// <summary>Risks for the cluster that exist although the node is ready, for example data that only one store has.</summary>
     public IReadOnlyList<string> Warnings { get; init; } = [];
@@ -67,7 +74,9 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
         var tikv = Tikv.Get(system);
         var isOpen = tikv is { KeepsData: false } or { Engines: not null };
         var isUp = Cluster.Get(system).SelfMember.Status == MemberStatus.Up;
-        var pd = isUp ? await AskPdAsync<GetMembersResponse>(system, new GetMembersRequest(), clusterId: 0).ConfigureAwait(false) : null;
+        var pd = isUp
+            ? await AskPdAsync<GetMembersResponse>(system, new GetMembersRequest(), clusterId: 0).ConfigureAwait(false)
+            : null;
         var now = new NodeReadiness(isOpen, isUp, pd is not null, tikv.IsAccepted)
         {
             Refusals = tikv.Refusals,
@@ -77,11 +86,16 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
         if (!now.IsReady)
             return now;
         now = now with { CatchingUp = await tikv.CatchingUpAsync().ConfigureAwait(false) };
-        var status = await AskPdAsync<GetStoreStatusResponse>(
-            system, new GetStoreStatusRequest(), pd!.Header.ClusterId).ConfigureAwait(false);
+        var status = await AskPdAsync<GetStoreStatusResponse>(system, new GetStoreStatusRequest(), pd!.Header.ClusterId)
+            .ConfigureAwait(false);
         return now with
         {
-            Warnings = [.. status?.Replication?.Warnings ?? [], .. tikv.Membership?.Warnings ?? [], .. NodeOutages.Warnings(tikv)],
+            Warnings =
+            [
+                .. status?.Replication?.Warnings ?? [],
+                .. tikv.Membership?.Warnings ?? [],
+                .. NodeOutages.Warnings(tikv),
+            ],
         };
     }
 

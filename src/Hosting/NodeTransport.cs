@@ -30,11 +30,26 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
 
     /// <summary>Creates a client that connects at its first call.</summary>
     /// <exception cref="InvalidRequestException">An option is out of its range.</exception>
-    public static TikvClient CreateClient(TikvClientOptions options, GrpcNodeSettings settings, Func<GrpcNode?> ports) => new(
-        options with { Endpoints = Placeholder, Tls = options.Tls ?? settings.Common.Tls.ForClients() },
-        given => new NodeTransport(given, ports));
+    public static TikvClient CreateClient(
+        TikvClientOptions options,
+        GrpcNodeSettings settings,
+        Func<GrpcNode?> ports
+    ) =>
+        new(
+            options with
+            {
+                Endpoints = Placeholder,
+                Tls = options.Tls ?? settings.Common.Tls.ForClients(),
+            },
+            given => new NodeTransport(given, ports)
+        );
 
-    public Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt) =>
+    public Task<IRegionResponse> SendAsync(
+        string address,
+        IRegionRequest request,
+        Delivery delivery,
+        CallAttempt attempt
+    ) =>
         !_closed.IsCancellationRequested && ports()?.LocalStore is { } store && store.Address == address
             ? SendLocallyAsync(store, request, delivery, attempt)
             : _network.SendAsync(address, request, delivery, attempt);
@@ -61,7 +76,12 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
         await _network.DisposeAsync().ConfigureAwait(false);
     }
 
-    private async Task<IRegionResponse> SendLocallyAsync(LocalStore store, IRegionRequest request, Delivery delivery, CallAttempt attempt)
+    private async Task<IRegionResponse> SendLocallyAsync(
+        LocalStore store,
+        IRegionRequest request,
+        Delivery delivery,
+        CallAttempt attempt
+    )
     {
         if (!_pending.TryEnter())
         {
@@ -72,7 +92,9 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
         try
         {
             using var end = CancellationTokenSource.CreateLinkedTokenSource(attempt.Token, _closed.Token);
-            return await store.SendAsync(request, attempt.Timeout, delivery.TryMarkSent, end.Token).ConfigureAwait(false);
+            return await store
+                .SendAsync(request, attempt.Timeout, delivery.TryMarkSent, end.Token)
+                .ConfigureAwait(false);
         }
         catch (OperationCanceledException) when (_closed.IsCancellationRequested)
         {
@@ -80,7 +102,11 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
         }
         catch (RpcException e)
         {
-            throw new NodeUnreachableException(store.Address, e.Status.Detail) { Status = e.StatusCode, WasConnected = true };
+            throw new NodeUnreachableException(store.Address, e.Status.Detail)
+            {
+                Status = e.StatusCode,
+                WasConnected = true,
+            };
         }
         finally
         {
@@ -95,8 +121,11 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
         List<string> all = [.. await node.FindPdAsync(attempt.Timeout, attempt.Token).ConfigureAwait(false)];
         return all.Count > 0
             ? all[(all.IndexOf(_failedPd ?? "") + 1) % all.Count]
-            : throw Unavailable("PD does not answer this node, or no PD node has ports for gRPC clients (tikv.grpc.enabled)");
+            : throw Unavailable(
+                "PD does not answer this node, or no PD node has ports for gRPC clients (tikv.grpc.enabled)"
+            );
     }
 
-    private static NodeUnreachableException Unavailable(string why) => new(Placeholder, why) { Status = StatusCode.Unavailable };
+    private static NodeUnreachableException Unavailable(string why) =>
+        new(Placeholder, why) { Status = StatusCode.Unavailable };
 }

@@ -9,7 +9,10 @@ internal static class StrictHocon
     /// <param name="known">A configuration that has every setting under <c>tikv</c>.</param>
     /// <exception cref="FormatException">The text is invalid, or has an unknown name under <c>tikv</c>.</exception>
     public static Config Parse(string text, Config known) =>
-        WithKnownNames(Parse(text, name => throw new FormatException($"include \"{name}\" is only possible in a file")), known);
+        WithKnownNames(
+            Parse(text, name => throw new FormatException($"include \"{name}\" is only possible in a file")),
+            known
+        );
 
     /// <exception cref="FormatException">The text is invalid.</exception>
     public static Config Parse(string text, Func<string, HoconRoot> include)
@@ -28,8 +31,11 @@ internal static class StrictHocon
 
     /// <exception cref="FormatException">A name begins with neither <c>tikv</c> nor <c>akka</c>.</exception>
     public static Config WithKnownRoots(Config config) =>
-        config.AsEnumerable().Select(entry => entry.Key).FirstOrDefault(name => name is not ("tikv" or "akka")) is { } unknown
-            ? throw new FormatException($"\"{unknown}\" is not a setting: every name must begin with \"tikv.\" or \"akka.\"")
+        config.AsEnumerable().Select(entry => entry.Key).FirstOrDefault(name => name is not ("tikv" or "akka"))
+            is { } unknown
+            ? throw new FormatException(
+                $"\"{unknown}\" is not a setting: every name must begin with \"tikv.\" or \"akka.\""
+            )
             : config;
 
     private static void CheckNames(string path, HoconValue given, HoconValue known)
@@ -41,7 +47,8 @@ internal static class StrictHocon
         {
             if (!names.TryGetValue(name, out var meant))
                 throw new FormatException(
-                    $"{path}.{name} is not a setting; {path} has {string.Join(", ", names.Keys.Order(StringComparer.Ordinal))}");
+                    $"{path}.{name} is not a setting; {path} has {string.Join(", ", names.Keys.Order(StringComparer.Ordinal))}"
+                );
             if (value.IsEmpty)
                 throw new FormatException($"{path}.{name} has no value");
             CheckNames($"{path}.{name}", value, meant);

@@ -23,7 +23,10 @@ public static class TikvAkkaExtensions
     /// the client, call <see cref="TikvServices">AddTiKvActors</see> instead.
     /// </remarks>
     /// <exception cref="ConfigurationException">An option is invalid, or the application already has a node.</exception>
-    public static AkkaConfigurationBuilder WithTikv(this AkkaConfigurationBuilder builder, Action<TikvNodeOptions> configure)
+    public static AkkaConfigurationBuilder WithTikv(
+        this AkkaConfigurationBuilder builder,
+        Action<TikvNodeOptions> configure
+    )
     {
         var options = OptionsOf(builder, configure);
         _ = options.ToCheckedConfig();
@@ -37,8 +40,10 @@ public static class TikvAkkaExtensions
     /// </param>
     /// <param name="configure">Changes the options after the section has been read.</param>
     public static AkkaConfigurationBuilder WithTikv(
-        this AkkaConfigurationBuilder builder, IConfiguration configuration, Action<TikvNodeOptions>? configure = null) =>
-        builder.WithTikv(TikvNodeOptions.Reading(configuration, configure));
+        this AkkaConfigurationBuilder builder,
+        IConfiguration configuration,
+        Action<TikvNodeOptions>? configure = null
+    ) => builder.WithTikv(TikvNodeOptions.Reading(configuration, configure));
 
     /// <summary>
     /// Makes the application's own actor system a node, and a member of the store's Akka cluster. This is the advanced way; most
@@ -51,7 +56,10 @@ public static class TikvAkkaExtensions
     /// <returns><paramref name="builder"/>.</returns>
     /// <remarks>The start of the host fails if the system has another name or seed nodes, or if a later call overrides the node.</remarks>
     /// <exception cref="ConfigurationException">An option is invalid, or the application already has a node.</exception>
-    public static AkkaConfigurationBuilder WithTikvMembership(this AkkaConfigurationBuilder builder, Action<TikvNodeOptions> configure)
+    public static AkkaConfigurationBuilder WithTikvMembership(
+        this AkkaConfigurationBuilder builder,
+        Action<TikvNodeOptions> configure
+    )
     {
         var options = OptionsOf(builder, configure);
         var member = MemberSetup.Configure(builder, options);
@@ -79,13 +87,22 @@ public static class TikvAkkaExtensions
         return options;
     }
 
-    private static AkkaConfigurationBuilder WithNode(this AkkaConfigurationBuilder builder, AttachedNode.Recipe recipe) => builder
-        .AddSetup(recipe)
-        .AddSetup(new TikvClientSetup(system => system.GetTikv().Client))
-        .WithActors((system, _) => system.GetTikv().StartAsync())
-        .WithHealthCheck(NodeHealthCheck.Name, (system, _, token) => NodeHealthCheck.CheckAsync(system.GetTikv(), token))
-        .WithHealthCheck(
-            "tikv", (system, _, token) => CheckClientAsync(system.GetTikv().Client, token), timeout: ClientHealthCheck.Timeout);
+    private static AkkaConfigurationBuilder WithNode(
+        this AkkaConfigurationBuilder builder,
+        AttachedNode.Recipe recipe
+    ) =>
+        builder
+            .AddSetup(recipe)
+            .AddSetup(new TikvClientSetup(system => system.GetTikv().Client))
+            .WithActors((system, _) => system.GetTikv().StartAsync())
+            .WithHealthCheck(NodeHealthCheck.Name, (system, _, token) =>
+                NodeHealthCheck.CheckAsync(system.GetTikv(), token)
+            )
+            .WithHealthCheck(
+                "tikv",
+                (system, _, token) => CheckClientAsync(system.GetTikv().Client, token),
+                timeout: ClientHealthCheck.Timeout
+            );
 
     private static Task<HealthCheckResult> CheckClientAsync(TikvClient client, CancellationToken cancellationToken)
     {

@@ -41,7 +41,12 @@ internal sealed class TikvHost : IAsyncDisposable
     {
         (_system, _plan, _ownsSystem, _restarted) = (system, plan, ownsSystem, restarted);
         var directory = plan.Config.GetString("tikv.data-directory", "");
-        Access = new NodeAccess(() => _system, directory, hasTls: plan.Grpc.Common.Tls is not null, plan.Grpc.MaxGrantStaleness);
+        Access = new NodeAccess(
+            () => _system,
+            directory,
+            hasTls: plan.Grpc.Common.Tls is not null,
+            plan.Grpc.MaxGrantStaleness
+        );
     }
 
     /// <summary>The access control of all ports of the node.</summary>
@@ -80,7 +85,11 @@ internal sealed class TikvHost : IAsyncDisposable
     /// A setting is missing, malformed or out of range, or a port would have no TLS where that isn't allowed.
     /// </exception>
     /// <exception cref="IOException">A port can't be opened, or its certificates can't be read.</exception>
-    public static Task<TikvHost> StartAsync(Config config, IEnumerable<Setup>? setups = null, Func<Task>? restarted = null) =>
+    public static Task<TikvHost> StartAsync(
+        Config config,
+        IEnumerable<Setup>? setups = null,
+        Func<Task>? restarted = null
+    ) =>
         OpenAsync(async () =>
         {
             var plan = NodePlan.Of(await NodeNames.WithAddressFamilyAsync(config).ConfigureAwait(false), setups ?? []);
@@ -142,19 +151,27 @@ internal sealed class TikvHost : IAsyncDisposable
         if (!_plan.Grpc.Enabled)
             return;
         // Building the web servers takes most of a second. On the thread pool, that would hold up the actors that form the cluster.
-        _clients = await Task.Factory.StartNew(
-                () => GrpcNode.StartAsync(() => _system, _plan.Grpc, Access), CancellationToken.None,
-                TaskCreationOptions.LongRunning, TaskScheduler.Default)
-            .Unwrap().ConfigureAwait(false);
+        _clients = await Task
+            .Factory.StartNew(
+                () => GrpcNode.StartAsync(() => _system, _plan.Grpc, Access),
+                CancellationToken.None,
+                TaskCreationOptions.LongRunning,
+                TaskScheduler.Default
+            )
+            .Unwrap()
+            .ConfigureAwait(false);
         ConnectSessions();
     }
 
-    private static ActorSystem Create(NodePlan plan) => JsonLogger.CreateSystem(plan.Config, config => Create(plan, config));
+    private static ActorSystem Create(NodePlan plan) =>
+        JsonLogger.CreateSystem(plan.Config, config => Create(plan, config));
 
     private static ActorSystem Create(NodePlan plan, Config config)
     {
         var all = plan.Setups.Aggregate(
-            BootstrapSetup.Create().WithConfig(config).And(RemotingLog.WithoutLostConnections), (others, setup) => others.And(setup));
+            BootstrapSetup.Create().WithConfig(config).And(RemotingLog.WithoutLostConnections),
+            (others, setup) => others.And(setup)
+        );
         try
         {
             return ActorSystem.Create(TikvMembership.SystemName, all);
@@ -167,12 +184,20 @@ internal sealed class TikvHost : IAsyncDisposable
         catch (AggregateException e) when (FindCause<CryptographicException>(e) is { } cause)
         {
             var file = plan.Config.GetString(CertificatePath);
-            var problem = File.Exists(file) ? $"cannot be loaded as a PKCS #12 file (.pfx): {cause.Message}" : "is missing";
+            var problem = File.Exists(file)
+                ? $"cannot be loaded as a PKCS #12 file (.pfx): {cause.Message}"
+                : "is missing";
             throw new ConfigurationException($"{CertificatePath}: {file} {problem}", e);
         }
-        catch (AggregateException e) when (FindCause<SocketException>(e) is { SocketErrorCode: SocketError.AddressAlreadyInUse } cause)
+        catch (AggregateException e)
+            when (FindCause<SocketException>(e) is { SocketErrorCode: SocketError.AddressAlreadyInUse } cause)
         {
-            throw new PortInUseException(plan.Config.GetString(HostPath), plan.Config.GetInt(PortPath), PortPath, cause);
+            throw new PortInUseException(
+                plan.Config.GetString(HostPath),
+                plan.Config.GetInt(PortPath),
+                PortPath,
+                cause
+            );
         }
     }
 
@@ -187,7 +212,9 @@ internal sealed class TikvHost : IAsyncDisposable
         var tikv = Tikv.Get(_system);
         ConnectSessions();
         tikv.AddActor(
-            WatchEndpoint.Props(CreateClient, SessionSettings.Read(_system.Settings.Config).MaxResponseBytes), WatchEndpoint.Name);
+            WatchEndpoint.Props(CreateClient, SessionSettings.Read(_system.Settings.Config).MaxResponseBytes),
+            WatchEndpoint.Name
+        );
         // In this phase PD has moved to another node, too, so clients no longer need the ports of this one.
         CoordinatedShutdown.Get(_system).AddTask(CoordinatedShutdown.PhaseClusterExitingDone, "tikv-host", LeaveAsync);
         return tikv;
@@ -195,9 +222,10 @@ internal sealed class TikvHost : IAsyncDisposable
 
     private void StartAccessKeeper() => Tikv.Get(_system).AddActor(AccessKeeper.Props(Access), AccessKeeper.Name);
 
-    private TikvClient CreateClient(string? keyspace) => _plan.Grpc.Enabled
-        ? NodeTransport.CreateClient(new TikvClientOptions { Keyspace = keyspace }, _plan.Grpc, () => _clients)
-        : throw new InvalidRequestException("this node has no ports for gRPC clients (tikv.grpc.enabled)");
+    private TikvClient CreateClient(string? keyspace) =>
+        _plan.Grpc.Enabled
+            ? NodeTransport.CreateClient(new TikvClientOptions { Keyspace = keyspace }, _plan.Grpc, () => _clients)
+            : throw new InvalidRequestException("this node has no ports for gRPC clients (tikv.grpc.enabled)");
 
     private void ConnectSessions()
     {
@@ -237,7 +265,8 @@ internal sealed class TikvHost : IAsyncDisposable
         {
             if (!_ownsSystem)
                 throw new InvalidOperationException(
-                    $"this actor system cannot be a member of the cluster any more: {reason.Why}. Start the application again to rejoin");
+                    $"this actor system cannot be a member of the cluster any more: {reason.Why}. Start the application again to rejoin"
+                );
             Restarting?.Invoke(reason);
             // The next system could not listen without its name. Until the name resolves, this one serves what it can.
             await WaitForNamesAsync().ConfigureAwait(false);
@@ -271,7 +300,15 @@ internal sealed class TikvHost : IAsyncDisposable
         var restart = tikv.Membership?.RestartNeeded ?? Never<RestartReason>();
         var refused = tikv.Membership?.Refused ?? Never<string>();
         var stop = Task.Delay(Timeout.Infinite, _stop.Token);
-        var first = await Task.WhenAny(stop, tikv.Damaged, tikv.Removed, tikv.Broken, refused, restart, system.WhenTerminated)
+        var first = await Task.WhenAny(
+                stop,
+                tikv.Damaged,
+                tikv.Removed,
+                tikv.Broken,
+                refused,
+                restart,
+                system.WhenTerminated
+            )
             .ConfigureAwait(false);
         if (restart.IsCompletedSuccessfully && first != stop)
             return await restart.ConfigureAwait(false);

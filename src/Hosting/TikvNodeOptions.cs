@@ -162,7 +162,9 @@ public sealed record TikvNodeOptions
         try
         {
             var config = ToConfig();
-            return FindProblem(config) is { } problem ? throw new ConfigurationException($"{nameof(TikvNodeOptions)}.{problem}") : config;
+            return FindProblem(config) is { } problem
+                ? throw new ConfigurationException($"{nameof(TikvNodeOptions)}.{problem}")
+                : config;
         }
         catch (ArgumentException e)
         {
@@ -179,17 +181,28 @@ public sealed record TikvNodeOptions
     /// <exception cref="FormatException"><see cref="Settings"/> is malformed, or has an unknown name.</exception>
     internal Config ToConfig()
     {
-        var role = ConfigurationFactory.FromResource($"TiKvActors.Hosting.{TikvRoles.FileOf(Roles)}", typeof(TikvNodeOptions).Assembly);
+        var role = ConfigurationFactory.FromResource(
+            $"TiKvActors.Hosting.{TikvRoles.FileOf(Roles)}",
+            typeof(TikvNodeOptions).Assembly
+        );
         var given = Config is null ? role : Config.WithFallback(role);
         if (!string.IsNullOrWhiteSpace(Settings))
             given = StrictHocon.WithKnownRoots(StrictHocon.Parse(Settings, _known.Value)).WithFallback(given);
-        return ConfigurationFactory.ParseString(ToHocon(given)).WithFallback(given)
-            .WithFallback(SessionSettings.Reference).WithFallback(GrpcNodeSettings.Reference).WithFallback(TikvSettings.Reference());
+        return ConfigurationFactory
+            .ParseString(ToHocon(given))
+            .WithFallback(given)
+            .WithFallback(SessionSettings.Reference)
+            .WithFallback(GrpcNodeSettings.Reference)
+            .WithFallback(TikvSettings.Reference());
     }
 
     /// <summary>Returns the node's site; null if it has none.</summary>
-    internal string? SiteIn(Config config) => Site ?? config.GetStringList(LabelsKey, [])
-        .FirstOrDefault(label => label.StartsWith(SitePrefix, StringComparison.Ordinal))?[SitePrefix.Length..];
+    internal string? SiteIn(Config config) =>
+        Site
+        ?? config
+            .GetStringList(LabelsKey, [])
+            .FirstOrDefault(label => label.StartsWith(SitePrefix, StringComparison.Ordinal))
+            ?[SitePrefix.Length..];
 
     private string? FindProblem(Config config)
     {
@@ -236,7 +249,9 @@ public sealed record TikvNodeOptions
             Set("tikv.pd.endpoint", Quote(Address));
         if (SiteIn(given) is { } site)
         {
-            var labels = given.GetStringList(LabelsKey, []).Where(label => !label.StartsWith(SitePrefix, StringComparison.Ordinal));
+            var labels = given
+                .GetStringList(LabelsKey, [])
+                .Where(label => !label.StartsWith(SitePrefix, StringComparison.Ordinal));
             Set(LabelsKey, List(labels.Prepend(SitePrefix + site)));
             if (given.GetStringList(RolesKey, []) is var roles && roles.Contains(TikvRoles.Pd))
                 Set(RolesKey, List(roles.Append(Sites.PdRole(site))));
@@ -254,7 +269,14 @@ public sealed record TikvNodeOptions
             Set(key, Number(ClientPort(given, key)));
         if (AdvertisedHost is not null)
             Set("tikv.grpc.advertised-host", Quote(AdvertisedHost));
-        foreach (var key in new[] { "tikv.grpc.advertised-port", "tikv.grpc.advertised-pd-port", "tikv.grpc.advertised-status-port" })
+        foreach (
+            var key in new[]
+            {
+                "tikv.grpc.advertised-port",
+                "tikv.grpc.advertised-pd-port",
+                "tikv.grpc.advertised-status-port",
+            }
+        )
         {
             if (given.GetInt(key, 0) is var port and > 0)
                 Set(key, Number(port + ClientPortOffset));
@@ -264,7 +286,9 @@ public sealed record TikvNodeOptions
     }
 
     private int ClientPort(Config given, string key) =>
-        Port == 0 && !given.HasPath(key) ? 0 : given.WithFallback(GrpcNodeSettings.Reference).GetInt(key) + ClientPortOffset;
+        Port == 0 && !given.HasPath(key)
+            ? 0
+            : given.WithFallback(GrpcNodeSettings.Reference).GetInt(key) + ClientPortOffset;
 
     private string Address => NetworkAddress.Join(Host, PublicPort ?? Port);
 

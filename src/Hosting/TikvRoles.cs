@@ -14,13 +14,15 @@ public static class TikvRoles
 
     /// <summary>Returns the file in hocon/ for a combination of roles.</summary>
     /// <exception cref="ArgumentException">The combination is not allowed.</exception>
-    internal static string FileOf(IReadOnlyCollection<string> roles) => string.Join(',', roles.Order(StringComparer.Ordinal)) switch
-    {
-        "pd,store" => "node.conf",
-        Pd => "pd.conf",
-        Store => "store.conf",
-        Client => "client.conf",
-        var other =>
-            throw new ArgumentException($"the roles \"{other}\" are not allowed: choose pd,store (the default), pd, store or client"),
-    };
+    internal static string FileOf(IReadOnlyCollection<string> roles) =>
+        string.Join(',', roles.Order(StringComparer.Ordinal)) switch
+        {
+            "pd,store" => "node.conf",
+            Pd => "pd.conf",
+            Store => "store.conf",
+            Client => "client.conf",
+            var other => throw new ArgumentException(
+                $"the roles \"{other}\" are not allowed: choose pd,store (the default), pd, store or client"
+            ),
+        };
 }

@@ -35,7 +35,11 @@ public sealed class TikvService
     /// <param name="startHost">Starts the node in the application's actor system. Null: the node gets an actor system of its own.</param>
     /// <exception cref="ConfigurationException">An option is missing, malformed or out of range.</exception>
     internal TikvService(
-        TikvNodeOptions options, ILoggerFactory loggers, IHostApplicationLifetime? lifetime, Func<Task<TikvHost>>? startHost = null)
+        TikvNodeOptions options,
+        ILoggerFactory loggers,
+        IHostApplicationLifetime? lifetime,
+        Func<Task<TikvHost>>? startHost = null
+    )
     {
         (_options, _loggers, _lifetime, _startHost) = (options, loggers, lifetime, startHost);
         _log = loggers.CreateLogger(NodeLogger.Category);
@@ -47,7 +51,9 @@ public sealed class TikvService
                 LoggerFactory = options.Client.LoggerFactory ?? loggers,
                 Site = options.Client.Site ?? options.SiteIn(_config),
             },
-            GrpcNodeSettings.From(_config), FindPorts);
+            GrpcNodeSettings.From(_config),
+            FindPorts
+        );
     }
 
     /// <summary>
@@ -83,7 +89,10 @@ public sealed class TikvService
                 await started.ConfigureAwait(false);
             if (_host is { Ended.IsFaulted: true } ended)
                 await ended.Ended.ConfigureAwait(false);
-            if (_host is { Ended.Status: TaskStatus.RanToCompletion or TaskStatus.Canceled } || _stopping.IsCancellationRequested)
+            if (
+                _host is { Ended.Status: TaskStatus.RanToCompletion or TaskStatus.Canceled }
+                || _stopping.IsCancellationRequested
+            )
                 throw new InvalidOperationException("the node was stopped before it was ready");
             await Task.Delay(_pollInterval, cancellationToken).ConfigureAwait(false);
         }
@@ -97,7 +106,9 @@ public sealed class TikvService
         if (host.Ended.IsCompleted)
             return "the node has stopped";
         var now = await NodeReadiness.OfAsync(host).ConfigureAwait(false);
-        return !now.IsReady ? now.Missing : host.Clients is { Serving.IsCompleted: false } ? "the node does not serve clients yet" : "";
+        return !now.IsReady ? now.Missing
+            : host.Clients is { Serving.IsCompleted: false } ? "the node does not serve clients yet"
+            : "";
     }
 
     /// <summary>Starts the node once, as soon as its host name resolves. Completes when its storage and its ports are open.</summary>
@@ -122,9 +133,13 @@ public sealed class TikvService
     /// <summary>Returns the node's ports to its client. Starts the node if the client is used before the host has started.</summary>
     /// <returns>Null while the node is starting.</returns>
     /// <exception cref="ConnectionFailedException">The node has failed to start.</exception>
-    private GrpcNode? FindPorts() => _host?.Clients ?? (StartAsync().Exception?.InnerException is { } cause
-        ? throw new ConnectionFailedException($"the node has failed to start: {cause.Message}", cause)
-        : null);
+    private GrpcNode? FindPorts() =>
+        _host?.Clients
+        ?? (
+            StartAsync().Exception?.InnerException is { } cause
+                ? throw new ConnectionFailedException($"the node has failed to start: {cause.Message}", cause)
+                : null
+        );
 
     private async Task StartNodeAsync()
     {
@@ -138,14 +153,33 @@ public sealed class TikvService
     {
         try
         {
-            return await (_startHost?.Invoke() ?? TikvHost.StartAsync(
-                _config, [new TikvClientSetup(_ => Client), .. _options.Setups, new NodeLogger.Target(_loggers), NodeLogger.GuardFor(_log)],
-                StartActorsAsync)).ConfigureAwait(false);
+            return await (
+                _startHost?.Invoke()
+                ?? TikvHost.StartAsync(
+                    _config,
+                    [
+                        new TikvClientSetup(_ => Client),
+                        .. _options.Setups,
+                        new NodeLogger.Target(_loggers),
+                        NodeLogger.GuardFor(_log),
+                    ],
+                    StartActorsAsync
+                )
+            ).ConfigureAwait(false);
         }
         catch (PortInUseException e)
         {
-            var option = e.Setting == TikvHost.PortPath ? nameof(_options.Port) : $"{nameof(_options.ClientPortOffset)} or {e.Setting}";
-            throw new PortInUseException(e.Host, e.Port, e.Setting, e.GetBaseException(), $"{nameof(TikvNodeOptions)}.{option}");
+            var option =
+                e.Setting == TikvHost.PortPath
+                    ? nameof(_options.Port)
+                    : $"{nameof(_options.ClientPortOffset)} or {e.Setting}";
+            throw new PortInUseException(
+                e.Host,
+                e.Port,
+                e.Setting,
+                e.GetBaseException(),
+                $"{nameof(TikvNodeOptions)}.{option}"
+            );
         }
     }
 
@@ -169,7 +203,9 @@ public sealed class TikvService
             if (!handsOver)
                 StopEntities(host.System);
             // Close the client after the entities have stopped, but before the ports close: it must still remove its last commits' locks.
-            CoordinatedShutdown.Get(host.System).AddTask(CoordinatedShutdown.PhaseClusterLeave, "tikv-client", CloseClientAsync);
+            CoordinatedShutdown
+                .Get(host.System)
+                .AddTask(CoordinatedShutdown.PhaseClusterLeave, "tikv-client", CloseClientAsync);
             await Task.WhenAny(host.StopAsync(handsOver)).ConfigureAwait(false);
         }
 

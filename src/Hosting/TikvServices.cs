@@ -29,17 +29,27 @@ public static class TikvServices
         if (services.Any(service => service.ServiceType == typeof(TikvService)))
             throw new ConfigurationException(AttachedNode.SecondNode);
         // The node is created together with its lifecycle, so disposing of the services stops it even if the host never starts.
-        services.Configure(configure).AddLogging().AddSingleton(provider => new NodeLifecycle(new TikvService(
-            provider.GetRequiredService<IOptions<TikvNodeOptions>>().Value, provider.GetRequiredService<ILoggerFactory>(),
-            provider.GetService<IHostApplicationLifetime>())));
+        services
+            .Configure(configure)
+            .AddLogging()
+            .AddSingleton(provider => new NodeLifecycle(
+                new TikvService(
+                    provider.GetRequiredService<IOptions<TikvNodeOptions>>().Value,
+                    provider.GetRequiredService<ILoggerFactory>(),
+                    provider.GetService<IHostApplicationLifetime>()
+                )
+            ));
         services.AddSingleton(provider => provider.GetRequiredService<NodeLifecycle>().Node);
         services.AddHostedService(provider => provider.GetRequiredService<NodeLifecycle>());
         services.AddHealthChecks().AddCheck<NodeHealthCheck>(NodeHealthCheck.Name);
         // The health check of WithTikv is the first sign of a second node. The host would only report a duplicate name.
-        services.AddOptions<HealthCheckServiceOptions>().Validate(checks =>
-            checks.Registrations.Count(check => check.Name == NodeHealthCheck.Name) <= 1
-                ? true
-                : throw new ConfigurationException(AttachedNode.SecondNode));
+        services
+            .AddOptions<HealthCheckServiceOptions>()
+            .Validate(checks =>
+                checks.Registrations.Count(check => check.Name == NodeHealthCheck.Name) <= 1
+                    ? true
+                    : throw new ConfigurationException(AttachedNode.SecondNode)
+            );
         return services.AddTikvClient(serviceKey: null, provider => provider.GetRequiredService<TikvService>().Client);
     }
 
@@ -50,6 +60,8 @@ public static class TikvServices
     /// </param>
     /// <param name="configure">Changes the options after the section has been read.</param>
     public static IServiceCollection AddTiKvActors(
-        this IServiceCollection services, IConfiguration configuration, Action<TikvNodeOptions>? configure = null) =>
-        services.AddTiKvActors(TikvNodeOptions.Reading(configuration, configure));
+        this IServiceCollection services,
+        IConfiguration configuration,
+        Action<TikvNodeOptions>? configure = null
+    ) => services.AddTiKvActors(TikvNodeOptions.Reading(configuration, configure));
 }

@@ -30,7 +30,8 @@ public sealed class TikvTestCluster : IAsyncDisposable
         (_directory, Nodes, _disposal) = (directory, nodes, new Lazy<Task>(StopAsync));
 
     /// <summary>The connection string for further clients, for example that of the application under test.</summary>
-    public string ConnectionString => string.Join(',', Nodes.Take(MaxPdNodes).Select(node => node.Host.Clients!.PdAddress));
+    public string ConnectionString =>
+        string.Join(',', Nodes.Take(MaxPdNodes).Select(node => node.Host.Clients!.PdAddress));
 
     /// <summary>The client of the first node. The cluster disposes of it.</summary>
     public TikvClient Client => Nodes[0].Client;
@@ -48,7 +49,9 @@ public sealed class TikvTestCluster : IAsyncDisposable
     /// <exception cref="ServerErrorException">A keyspace cannot be created, for example because its name is invalid.</exception>
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
     public static async Task<TikvTestCluster> StartAsync(
-        TikvTestClusterOptions? options = null, CancellationToken cancellationToken = default)
+        TikvTestClusterOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         options ??= new TikvTestClusterOptions();
         ArgumentOutOfRangeException.ThrowIfNegativeOrZero(options.Nodes);
@@ -62,7 +65,9 @@ public sealed class TikvTestCluster : IAsyncDisposable
                 nodes.Add(new TikvService(node, options.LoggerFactory ?? NullLoggerFactory.Instance, lifetime: null));
             }
 
-            await Task.WhenAll(nodes.Select(node => node.StartAsync())).WaitAsync(cancellationToken).ConfigureAwait(false);
+            await Task.WhenAll(nodes.Select(node => node.StartAsync()))
+                .WaitAsync(cancellationToken)
+                .ConfigureAwait(false);
             await Task.WhenAll(nodes.Select(node => node.ReadyAsync(cancellationToken))).ConfigureAwait(false);
             foreach (var name in options.Keyspaces)
                 await cluster.CreateKeyspaceAsync(name, cancellationToken).ConfigureAwait(false);
@@ -83,9 +88,14 @@ public sealed class TikvTestCluster : IAsyncDisposable
     private async Task CreateKeyspaceAsync(string name, CancellationToken cancellationToken)
     {
         var pd = Client.Cluster.Pd;
-        var call = Client.Cluster.Start(new Operation($"creation of keyspace {name}"), CallKind.IdempotentWrite, cancellationToken);
+        var call = Client.Cluster.Start(
+            new Operation($"creation of keyspace {name}"),
+            CallKind.IdempotentWrite,
+            cancellationToken
+        );
         await pd.ConnectAsync(call).ConfigureAwait(false);
-        await pd.ChangeAsync<CreateKeyspaceResponse>(call, () => new CreateKeyspaceRequest { Name = name }).ConfigureAwait(false);
+        await pd.ChangeAsync<CreateKeyspaceResponse>(call, () => new CreateKeyspaceRequest { Name = name })
+            .ConfigureAwait(false);
     }
 
     private async Task StopAsync()
@@ -100,18 +110,25 @@ public sealed class TikvTestCluster : IAsyncDisposable
     {
         var ports = FindFreePorts(count * PortsPerNode).Chunk(PortsPerNode).ToList();
         string[] members = [.. ports.Take(MaxPdNodes).Select((own, i) => $"{i + 1}@{IPAddress.Loopback}:{own[0]}")];
-        return ports.Select((own, i) => new TikvNodeOptions
-        {
-            Roles = i < MaxPdNodes ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
-            DataDirectory = Path.Combine(directory, $"node-{i + 1}"),
-            Port = own[0],
-            Members = members,
-            Config = ConfigurationFactory.ParseString(FormattableString.Invariant($$"""
-                tikv.grpc { pd-port = {{own[1]}}, port = {{own[2]}}, status-port = {{own[3]}} }
-                tikv.resources.share = {{0.5 / count}}
-                akka.cluster.periodic-tasks-initial-delay = 100ms
-                """)),
-        });
+        return ports.Select(
+            (own, i) =>
+                new TikvNodeOptions
+                {
+                    Roles = i < MaxPdNodes ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
+                    DataDirectory = Path.Combine(directory, $"node-{i + 1}"),
+                    Port = own[0],
+                    Members = members,
+                    Config = ConfigurationFactory.ParseString(
+                        FormattableString.Invariant(
+                            $$"""
+                            tikv.grpc { pd-port = {{own[1]}}, port = {{own[2]}}, status-port = {{own[3]}} }
+                            tikv.resources.share = {{0.5 / count}}
+                            akka.cluster.periodic-tasks-initial-delay = 100ms
+                            """
+                        )
+                    ),
+                }
+        );
     }
 
     /// <summary>Lets the system choose the ports. They are held until all are chosen, so that they differ.</summary>

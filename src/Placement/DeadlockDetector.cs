@@ -29,7 +29,11 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
     /// abort them, and would learn their keys from the cycle.
     /// </param>
     public IEnumerable<ClosedCycle> Report(
-        IEnumerable<WaitForEntry> ended, IEnumerable<WaitForEntry> waits, TimeSpan now, bool hasKeyspaces = false)
+        IEnumerable<WaitForEntry> ended,
+        IEnumerable<WaitForEntry> waits,
+        TimeSpan now,
+        bool hasKeyspaces = false
+    )
     {
         Sweep(now);
         foreach (var entry in ended)

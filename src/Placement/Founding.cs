@@ -11,7 +11,9 @@ internal static class Founding
     public static IReadOnlyList<IMessage> New(PdConfig config, ulong clusterId, uint version = ClusterVersions.First)
     {
         var identity = new ClusterIdentityDecided { ClusterId = clusterId, ApiVersion = ModeOf(config) };
-        return version == ClusterVersions.First ? [identity] : [identity, new ClusterVersionChanged { Version = version }];
+        return version == ClusterVersions.First
+            ? [identity]
+            : [identity, new ClusterVersionChanged { Version = version }];
     }
 
     /// <summary>Returns the API mode that a new cluster gets.</summary>
@@ -20,7 +22,7 @@ internal static class Founding
     /// <returns>Null if the configuration agrees with the cluster's API mode; otherwise the error message.</returns>
     public static string? WhyOtherMode(ClusterIdentityDecided identity, PdConfig config) =>
         config.ApiVersion is not { } wanted || identity.ApiVersion == wanted
-        ? null
-        : $"cluster {identity.ClusterId} has API mode {identity.ApiVersion}, but the configuration says {wanted}. The mode of a cluster "
-            + $"cannot change: configure {identity.ApiVersion}, or start with an empty data directory";
+            ? null
+            : $"cluster {identity.ClusterId} has API mode {identity.ApiVersion}, but the configuration says {wanted}. The mode of a cluster "
+                + $"cannot change: configure {identity.ApiVersion}, or start with an empty data directory";
 }

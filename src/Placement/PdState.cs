@@ -85,8 +85,11 @@ internal sealed class PdState
     /// <param name="metaMembers">Returns the current members of the meta group.</param>
     /// <param name="clusterMembers">Returns the current members of the Akka cluster.</param>
     public PdState(
-        PdConfig config, ByteString self, Func<IReadOnlyList<MetaMember>>? metaMembers = null,
-        Func<IReadOnlyList<ClusterMember>>? clusterMembers = null)
+        PdConfig config,
+        ByteString self,
+        Func<IReadOnlyList<MetaMember>>? metaMembers = null,
+        Func<IReadOnlyList<ClusterMember>>? clusterMembers = null
+    )
     {
         _config = config;
         _cluster = new ClusterInfo(config.InitialStores, Founding.ModeOf(config), config.ClientUrl);
@@ -106,7 +109,9 @@ internal sealed class PdState
         _settings = new RuntimeSettings(config.Scheduling, _stores, _replicas);
         var rules = new PlacementRuleService(_placement, _stores, _replicas, _settings);
         On<GetClusterConfigRequest, GetClusterConfigResponse>(Needs.Bootstrap, _replicas.GetClusterConfig);
-        On<SetReplicasRequest, SetReplicasResponse>(Needs.Bootstrap, (request, call) => _replicas.Set(request.Replicas, call));
+        On<SetReplicasRequest, SetReplicasResponse>(Needs.Bootstrap, (request, call) =>
+            _replicas.Set(request.Replicas, call)
+        );
         On<GetSettingsRequest, GetSettingsResponse>(Needs.Bootstrap, _settings.Get);
         On<ChangeSettingRequest, ChangeSettingResponse>(Needs.Bootstrap, _settings.Change);
         On<ListPlacementRulesRequest, ListPlacementRulesResponse>(Needs.Bootstrap, rules.List);
@@ -146,7 +151,9 @@ internal sealed class PdState
         On<RemoveStoreRequest, RemoveStoreResponse>(Needs.ClusterId, _removal.Remove);
         On<CancelStoreRemovalRequest, CancelStoreRemovalResponse>(Needs.ClusterId, _removal.Cancel);
         On<GetStoreStatusRequest, GetStoreStatusResponse>(
-            Needs.ClusterId, new StoreInspector(views, _removal, _replication, replacement).GetStatus);
+            Needs.ClusterId,
+            new StoreInspector(views, _removal, _replication, replacement).GetStatus
+        );
 
         _versions = new ClusterVersionTable(_cluster, _stores, metaMembers ?? (() => []), clusterMembers ?? (() => []));
         On<ReportVersionRequest, ClusterVersionResponse>(Needs.Serving, _versions.Report);
@@ -192,7 +199,10 @@ internal sealed class PdState
         On<DeleteGCBarrierRequest, DeleteGCBarrierResponse>(Needs.Bootstrap, safePoints.DeleteBarrier);
         On<GetGCSafePointRequest, GetGCSafePointResponse>(Needs.Bootstrap, safePoints.GetGcSafePoint);
         On<UpdateGCSafePointRequest, UpdateGCSafePointResponse>(Needs.Bootstrap, safePoints.UpdateGcSafePoint);
-        On<UpdateServiceGCSafePointRequest, UpdateServiceGCSafePointResponse>(Needs.Bootstrap, safePoints.UpdateService);
+        On<UpdateServiceGCSafePointRequest, UpdateServiceGCSafePointResponse>(
+            Needs.Bootstrap,
+            safePoints.UpdateService
+        );
 
         _recovery = new UnsafeRecovery(_cluster, _ids, _stores, Regions, _replicas);
         On<RecoverRegionsRequest, RecoverRegionsResponse>(Needs.Bootstrap, _recovery.Recover);
@@ -216,13 +226,17 @@ internal sealed class PdState
         // Not persisted: regions repeat their lock waits every second.
         var deadlocks = new DeadlockDetector(TimeSpan.FromSeconds(3));
         On<ReportLockWaitsRequest, ReportLockWaitsResponse>(Needs.ClusterId, (request, call) =>
-            call.Response.Cycles.AddRange(deadlocks.Report(request.Ended, request.Waits, call.Now, ApiVersion == APIVersion.V2)));
+            call.Response.Cycles.AddRange(
+                deadlocks.Report(request.Ended, request.Waits, call.Now, ApiVersion == APIVersion.V2)
+            )
+        );
     }
 
     public bool IsFounded => _cluster.Identity is not null;
 
     /// <exception cref="InvalidOperationException">The cluster is not founded.</exception>
-    public ClusterIdentityDecided Cluster => _cluster.Identity ?? throw new InvalidOperationException("the cluster is not founded");
+    public ClusterIdentityDecided Cluster =>
+        _cluster.Identity ?? throw new InvalidOperationException("the cluster is not founded");
 
     public ulong ClusterId => _cluster.Id;
 
@@ -250,9 +264,10 @@ internal sealed class PdState
     public ulong TxnSafePoint => _safePoints.Txn;
 
     /// <summary>The sites in which PD should run, the best first: those in which the rules for all keys want the leaders.</summary>
-    public IEnumerable<string> PreferredSites => _placement.General is { PreferLeaders: true } rules
-        ? rules.Voters.OrderBy(RegionRules.RankOf).Select(rule => rule.Site).OfType<string>().Distinct()
-        : [];
+    public IEnumerable<string> PreferredSites =>
+        _placement.General is { PreferLeaders: true } rules
+            ? rules.Voters.OrderBy(RegionRules.RankOf).Select(rule => rule.Site).OfType<string>().Distinct()
+            : [];
 
     // ---- Start and end
 
@@ -317,7 +332,8 @@ internal sealed class PdState
         {
             return _cluster.ErrorHeader(
                 ErrorType.NotBootstrapped,
-                $"{_stores.Count} of {_cluster.InitialStores} initial stores have registered: the cluster waits for the other stores");
+                $"{_stores.Count} of {_cluster.InitialStores} initial stores have registered: the cluster waits for the other stores"
+            );
         }
 
         return null;
@@ -327,7 +343,8 @@ internal sealed class PdState
     public void ApplyPendingHeartbeats() => _tracker.ApplyPendingHeartbeats();
 
     /// <inheritdoc cref="StoreRegistry.StoreAnswered"/>
-    public void StoreAnswered(ulong storeId, string address, TimeSpan now) => _registry.StoreAnswered(storeId, address, now);
+    public void StoreAnswered(ulong storeId, string address, TimeSpan now) =>
+        _registry.StoreAnswered(storeId, address, now);
 
     /// <summary>Stops or resumes PD's own runs of garbage collection.</summary>
     public void LeaveGcToTidb(bool isLeft) => _gc.IsLeftToTidb = isLeft;
@@ -341,7 +358,9 @@ internal sealed class PdState
         if (error is null && request.Count is 0 or > (uint)TimestampLayout.LogicalCount)
         {
             error = _cluster.ErrorHeader(
-                ErrorType.InvalidValue, $"cannot issue {request.Count} timestamps at once: ask for 1 to {TimestampLayout.LogicalCount}");
+                ErrorType.InvalidValue,
+                $"cannot issue {request.Count} timestamps at once: ask for 1 to {TimestampLayout.LogicalCount}"
+            );
         }
 
         return error is null ? null : new TsoResponse { Header = error };
@@ -355,31 +374,48 @@ internal sealed class PdState
             return error;
         var target = (long)(request.Timestamp >> TimestampLayout.LogicalBits);
         var days = (target - clock) / TimeSpan.MillisecondsPerDay;
-        return days <= MaxRaiseDays || target < _incarnations.TimestampWindowEnd ? null : _cluster.ErrorHeader(
-            ErrorType.InvalidValue,
-            $"timestamp {request.Timestamp} is {days} days ahead of the clock of PD's node, and the limit is {MaxRaiseDays}: "
-                + "check that clock, and that of the cluster which issued the timestamp");
+        return days <= MaxRaiseDays || target < _incarnations.TimestampWindowEnd
+            ? null
+            : _cluster.ErrorHeader(
+                ErrorType.InvalidValue,
+                $"timestamp {request.Timestamp} is {days} days ahead of the clock of PD's node, and the limit is {MaxRaiseDays}: "
+                    + "check that clock, and that of the cluster which issued the timestamp"
+            );
     }
 
     /// <summary>Returns messages that tell the stores PD's time before they ask for it again.</summary>
     public IReadOnlyList<StoreCall> AnnounceTime(TimeSpan now, long wall)
     {
-        var request = new GetGCStateRequest { Header = new RequestHeader { ClusterId = ClusterId }, ExcludeGcBarriers = true };
+        var request = new GetGCStateRequest
+        {
+            Header = new RequestHeader { ClusterId = ClusterId },
+            ExcludeGcBarriers = true,
+        };
         var answer = _handlers[typeof(GetGCStateRequest)](request, now, wall).Answer;
-        return [.. _stores.All.Where(s => s.State != StoreState.Tombstone).Select(s => new StoreCall(s.Address, answer))];
+        return
+        [
+            .. _stores.All.Where(s => s.State != StoreState.Tombstone).Select(s => new StoreCall(s.Address, answer)),
+        ];
     }
 
     /// <summary>Returns an error after which clients retry.</summary>
-    public TsoResponse NoTimestamp(string why) => new() { Header = _cluster.ErrorHeader(ErrorType.NotBootstrapped, why) };
+    public TsoResponse NoTimestamp(string why) =>
+        new() { Header = _cluster.ErrorHeader(ErrorType.NotBootstrapped, why) };
 
-    public TsoResponse Timestamps(uint count, long highest) => new()
-    {
-        Header = _cluster.OkHeader(),
-        Count = count,
-        Timestamp = new Timestamp { Physical = TimestampLayout.Physical(highest), Logical = TimestampLayout.Logical(highest) },
-    };
+    public TsoResponse Timestamps(uint count, long highest) =>
+        new()
+        {
+            Header = _cluster.OkHeader(),
+            Count = count,
+            Timestamp = new Timestamp
+            {
+                Physical = TimestampLayout.Physical(highest),
+                Logical = TimestampLayout.Logical(highest),
+            },
+        };
 
-    public TimestampWindowExtended ExtendTimestamps(long end, TimeSpan lease) => Timeline.AddTo(_incarnations.ExtendTimestamps(end, lease));
+    public TimestampWindowExtended ExtendTimestamps(long end, TimeSpan lease) =>
+        Timeline.AddTo(_incarnations.ExtendTimestamps(end, lease));
 
     /// <inheritdoc cref="GcPlanner.NoteTimestamps"/>
     public void NoteTimestamps(TsoRequest request, long wall) => _gc.NoteTimestamps(request, wall);
@@ -514,11 +550,19 @@ internal sealed class PdState
                 break;
             default:
                 throw new InvalidOperationException(
-                    $"unknown placement event {@event.GetType().Name}: was the journal written by a newer version?");
+                    $"unknown placement event {@event.GetType().Name}: was the journal written by a newer version?"
+                );
         }
 
         // These events can change where replicas belong.
-        if (@event is ClusterBootstrapped or StoreTableChanged or ReplicasChanged or SettingChanged or PlacementRuleChanged)
+        if (
+            @event
+            is ClusterBootstrapped
+                or StoreTableChanged
+                or ReplicasChanged
+                or SettingChanged
+                or PlacementRuleChanged
+        )
             _patrol.Restart();
     }
 
@@ -529,37 +573,42 @@ internal sealed class PdState
         _incarnations.WhyNotServing = null;
     }
 
-    public PlacementSnapshot ToSnapshot() => new()
-    {
-        Identity = _cluster.Identity,
-        FirstRegion = _cluster.FirstRegion,
-        KeyKind = _cluster.KeyKind,
-        ClusterVersion = _versions.Last,
-        Incarnation = _incarnations.Newest,
-        TimestampWindow = _incarnations.TimestampWindow,
-        Timeline = Timeline.Saved.Clone(),
-        IdWindowEnd = _ids.WindowEnd,
-        MemberUrls = { _members.ReportedUrls },
-        Stores = { _stores.All },
-        Regions = { Regions.All.Select(r => r.Region) },
-        SafePoints = _safePoints.ToSnapshot(),
-        Keyspaces = { _keyspaces.All },
-        Access = _access.Saved,
-        Replicas = _replicas.Explicit,
-        Settings = { _settings.Changes },
-        Schedulers = { _schedulers.Changes },
-        PlacementRules = { _placement.All.Where(rule => !rule.IsDefault) },
-        RuleGroups = { _placement.Groups },
-        LacksDefaultRule = _placement.LacksDefault,
-        Verdicts = { _health.Findings },
-        Imports = { _imports.All },
-        BackupSchedules = { _backups.All },
-        Feeds = { _feeds.All },
-    };
+    public PlacementSnapshot ToSnapshot() =>
+        new()
+        {
+            Identity = _cluster.Identity,
+            FirstRegion = _cluster.FirstRegion,
+            KeyKind = _cluster.KeyKind,
+            ClusterVersion = _versions.Last,
+            Incarnation = _incarnations.Newest,
+            TimestampWindow = _incarnations.TimestampWindow,
+            Timeline = Timeline.Saved.Clone(),
+            IdWindowEnd = _ids.WindowEnd,
+            MemberUrls = { _members.ReportedUrls },
+            Stores = { _stores.All },
+            Regions = { Regions.All.Select(r => r.Region) },
+            SafePoints = _safePoints.ToSnapshot(),
+            Keyspaces = { _keyspaces.All },
+            Access = _access.Saved,
+            Replicas = _replicas.Explicit,
+            Settings = { _settings.Changes },
+            Schedulers = { _schedulers.Changes },
+            PlacementRules = { _placement.All.Where(rule => !rule.IsDefault) },
+            RuleGroups = { _placement.Groups },
+            LacksDefaultRule = _placement.LacksDefault,
+            Verdicts = { _health.Findings },
+            Imports = { _imports.All },
+            BackupSchedules = { _backups.All },
+            Feeds = { _feeds.All },
+        };
 
     public void Restore(PlacementSnapshot snapshot)
     {
-        (_cluster.Identity, _cluster.FirstRegion, _cluster.KeyKind) = (snapshot.Identity, snapshot.FirstRegion, snapshot.KeyKind);
+        (_cluster.Identity, _cluster.FirstRegion, _cluster.KeyKind) = (
+            snapshot.Identity,
+            snapshot.FirstRegion,
+            snapshot.KeyKind
+        );
         (_incarnations.Newest, _incarnations.TimestampWindow) = (snapshot.Incarnation, snapshot.TimestampWindow);
         Timeline.Saved = snapshot.Timeline?.Clone() ?? new Timeline();
         _ids.WindowEnd = snapshot.IdWindowEnd;

@@ -121,7 +121,9 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     /// <param name="now">Read after the requests had arrived.</param>
     public void Prepare(TimeSpan now, long wall)
     {
-        while (MayIssue(now) && _waiting.TryPeek(out var request) && Find(request.Count, TimeAt(now, wall)) is { } first)
+        while (
+            MayIssue(now) && _waiting.TryPeek(out var request) && Find(request.Count, TimeAt(now, wall)) is { } first
+        )
         {
             _waiting.Dequeue();
             _next = first + request.Count;

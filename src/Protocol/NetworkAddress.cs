@@ -12,9 +12,12 @@ public static class NetworkAddress
 {
     /// <param name="host">A name, an IP address with or without brackets, or the path of a Unix socket, which stays as it is.</param>
     public static string NormalizeHost(string host) =>
-        ParseIPv6(host) is { } address ? $"[{address}]" : Path.IsPathRooted(host) ? host : host.ToLowerInvariant();
+        ParseIPv6(host) is { } address ? $"[{address}]"
+        : Path.IsPathRooted(host) ? host
+        : host.ToLowerInvariant();
 
-    public static string Join(string host, int port) => string.Create(CultureInfo.InvariantCulture, $"{NormalizeHost(host)}:{port}");
+    public static string Join(string host, int port) =>
+        string.Create(CultureInfo.InvariantCulture, $"{NormalizeHost(host)}:{port}");
 
     /// <summary>Splits an address at its last colon, so an IPv6 address needs no brackets.</summary>
     /// <returns>The normalized host, and a port from 1 to 65535; null if the address is malformed.</returns>
@@ -22,7 +25,9 @@ public static class NetworkAddress
     {
         var colon = address.LastIndexOf(':');
         var host = address[..Math.Max(colon, 0)];
-        return host.Length > 0 && (IsIPv6(host) || !host.AsSpan().ContainsAny(":[]/@ \t"))
+        return
+            host.Length > 0
+            && (IsIPv6(host) || !host.AsSpan().ContainsAny(":[]/@ \t"))
             && int.TryParse(address.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out var port)
             && port is > 0 and <= IPEndPoint.MaxPort
             ? (NormalizeHost(host), port)
@@ -39,7 +44,11 @@ public static class NetworkAddress
     {
         // IPAddress would also accept brackets that are followed by a port.
         var bare = host is ['[', .. var inner, ']'] ? inner : host;
-        return !bare.Contains('[', StringComparison.Ordinal) && IPAddress.TryParse(bare, out var address)
-            && address.AddressFamily == AddressFamily.InterNetworkV6 ? address : null;
+        return
+            !bare.Contains('[', StringComparison.Ordinal)
+            && IPAddress.TryParse(bare, out var address)
+            && address.AddressFamily == AddressFamily.InterNetworkV6
+            ? address
+            : null;
     }
 }

@@ -35,7 +35,9 @@ public sealed partial class PlacementRule
 
     /// <summary>The only site in which the rule allows replicas; null if it names none, or several.</summary>
     public string? Site =>
-        Constraints.FirstOrDefault(c => c is { Key: Sites.Label, Operator: LabelOperator.In, Values.Count: 1 })?.Values[0];
+        Constraints
+            .FirstOrDefault(c => c is { Key: Sites.Label, Operator: LabelOperator.In, Values.Count: 1 })
+            ?.Values[0];
 
     /// <summary>Returns the rule for max-replicas voters on any stores.</summary>
     public static PlacementRule NewDefault() => new() { Group = DefaultGroup, Id = DefaultId };
@@ -46,14 +48,17 @@ public sealed partial class PlacementRule
 
     /// <summary>Returns the number of replicas that the rule wants.</summary>
     public uint CountOr(uint maxReplicas) =>
-        HasCount ? Count : (Role, Leadership) == (PeerRole.Voter, RuleLeadership.MayLead) ? maxReplicas : 1;
+        HasCount ? Count
+        : (Role, Leadership) == (PeerRole.Voter, RuleLeadership.MayLead) ? maxReplicas
+        : 1;
 
-    private static (PeerRole, RuleLeadership) Parse(string name) => name switch
-    {
-        "leader" => (PeerRole.Voter, RuleLeadership.Leads),
-        "voter" => (PeerRole.Voter, RuleLeadership.MayLead),
-        "follower" => (PeerRole.Voter, RuleLeadership.Follows),
-        "learner" => (PeerRole.Learner, RuleLeadership.MayLead),
-        _ => throw new ArgumentException($"role must be one of {string.Join(", ", RoleNames)}"),
-    };
+    private static (PeerRole, RuleLeadership) Parse(string name) =>
+        name switch
+        {
+            "leader" => (PeerRole.Voter, RuleLeadership.Leads),
+            "voter" => (PeerRole.Voter, RuleLeadership.MayLead),
+            "follower" => (PeerRole.Voter, RuleLeadership.Follows),
+            "learner" => (PeerRole.Learner, RuleLeadership.MayLead),
+            _ => throw new ArgumentException($"role must be one of {string.Join(", ", RoleNames)}"),
+        };
 }

@@ -11,9 +11,14 @@ public sealed record ProgramVersion(string Release, uint Oldest, uint Newest)
     /// The version of the running program. No setting changes it, because a node that claims a version that it doesn't have would
     /// damage its cluster. Only tests replace it, to simulate other releases.
     /// </summary>
-    public static ProgramVersion Current { get; internal set; } = new(
-        typeof(ProgramVersion).Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!.InformationalVersion,
-        ClusterVersions.Oldest, ClusterVersions.Newest);
+    public static ProgramVersion Current { get; internal set; } =
+        new(
+            typeof(ProgramVersion)
+                .Assembly.GetCustomAttribute<AssemblyInformationalVersionAttribute>()!
+                .InformationalVersion,
+            ClusterVersions.Oldest,
+            ClusterVersions.Newest
+        );
 
     /// <summary>
     /// The cluster version that a new node assumes until it learns the real one. It is 0 if the program doesn't support the first

@@ -33,15 +33,20 @@ public static class RequestLimits
     {
         if (userKey.IsEmpty)
             return "the key is empty: a key has 1 to 8192 bytes";
-        return userKey.Length <= MaxKeyBytes ? null
+        return userKey.Length <= MaxKeyBytes
+            ? null
             : $"max key size exceeded: key {KeyText.Brief(userKey)} has {userKey.Length} bytes, the limit is {MaxKeyBytes}";
     }
 
     public static string? CheckEntry(ReadOnlySpan<byte> userKey, long valueBytes)
     {
         var entryBytes = userKey.Length + valueBytes;
-        return CheckKey(userKey) ?? (entryBytes <= MaxEntryBytes ? null
-            : $"entry too large: key {KeyText.Brief(userKey)} and its value have {entryBytes} bytes, the limit is {MaxEntryBytes}");
+        return CheckKey(userKey)
+            ?? (
+                entryBytes <= MaxEntryBytes
+                    ? null
+                    : $"entry too large: key {KeyText.Brief(userKey)} and its value have {entryBytes} bytes, the limit is {MaxEntryBytes}"
+            );
     }
 
     /// <summary>
@@ -53,16 +58,18 @@ public static class RequestLimits
             return $"max key size exceeded: start {KeyText.Brief(start)} has {start.Length} bytes, the limit is {MaxKeyBytes}";
         if (end.Length > MaxKeyBytes)
             return $"max key size exceeded: end {KeyText.Brief(end)} has {end.Length} bytes, the limit is {MaxKeyBytes}";
-        return end.IsEmpty || start.SequenceCompareTo(end) <= 0 ? null
+        return end.IsEmpty || start.SequenceCompareTo(end) <= 0
+            ? null
             : $"inverted range: start {KeyText.Brief(start)} is greater than end {KeyText.Brief(end)}";
     }
 
     /// <param name="seconds">Null if the key never expires.</param>
-    public static string? CheckTtl(long? seconds) => seconds switch
-    {
-        null => null,
-        <= 0 => $"TTL of {seconds} s is too short: the minimum is 1 s (without a TTL the key never expires)",
-        > MaxTtlSeconds => $"TTL of {seconds} s is too long: the limit is {MaxTtlSeconds} s (100 years)",
-        _ => null,
-    };
+    public static string? CheckTtl(long? seconds) =>
+        seconds switch
+        {
+            null => null,
+            <= 0 => $"TTL of {seconds} s is too short: the minimum is 1 s (without a TTL the key never expires)",
+            > MaxTtlSeconds => $"TTL of {seconds} s is too long: the limit is {MaxTtlSeconds} s (100 years)",
+            _ => null,
+        };
 }

@@ -11,7 +11,8 @@ public static class Sites
     private const string RolePrefix = "pd-in-";
 
     /// <summary>Returns the site that the labels name; empty if they name none.</summary>
-    public static string Of(IEnumerable<StoreLabel> labels) => labels.FirstOrDefault(label => label.Key == Label)?.Value ?? "";
+    public static string Of(IEnumerable<StoreLabel> labels) =>
+        labels.FirstOrDefault(label => label.Key == Label)?.Value ?? "";
 
     /// <summary>Returns the role that the PD nodes of a site have in the Akka cluster.</summary>
     public static string PdRole(string site) => RolePrefix + site;

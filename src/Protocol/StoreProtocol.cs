@@ -10,5 +10,11 @@ public static class StoreProtocol
     public const uint Version = 2;
 
     public static StoreHeader Header(ulong clusterId, ulong fromStore, ulong toStore) =>
-        new() { ProtocolVersion = Version, ClusterId = clusterId, FromStoreId = fromStore, ToStoreId = toStore };
+        new()
+        {
+            ProtocolVersion = Version,
+            ClusterId = clusterId,
+            FromStoreId = fromStore,
+            ToStoreId = toStore,
+        };
 }

@@ -21,15 +21,18 @@ public sealed partial class Timeline
 
     /// <summary>Returns whether a mark is from this history. The newest era may have got marks since the timeline was read.</summary>
     /// <param name="mark">Null if an earlier build has recorded only the timestamp.</param>
-    public bool Has(TimelineMark? mark, ulong timestamp) => mark is null
-        ? !Skips(timestamp)
-        : Eras.Any(era => era.Id == mark.Era && (mark.Number <= era.Marks || era.Id == Eras[^1].Id));
+    public bool Has(TimelineMark? mark, ulong timestamp) =>
+        mark is null
+            ? !Skips(timestamp)
+            : Eras.Any(era => era.Id == mark.Era && (mark.Number <= era.Marks || era.Id == Eras[^1].Id));
 
     /// <summary>Returns whether a timestamp is between two eras, so that only another history can have issued it.</summary>
-    public bool Skips(ulong timestamp) => Eras.Any(era => era.PreviousEnd != 0 && timestamp > era.PreviousEnd && timestamp + 1 < era.Begin);
+    public bool Skips(ulong timestamp) =>
+        Eras.Any(era => era.PreviousEnd != 0 && timestamp > era.PreviousEnd && timestamp + 1 < era.Begin);
 
     /// <summary>Returns why the cluster may lack what was read at a timestamp before a mark was made; null if it has it.</summary>
-    public string? WhyLost(TimelineMark? mark, ulong timestamp) => Has(mark, timestamp) ? WhyLost(mark?.Era ?? 0, timestamp) : SetBack;
+    public string? WhyLost(TimelineMark? mark, ulong timestamp) =>
+        Has(mark, timestamp) ? WhyLost(mark?.Era ?? 0, timestamp) : SetBack;
 
     /// <summary>Returns why the cluster may lack what was read up to a timestamp; null if nothing says so.</summary>
     /// <param name="eraId">The era in which it was read; 0 if that is not known.</param>
@@ -53,7 +56,8 @@ public sealed partial class Timeline
     public long LeadAt(ulong timestamp) => Spans.LastOrDefault(span => span.First <= timestamp)?.Lead ?? 0;
 
     /// <summary>Returns the time of day of a timestamp, in milliseconds since 1970 UTC.</summary>
-    public long TimeOf(ulong timestamp) => TimestampLayout.Physical((long)Math.Min(timestamp, long.MaxValue)) - LeadAt(timestamp);
+    public long TimeOf(ulong timestamp) =>
+        TimestampLayout.Physical((long)Math.Min(timestamp, long.MaxValue)) - LeadAt(timestamp);
 
     /// <summary>Lengthens the time up to PD's present by the jumps that timestamps have made in it. In milliseconds.</summary>
     public long WithJumps(long length, long pdTime) =>
@@ -73,9 +77,15 @@ public sealed partial class Timeline
         if (index + 1 < Spans.Count && (timestamp >= Spans[index + 1].First || Skips(timestamp)))
             timestamp = Spans[index + 1].First - 1;
         if (Spans.Skip(index + 1).LastOrDefault(later => later.FollowsStep) is { } step)
-            return (timestamp, $"the cluster's clock was changed since, and only times after {TextOf(step.Time)} are certain");
+            return (
+                timestamp,
+                $"the cluster's clock was changed since, and only times after {TextOf(step.Time)} are certain"
+            );
         return stoodStill
-            ? (span.First - 1, $"timestamps stood still from {TextOf(span.Time)} to {TextOf(TimeOf(span.First))}, as when PD starts")
+            ? (
+                span.First - 1,
+                $"timestamps stood still from {TextOf(span.Time)} to {TextOf(TimeOf(span.First))}, as when PD starts"
+            )
             : (timestamp, null);
     }
 
@@ -85,5 +95,7 @@ public sealed partial class Timeline
 
     /// <summary>Returns a time of day in the form that commands accept.</summary>
     public static string TextOf(long time) =>
-        DateTimeOffset.FromUnixTimeMilliseconds(time).ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
+        DateTimeOffset
+            .FromUnixTimeMilliseconds(time)
+            .ToString("yyyy-MM-dd'T'HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 }

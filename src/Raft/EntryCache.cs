@@ -24,7 +24,10 @@ internal sealed class EntryCache(ulong firstIndex)
 
     public void Append(Entry entry)
     {
-        Invariant.Check(entry.Index == NextIndex, $"entry {entry.Index} cannot follow entry {NextIndex - 1} in the log");
+        Invariant.Check(
+            entry.Index == NextIndex,
+            $"entry {entry.Index} cannot follow entry {NextIndex - 1} in the log"
+        );
         if (Count == _ring.Length)
             Grow();
         _ring[(_head + Count) & (_ring.Length - 1)] = entry;

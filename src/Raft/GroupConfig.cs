@@ -17,8 +17,14 @@ internal sealed class GroupConfig
     private readonly ulong _heir;
 
     private GroupConfig(
-        IEnumerable<ulong> voters, IEnumerable<ulong> outgoing, IEnumerable<ulong> learners, IEnumerable<ulong> learnersNext,
-        bool autoLeave, IReadOnlyList<ulong> ignored, ulong heir)
+        IEnumerable<ulong> voters,
+        IEnumerable<ulong> outgoing,
+        IEnumerable<ulong> learners,
+        IEnumerable<ulong> learnersNext,
+        bool autoLeave,
+        IReadOnlyList<ulong> ignored,
+        ulong heir
+    )
     {
         Voters = Sorted(voters);
         Outgoing = Sorted(outgoing);
@@ -28,8 +34,14 @@ internal sealed class GroupConfig
         Members = Sorted(Voters.Concat(Outgoing).Concat(Learners).Concat(LearnersNext));
         Ignored = ignored.Count == 0 ? [] : Sorted(ignored.Intersect(Members));
         _heir = Learners.Contains(heir) ? heir : 0;
-        _counted = _heir != 0 ? [_heir] : Ignored.Length == 0 ? Voters : Sorted(Voters.Except(Ignored));
-        _countedOutgoing = _heir != 0 ? [] : Ignored.Length == 0 ? Outgoing : Sorted(Outgoing.Except(Ignored));
+        _counted =
+            _heir != 0 ? [_heir]
+            : Ignored.Length == 0 ? Voters
+            : Sorted(Voters.Except(Ignored));
+        _countedOutgoing =
+            _heir != 0 ? []
+            : Ignored.Length == 0 ? Outgoing
+            : Sorted(Outgoing.Except(Ignored));
     }
 
     public ulong[] Voters { get; }
@@ -59,19 +71,21 @@ internal sealed class GroupConfig
     public GroupConfig Ignoring(IEnumerable<ulong> members, ulong heir = 0) =>
         new(Voters, Outgoing, Learners, LearnersNext, AutoLeave, [.. members], heir);
 
-    public ConfState ToConfState() => new()
-    {
-        Voters = { Voters },
-        VotersOutgoing = { Outgoing },
-        Learners = { Learners },
-        LearnersNext = { LearnersNext },
-        AutoLeave = AutoLeave,
-    };
+    public ConfState ToConfState() =>
+        new()
+        {
+            Voters = { Voters },
+            VotersOutgoing = { Outgoing },
+            Learners = { Learners },
+            LearnersNext = { LearnersNext },
+            AutoLeave = AutoLeave,
+        };
 
     public bool IsVoter(ulong id) => Voters.Contains(id) || Outgoing.Contains(id) || (_heir != 0 && id == _heir);
 
     /// <summary>Returns the largest value that a quorum of the group has reached.</summary>
-    public ulong Reached(Func<ulong, ulong> value) => Math.Min(Quorum.Reached(_counted, value), Quorum.Reached(_countedOutgoing, value));
+    public ulong Reached(Func<ulong, ulong> value) =>
+        Math.Min(Quorum.Reached(_counted, value), Quorum.Reached(_countedOutgoing, value));
 
     public VoteOutcome Count(Func<ulong, bool?> vote)
     {
@@ -124,7 +138,12 @@ internal sealed class GroupConfig
             : new GroupConfig(Voters, [], Learners.Concat(LearnersNext), [], false, Ignored, _heir);
     }
 
-    private GroupConfig? Changed(IEnumerable<ConfChangeSingle> changes, IReadOnlyList<ulong> outgoing, bool autoLeave, out string problem)
+    private GroupConfig? Changed(
+        IEnumerable<ConfChangeSingle> changes,
+        IReadOnlyList<ulong> outgoing,
+        bool autoLeave,
+        out string problem
+    )
     {
         var voters = new SortedSet<ulong>(Voters);
         var learners = new SortedSet<ulong>(Learners);

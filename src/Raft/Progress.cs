@@ -44,12 +44,13 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     private ulong _matchAtHeartbeat;
 
     /// <summary>True if no append may be sent now.</summary>
-    public bool IsPaused => State switch
-    {
-        ReplicationState.Probe => _probeSent,
-        ReplicationState.Replicate => Inflights.IsFull,
-        _ => true,
-    };
+    public bool IsPaused =>
+        State switch
+        {
+            ReplicationState.Probe => _probeSent,
+            ReplicationState.Replicate => Inflights.IsFull,
+            _ => true,
+        };
 
     public bool CanRead => PendingRead is null && !_readFailed;
 

@@ -29,7 +29,8 @@ internal static class Quorum
     {
         if (voters.Count == 0)
             return VoteOutcome.Won;
-        int granted = 0, refused = 0;
+        int granted = 0,
+            refused = 0;
         foreach (var voter in voters)
         {
             var answer = vote(voter);

@@ -9,7 +9,13 @@ namespace TiKvActors.Raft;
 /// The sender of <paramref name="Message"/>, or the target of a leader transfer; 0 if no other peer is concerned.
 /// </param>
 /// <param name="Message">The message that led to the decision, if there is one.</param>
-public readonly record struct RaftEvent(RaftEventKind Kind, string Reason, SoftState State, ulong PeerId, Message? Message);
+public readonly record struct RaftEvent(
+    RaftEventKind Kind,
+    string Reason,
+    SoftState State,
+    ulong PeerId,
+    Message? Message
+);
 
 /// <summary>What a <see cref="RaftNode"/> decided.</summary>
 public enum RaftEventKind

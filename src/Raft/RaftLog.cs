@@ -33,10 +33,12 @@ internal sealed class RaftLog
         Committed = Math.Max(initial.HardState.Commit, Applied);
         Invariant.Check(
             Applied >= TruncatedIndex,
-            $"applied index {Applied} is below the truncated index {TruncatedIndex} ({_name}): the data may be older than the log");
+            $"applied index {Applied} is below the truncated index {TruncatedIndex} ({_name}): the data may be older than the log"
+        );
         Invariant.Check(
             Committed <= LastIndex,
-            $"committed index {Committed} is above the last log index {LastIndex} ({_name}): the end of the journal may be missing");
+            $"committed index {Committed} is above the last log index {LastIndex} ({_name}): the end of the journal may be missing"
+        );
     }
 
     public ulong TruncatedIndex { get; private set; }
@@ -76,7 +78,8 @@ internal sealed class RaftLog
     /// Returns whether a candidate's log is at least as up to date as this one (paper 5.4.1): the higher last term wins,
     /// then the longer log.
     /// </summary>
-    public bool IsUpToDate(ulong lastIndex, ulong lastTerm) => lastTerm > LastTerm || (lastTerm == LastTerm && lastIndex >= LastIndex);
+    public bool IsUpToDate(ulong lastIndex, ulong lastTerm) =>
+        lastTerm > LastTerm || (lastTerm == LastTerm && lastIndex >= LastIndex);
 
     /// <summary>
     /// Returns the last place where two logs may still agree: the largest index up to <paramref name="index"/> with a term of at most
@@ -98,7 +101,8 @@ internal sealed class RaftLog
         Invariant.Check(
             entry.Term >= LastTerm,
             $"terms must not decrease in a log: "
-                + $"entry {entry.Index} has term {entry.Term}, the entry before it has term {LastTerm} ({_name})");
+                + $"entry {entry.Index} has term {entry.Term}, the entry before it has term {LastTerm} ({_name})"
+        );
         _cache.Append(entry);
         _terms.Append(entry.Index, entry.Term);
         if (entry.EntryType != EntryType.EntryNormal && entry.Index > Applied)
@@ -129,7 +133,8 @@ internal sealed class RaftLog
             return;
         Invariant.Check(
             index <= LastIndex,
-            $"commit index {index} is above the last log index {LastIndex} ({_name}): the log may have lost its last entries");
+            $"commit index {index} is above the last log index {LastIndex} ({_name}): the log may have lost its last entries"
+        );
         Committed = index;
     }
 
@@ -176,7 +181,10 @@ internal sealed class RaftLog
     {
         if (snapshot)
         {
-            Invariant.Check(PendingSnapshot is not null, $"a snapshot was written, but no snapshot is pending ({_name})");
+            Invariant.Check(
+                PendingSnapshot is not null,
+                $"a snapshot was written, but no snapshot is pending ({_name})"
+            );
             Applied = Math.Max(Applied, TruncatedIndex);
             PendingSnapshot = null;
         }
@@ -190,7 +198,8 @@ internal sealed class RaftLog
     {
         Invariant.Check(
             index <= Committed && index <= DurableIndex,
-            $"entry {index} must not be applied yet: committed index {Committed}, durable index {DurableIndex} ({_name})");
+            $"entry {index} must not be applied yet: committed index {Committed}, durable index {DurableIndex} ({_name})"
+        );
         HandedOut = index;
     }
 
@@ -199,7 +208,10 @@ internal sealed class RaftLog
         // The applier may still report entries that a snapshot has overtaken.
         if (index <= Applied)
             return;
-        Invariant.Check(index <= HandedOut, $"entry {index} was applied, but only entries up to {HandedOut} were handed out ({_name})");
+        Invariant.Check(
+            index <= HandedOut,
+            $"entry {index} was applied, but only entries up to {HandedOut} were handed out ({_name})"
+        );
         Applied = index;
         while (_confChanges.Count > 0 && _confChanges[0] <= index)
             _confChanges.RemoveAt(0);
@@ -209,7 +221,10 @@ internal sealed class RaftLog
     {
         if (index <= TruncatedIndex)
             return;
-        Invariant.Check(index <= Applied, $"cannot compact the log up to {index}: the applied index is {Applied} ({_name})");
+        Invariant.Check(
+            index <= Applied,
+            $"cannot compact the log up to {index}: the applied index is {Applied} ({_name})"
+        );
         (TruncatedTerm, TruncatedIndex) = (TermAt(index)!.Value, index);
         while (_cache.FirstIndex <= index && _cache.Count > 0)
             _cache.RemoveFirst();
@@ -222,7 +237,10 @@ internal sealed class RaftLog
     public void Restore(Snapshot snapshot)
     {
         var (index, term) = (snapshot.Metadata.Index, snapshot.Metadata.Term);
-        Invariant.Check(index > Committed, $"cannot restore a snapshot at {index}: the committed index is {Committed} already ({_name})");
+        Invariant.Check(
+            index > Committed,
+            $"cannot restore a snapshot at {index}: the committed index is {Committed} already ({_name})"
+        );
         (TruncatedIndex, TruncatedTerm) = (index, term);
         _cache.Reset(index + 1);
         _terms.Clear();
@@ -243,7 +261,10 @@ internal sealed class RaftLog
         while (_cache.Count > 0 && _cache.FirstIndex <= DurableIndex && _cache.Bytes > LimitAt(_cache.FirstIndex))
             _cache.RemoveFirst();
 
-        long LimitAt(ulong index) => index > HandedOut ? maxTotal : index > replicatedTo ? maxHandedOut : 0;
+        long LimitAt(ulong index) =>
+            index > HandedOut ? maxTotal
+            : index > replicatedTo ? maxHandedOut
+            : 0;
     }
 
     private void RemoveFrom(ulong index, ulong newTerm)
@@ -251,7 +272,8 @@ internal sealed class RaftLog
         Invariant.Check(
             index > Committed,
             $"a leader replaces the committed entry {index} of term {TermAt(index)} by one of term {newTerm} (committed index {Committed}, "
-                + $"{_name}): there may have been two leaders, or a write was lost");
+                + $"{_name}): there may have been two leaders, or a write was lost"
+        );
         _cache.RemoveFrom(index);
         _terms.RemoveFrom(index);
         _confChanges.RemoveAll(i => i >= index);

@@ -138,16 +138,18 @@ public sealed partial class RaftNode
             return;
         foreach (var voter in _group.Voters.Union(_group.Outgoing).Where(v => v != Id).Order())
         {
-            Send(new Message
-            {
-                MsgType = preVote ? MessageType.MsgRequestPreVote : MessageType.MsgRequestVote,
-                To = voter,
-                Term = preVote ? Term + 1 : Term,
-                Index = LastIndex,
-                LogTerm = _log.LastTerm,
-                Priority = _config.Priority,
-                Context = forTransfer ? _campaignTransfer : ByteString.Empty,
-            });
+            Send(
+                new Message
+                {
+                    MsgType = preVote ? MessageType.MsgRequestPreVote : MessageType.MsgRequestVote,
+                    To = voter,
+                    Term = preVote ? Term + 1 : Term,
+                    Index = LastIndex,
+                    LogTerm = _log.LastTerm,
+                    Priority = _config.Priority,
+                    Context = forTransfer ? _campaignTransfer : ByteString.Empty,
+                }
+            );
         }
     }
 
@@ -197,7 +199,8 @@ public sealed partial class RaftNode
     /// <summary>Returns why this peer does not vote for the candidate; null if it does.</summary>
     private string? ReasonToRefuse(Message request)
     {
-        var isFree = _vote == request.From || (_vote == 0 && LeaderId == 0) || (IsPreVote(request) && request.Term > Term);
+        var isFree =
+            _vote == request.From || (_vote == 0 && LeaderId == 0) || (IsPreVote(request) && request.Term > Term);
         if (!isFree)
             return _vote == 0 ? "the term has a leader already" : "it has voted for another peer in this term";
         if (!_log.IsUpToDate(request.Index, request.LogTerm))
@@ -205,15 +208,16 @@ public sealed partial class RaftNode
         return IsPreferred(request) ? null : "the candidate has a lower priority";
     }
 
-    private Message VoteResponse(Message request, bool granted) => new()
-    {
-        MsgType = IsPreVote(request) ? MessageType.MsgRequestPreVoteResponse : MessageType.MsgRequestVoteResponse,
-        To = request.From,
-        Term = IsPreVote(request) && granted ? request.Term : Term,
-        Reject = !granted,
-        Commit = PublicCommit,
-        LogTerm = _log.TermAt(PublicCommit)!.Value,
-    };
+    private Message VoteResponse(Message request, bool granted) =>
+        new()
+        {
+            MsgType = IsPreVote(request) ? MessageType.MsgRequestPreVoteResponse : MessageType.MsgRequestVoteResponse,
+            To = request.From,
+            Term = IsPreVote(request) && granted ? request.Term : Term,
+            Reject = !granted,
+            Commit = PublicCommit,
+            LogTerm = _log.TermAt(PublicCommit)!.Value,
+        };
 
     private static bool IsPreVote(Message request) => request.MsgType == MessageType.MsgRequestPreVote;
 
@@ -234,13 +238,21 @@ public sealed partial class RaftNode
         _log.CommitTo(response.Commit);
         // This peer counts its votes in a configuration that is outdated.
         if (Role != RaftRole.Follower && _log.HasConfChange(AppliedIndex, CommittedIndex))
-            BecomeFollower(Term, 0, "it has learned of a committed configuration change that it has not applied yet", response);
+            BecomeFollower(
+                Term,
+                0,
+                "it has learned of a committed configuration change that it has not applied yet",
+                response
+            );
     }
 
     private void HandleVoteResponse(Message response)
     {
         LearnCommit(response);
-        if (Role != (response.MsgType == MessageType.MsgRequestVoteResponse ? RaftRole.Candidate : RaftRole.PreCandidate))
+        if (
+            Role
+            != (response.MsgType == MessageType.MsgRequestVoteResponse ? RaftRole.Candidate : RaftRole.PreCandidate)
+        )
             return;
         // A pre-vote granted for an earlier attempt is about another term.
         if (Role == RaftRole.PreCandidate && !response.Reject && response.Term != Term + 1)
@@ -370,7 +382,8 @@ public sealed partial class RaftNode
             ? _config.QuietHeartbeatTicks
             : _config.HeartbeatTicks;
 
-    private bool NeedsNothing(Progress peer) => HasWholeLog(peer) || IsAbsent(peer) || (HasDeferred(peer) && peer.Match + 1 == peer.Next);
+    private bool NeedsNothing(Progress peer) =>
+        HasWholeLog(peer) || IsAbsent(peer) || (HasDeferred(peer) && peer.Match + 1 == peer.Next);
 
     /// <summary>
     /// Returns whether a majority has responded since the last check. If not, the leader steps down, so that its clients look elsewhere
@@ -442,7 +455,11 @@ public sealed partial class RaftNode
 
     /// <summary>True while the leader may answer reads at <paramref name="now"/> without a round of heartbeats.</summary>
     public bool HasLease(TimeSpan now) =>
-        IsLeader && HasCommittedInTerm && !_leaseRevoked && _leaseFrom is { } from && now < from + _config.LeaseDuration;
+        IsLeader
+        && HasCommittedInTerm
+        && !_leaseRevoked
+        && _leaseFrom is { } from
+        && now < from + _config.LeaseDuration;
 
     /// <summary>
     /// Asks for an index at which a read is linearizable. The answer is in <see cref="Ready.ReadStates"/> or
@@ -512,13 +529,15 @@ public sealed partial class RaftNode
                 continue;
             // Tell the follower only of entries that it is known to have. Beyond them its log may differ.
             var commit = Math.Min(peer.Match, PublicCommit);
-            Send(new Message
-            {
-                MsgType = MessageType.MsgHeartbeat,
-                To = peer.Id,
-                Commit = commit,
-                Context = context,
-            });
+            Send(
+                new Message
+                {
+                    MsgType = MessageType.MsgHeartbeat,
+                    To = peer.Id,
+                    Commit = commit,
+                    Context = context,
+                }
+            );
             peer.SentCommit = Math.Max(peer.SentCommit, commit);
         }
         ConfirmRounds();
@@ -572,15 +591,25 @@ public sealed partial class RaftNode
 
     /// <summary>True if everything in the log is durable here, committed and applied, and no write or snapshot is pending.</summary>
     public bool IsSettled =>
-        LastIndex == AppliedIndex && LastIndex == DurableIndex && _writing is null && !NeedsWrite && _log.PendingSnapshot is null;
+        LastIndex == AppliedIndex
+        && LastIndex == DurableIndex
+        && _writing is null
+        && !NeedsWrite
+        && _log.PendingSnapshot is null;
 
     /// <summary>
     /// True if this peer leads and has nothing to do: all members have the whole log, unless they are absent, no read waits, and no
     /// configuration change or leader transfer is under way.
     /// </summary>
     public bool IsQuiet =>
-        IsLeader && IsSettled && HasCommittedInTerm && _transferee == 0 && !_group.IsJoint
-        && _newReads.Count == 0 && _roundReads.Count == 0 && _readStates.Count == 0
+        IsLeader
+        && IsSettled
+        && HasCommittedInTerm
+        && _transferee == 0
+        && !_group.IsJoint
+        && _newReads.Count == 0
+        && _roundReads.Count == 0
+        && _readStates.Count == 0
         && AllFollowers(peer => (HasWholeLog(peer) && peer.SentCommit == LastIndex) || IsAbsent(peer));
 
     /// <summary>Returns whether <paramref name="predicate"/> holds for all other members.</summary>
@@ -594,7 +623,8 @@ public sealed partial class RaftNode
         return true;
     }
 
-    private bool HasWholeLog(Progress peer) => peer.State == ReplicationState.Replicate && peer.Match == LastIndex && peer.SilentChecks < 2;
+    private bool HasWholeLog(Progress peer) =>
+        peer.State == ReplicationState.Replicate && peer.Match == LastIndex && peer.SilentChecks < 2;
 
     /// <summary>
     /// Returns whether this peer leads and has not heard from the voter for more than two election timeouts. A learner never counts as
@@ -607,9 +637,18 @@ public sealed partial class RaftNode
     /// <summary>
     /// The number of coming ticks in which this peer would neither send a message nor change its role, unless something else happens.
     /// </summary>
-    public int IdleTicks => IsLeader && MayDeferUncommitted ? 0 : Math.Max(0, -1 + (IsLeader
-        ? Math.Min(TimeoutTicks - _electionElapsed, HeartbeatInterval - _heartbeatElapsed)
-        : _electionTimeout - _electionElapsed));
+    public int IdleTicks =>
+        IsLeader && MayDeferUncommitted
+            ? 0
+            : Math.Max(
+                0,
+                -1
+                    + (
+                        IsLeader
+                            ? Math.Min(TimeoutTicks - _electionElapsed, HeartbeatInterval - _heartbeatElapsed)
+                            : _electionTimeout - _electionElapsed
+                    )
+            );
 
     /// <summary>
     /// Prepares a leader for ticks that begin again after a pause. It sends heartbeats at once, and gets a whole election timeout to hear

@@ -48,8 +48,12 @@ public sealed partial class RaftNode
     /// <param name="announceCommit">
     /// True to tell the followers at once when the entry is committed; false to tell them with the next append or heartbeat.
     /// </param>
-    public ProposeResult Propose(ByteString data, ulong requiredTerm = 0, ByteString? context = null, bool announceCommit = true) =>
-        Propose(new Entry { Data = data, Context = context ?? ByteString.Empty }, requiredTerm, announceCommit);
+    public ProposeResult Propose(
+        ByteString data,
+        ulong requiredTerm = 0,
+        ByteString? context = null,
+        bool announceCommit = true
+    ) => Propose(new Entry { Data = data, Context = context ?? ByteString.Empty }, requiredTerm, announceCommit);
 
     /// <summary>
     /// Proposes a configuration change. Only one may be under way. A change without content leaves the joint configuration. The change
@@ -67,8 +71,10 @@ public sealed partial class RaftNode
             {
                 EntryType = EntryType.EntryConfChangeV2,
                 Data = change.ToByteString(),
-                Context = context ?? ByteString.Empty
-            }, requiredTerm);
+                Context = context ?? ByteString.Empty,
+            },
+            requiredTerm
+        );
     }
 
     private ProposeResult Propose(Entry entry, ulong requiredTerm, bool announceCommit = true)
@@ -93,7 +99,8 @@ public sealed partial class RaftNode
         if (entry.Data.Length + entry.Context.Length > _config.MaxEntryBytes)
             return Refusal.EntryTooLarge;
         // If nothing else is pending, an entry is accepted however small the limit is.
-        var isFull = _pendingProposals.Count > 0 && _pendingProposalBytes + EntryCache.SizeOf(entry) > _config.MaxPendingBytes;
+        var isFull =
+            _pendingProposals.Count > 0 && _pendingProposalBytes + EntryCache.SizeOf(entry) > _config.MaxPendingBytes;
         return isFull ? Refusal.TooMuchInFlight : Refusal.None;
     }
 
@@ -156,7 +163,10 @@ public sealed partial class RaftNode
             _announceUpTo = entry.Index;
         _deferredBytes += EntryCache.SizeOf(entry);
         // An append to all followers saves the heartbeat that is soon due.
-        if (_deferredBytes > Math.Min(_config.MaxDeferredBytes, CachedBytesForFollowers) || _heartbeatElapsed >= _config.HeartbeatTicks)
+        if (
+            _deferredBytes > Math.Min(_config.MaxDeferredBytes, CachedBytesForFollowers)
+            || _heartbeatElapsed >= _config.HeartbeatTicks
+        )
             ReleaseDeferred();
     }
 
@@ -203,7 +213,9 @@ public sealed partial class RaftNode
     {
         if (peer.Id == Id || peer.State == ReplicationState.Snapshot)
             return SendStep.Nothing;
-        var hasNews = (peer.Next <= LastIndex && !HasDeferred(peer)) || peer.State == ReplicationState.Probe
+        var hasNews =
+            (peer.Next <= LastIndex && !HasDeferred(peer))
+            || peer.State == ReplicationState.Probe
             || peer.SentCommit < Math.Min(PublicCommit, _announceUpTo);
         var idle = peer.IsPaused || !hasNews;
         if (idle && !peer.NeedsEmptyAppend)
@@ -242,16 +254,18 @@ public sealed partial class RaftNode
     private void SendAppend(Progress peer, List<Entry> entries, ByteString round)
     {
         var previous = peer.Next - 1;
-        Send(new Message
-        {
-            MsgType = MessageType.MsgAppend,
-            To = peer.Id,
-            Index = previous,
-            LogTerm = _log.TermAt(previous)!.Value,
-            Commit = PublicCommit,
-            Entries = { entries },
-            Context = round,
-        });
+        Send(
+            new Message
+            {
+                MsgType = MessageType.MsgAppend,
+                To = peer.Id,
+                Index = previous,
+                LogTerm = _log.TermAt(previous)!.Value,
+                Commit = PublicCommit,
+                Entries = { entries },
+                Context = round,
+            }
+        );
         peer.SentCommit = PublicCommit;
         peer.Sent(previous + (ulong)entries.Count, entries.Sum(EntryCache.SizeOf));
     }
@@ -268,7 +282,11 @@ public sealed partial class RaftNode
     /// </summary>
     private void SendOldEntries(Progress peer, ulong first, IReadOnlyList<Entry> entries)
     {
-        for (var next = 0; next < entries.Count && !peer.IsPaused && peer.Next == first + (ulong)next && peer.Next > TruncatedIndex;)
+        for (
+            var next = 0;
+            next < entries.Count && !peer.IsPaused && peer.Next == first + (ulong)next && peer.Next > TruncatedIndex;
+
+        )
         {
             var message = new List<Entry>();
             for (long bytes = 0; next < entries.Count; next++)
@@ -298,8 +316,10 @@ public sealed partial class RaftNode
 
     /// <summary>Returns whether entries are held back from the follower.</summary>
     private bool HasDeferred(Progress peer) =>
-        peer is { IsSpare: true, NeedsEmptyAppend: false, State: ReplicationState.Replicate } && _transferee == 0
-        && peer.Next <= LastIndex && peer.Next > Math.Max(_releasedUpTo, _announceUpTo);
+        peer is { IsSpare: true, NeedsEmptyAppend: false, State: ReplicationState.Replicate }
+        && _transferee == 0
+        && peer.Next <= LastIndex
+        && peer.Next > Math.Max(_releasedUpTo, _announceUpTo);
 
     private bool MayDeferUncommitted => LastIndex > Math.Max(CommittedIndex, _releasedUpTo);
 
@@ -340,7 +360,10 @@ public sealed partial class RaftNode
     /// </summary>
     private void HandleRejection(Progress peer, Message message)
     {
-        var hint = message.LogTerm > 0 ? _log.FindConflictByTerm(message.RejectHint, message.LogTerm).Index : message.RejectHint;
+        var hint =
+            message.LogTerm > 0
+                ? _log.FindConflictByTerm(message.RejectHint, message.LogTerm).Index
+                : message.RejectHint;
         peer.Reject(message.Index, hint);
     }
 
@@ -349,8 +372,10 @@ public sealed partial class RaftNode
         Invariant.Check(
             index <= LastIndex,
             $"peer {peer.Id} acknowledged entry {index}, but the leader's last entry is {LastIndex} (term {Term}, {_config.Name}): "
-                + $"there may be two leaders");
-        var isSpare = index <= CommittedIndex || index <= _group.Reached(id => id == Id ? LastIndex : _progress[id].Match);
+                + $"there may be two leaders"
+        );
+        var isSpare =
+            index <= CommittedIndex || index <= _group.Reached(id => id == Id ? LastIndex : _progress[id].Match);
         if (!peer.Acknowledge(index))
             return;
         peer.IsSpare = isSpare;
@@ -375,7 +400,8 @@ public sealed partial class RaftNode
     {
         Invariant.Check(
             !IsLeader,
-            $"term {Term} has two leaders, this peer and peer {message.From} ({_config.Name}): a vote was forgotten or counted twice");
+            $"term {Term} has two leaders, this peer and peer {message.From} ({_config.Name}): a vote was forgotten or counted twice"
+        );
         if (Role != RaftRole.Follower || LeaderId != message.From)
             BecomeFollower(Term, message.From, "another peer leads this term", message);
         _electionElapsed = 0;
@@ -402,26 +428,36 @@ public sealed partial class RaftNode
         }
         else
         {
-            var reason = message.Index > LastIndex ? "its log ends before that entry" : "its log has another entry there";
+            var reason =
+                message.Index > LastIndex ? "its log ends before that entry" : "its log has another entry there";
             Report(RaftEventKind.AppendRejected, reason, message);
             var (hint, hintTerm) = _log.FindConflictByTerm(Math.Min(message.Index, LastIndex), message.LogTerm);
-            Send(new Message
-            {
-                MsgType = MessageType.MsgAppendResponse,
-                To = message.From,
-                Reject = true,
-                Index = message.Index,
-                RejectHint = hint,
-                LogTerm = hintTerm,
-                Context = message.Context,
-            });
+            Send(
+                new Message
+                {
+                    MsgType = MessageType.MsgAppendResponse,
+                    To = message.From,
+                    Reject = true,
+                    Index = message.Index,
+                    RejectHint = hint,
+                    LogTerm = hintTerm,
+                    Context = message.Context,
+                }
+            );
         }
     }
 
     private void HandleHeartbeat(Message message)
     {
         _log.CommitTo(message.Commit);
-        Send(new Message { MsgType = MessageType.MsgHeartbeatResponse, To = message.From, Context = message.Context });
+        Send(
+            new Message
+            {
+                MsgType = MessageType.MsgHeartbeatResponse,
+                To = message.From,
+                Context = message.Context,
+            }
+        );
     }
 
     /// <summary>
@@ -434,13 +470,25 @@ public sealed partial class RaftNode
         Message? waiting = null;
         foreach (var unsent in _outbox)
         {
-            if (unsent is { MsgType: MessageType.MsgAppendResponse, Reject: false } && unsent.To == leader && unsent.Term == Term)
+            if (
+                unsent is { MsgType: MessageType.MsgAppendResponse, Reject: false }
+                && unsent.To == leader
+                && unsent.Term == Term
+            )
                 waiting = unsent;
         }
 
         if (waiting is null)
         {
-            Send(new Message { MsgType = MessageType.MsgAppendResponse, To = leader, Index = index, Context = message.Context });
+            Send(
+                new Message
+                {
+                    MsgType = MessageType.MsgAppendResponse,
+                    To = leader,
+                    Index = index,
+                    Context = message.Context,
+                }
+            );
             return;
         }
         waiting.Index = Math.Max(waiting.Index, index);
@@ -464,7 +512,11 @@ public sealed partial class RaftNode
             SendPeerSnapshot(to, snapshot);
             return;
         }
-        if (!_progress.TryGetValue(to, out var peer) || peer.State != ReplicationState.Snapshot || peer.PendingSnapshot != 0)
+        if (
+            !_progress.TryGetValue(to, out var peer)
+            || peer.State != ReplicationState.Snapshot
+            || peer.PendingSnapshot != 0
+        )
             return;
         if (snapshot.Metadata.Index < TruncatedIndex)
         {
@@ -474,7 +526,14 @@ public sealed partial class RaftNode
         }
         CheckIsApplied(to, snapshot);
         peer.SnapshotSent(snapshot.Metadata.Index);
-        Send(new Message { MsgType = MessageType.MsgSnapshot, To = to, Snapshot = snapshot });
+        Send(
+            new Message
+            {
+                MsgType = MessageType.MsgSnapshot,
+                To = to,
+                Snapshot = snapshot,
+            }
+        );
     }
 
     /// <summary>
@@ -498,10 +557,14 @@ public sealed partial class RaftNode
     /// Returns whether this peer leads, sends a snapshot to the voter, and can commit nothing without voters that need a snapshot.
     /// </summary>
     public bool IsSnapshotUrgent(ulong to) =>
-        _progress.TryGetValue(to, out var peer) && peer.State == ReplicationState.Snapshot && _group.IsVoter(to) && !CanCommit();
+        _progress.TryGetValue(to, out var peer)
+        && peer.State == ReplicationState.Snapshot
+        && _group.IsVoter(to)
+        && !CanCommit();
 
     private bool CanCommit() =>
-        _group.Count(id => id == Id || _progress[id] is { State: not ReplicationState.Snapshot, SilentChecks: < 2 }) == VoteOutcome.Won;
+        _group.Count(id => id == Id || _progress[id] is { State: not ReplicationState.Snapshot, SilentChecks: < 2 })
+        == VoteOutcome.Won;
 
     private void RequestSnapshot(Progress peer)
     {
@@ -529,9 +592,11 @@ public sealed partial class RaftNode
         Acknowledge(message, CommittedIndex);
     }
 
-    private void CheckIsApplied(ulong to, Snapshot snapshot) => Invariant.Check(
-        snapshot.Metadata.Index <= AppliedIndex,
-        $"the snapshot for peer {to} is at {snapshot.Metadata.Index}, above the applied index {AppliedIndex} ({_config.Name})");
+    private void CheckIsApplied(ulong to, Snapshot snapshot) =>
+        Invariant.Check(
+            snapshot.Metadata.Index <= AppliedIndex,
+            $"the snapshot for peer {to} is at {snapshot.Metadata.Index}, above the applied index {AppliedIndex} ({_config.Name})"
+        );
 
     // ---- voters without data
 
@@ -542,19 +607,25 @@ public sealed partial class RaftNode
     // committed, so it is the same whichever peer sends it.
 
     private static bool IsFromEmptyVoter(Message message) =>
-        message.MsgType is MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse && message.Context.Equals(_noData);
+        message.MsgType is MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse
+        && message.Context.Equals(_noData);
 
     /// <summary>Returns whether the message is a snapshot from a peer that does not lead. Such a snapshot is valid in any term.</summary>
     public static bool IsPeerSnapshot(Message message) =>
         message.MsgType == MessageType.MsgSnapshot && message.Context.Equals(_peerSnapshot);
 
-    private void ReplyNoData(Message request) => Send(new Message
-    {
-        MsgType = IsPreVote(request) ? MessageType.MsgRequestPreVoteResponse : MessageType.MsgRequestVoteResponse,
-        To = request.From,
-        Reject = true,
-        Context = _noData,
-    });
+    private void ReplyNoData(Message request) =>
+        Send(
+            new Message
+            {
+                MsgType = IsPreVote(request)
+                    ? MessageType.MsgRequestPreVoteResponse
+                    : MessageType.MsgRequestVoteResponse,
+                To = request.From,
+                Reject = true,
+                Context = _noData,
+            }
+        );
 
     private void RequestPeerSnapshot(ulong voter)
     {
@@ -570,7 +641,15 @@ public sealed partial class RaftNode
             return;
         }
         CheckIsApplied(to, snapshot);
-        Send(new Message { MsgType = MessageType.MsgSnapshot, To = to, Snapshot = snapshot, Context = _peerSnapshot });
+        Send(
+            new Message
+            {
+                MsgType = MessageType.MsgSnapshot,
+                To = to,
+                Snapshot = snapshot,
+                Context = _peerSnapshot,
+            }
+        );
     }
 
     /// <summary>
@@ -611,12 +690,14 @@ public sealed partial class RaftNode
         Invariant.Check(
             index > AppliedIndex && index <= _log.HandedOut,
             $"configuration change {index} is applied out of order: applied index {AppliedIndex}, handed out up to {_log.HandedOut} "
-                + $"({_config.Name})");
+                + $"({_config.Name})"
+        );
         var next = _group.With(change, out var problem);
         Invariant.Check(
             next is not null,
             $"committed configuration change {index} cannot be applied: {problem} ({_config.Name}). "
-                + $"An earlier change may have been skipped or applied twice");
+                + $"An earlier change may have been skipped or applied twice"
+        );
         _group = next;
         if (IsLeader)
             OnMembersChanged();

@@ -80,7 +80,8 @@ public sealed partial class RaftNode
         Invariant.Check(
             _log.LastTerm <= Term,
             $"the last log entry has term {_log.LastTerm}, above the current term {Term} ({config.Name}): "
-                + $"the hard state may be older than the log");
+                + $"the hard state may be older than the log"
+        );
         _silentUntil = initial.NeverRan ? TimeSpan.MinValue : now + config.ElectionTimeout;
         _reported = SoftState;
         ResetElectionTimer();
@@ -120,10 +121,23 @@ public sealed partial class RaftNode
     public SoftState SoftState => new(LeaderId, Role, Term);
 
     /// <summary>The state of each follower as the leader knows it; empty on any other peer.</summary>
-    public IReadOnlyList<FollowerStatus> Followers => IsLeader
-        ? [.. _progress.Values.Where(p => p.Id != Id).Select(p => new FollowerStatus(
-            p.Id, !_group.IsVoter(p.Id), p.State, p.Match, p.Next, p.PendingSnapshot, p.SilentChecks))]
-        : [];
+    public IReadOnlyList<FollowerStatus> Followers =>
+        IsLeader
+            ?
+            [
+                .. _progress
+                    .Values.Where(p => p.Id != Id)
+                    .Select(p => new FollowerStatus(
+                        p.Id,
+                        !_group.IsVoter(p.Id),
+                        p.State,
+                        p.Match,
+                        p.Next,
+                        p.PendingSnapshot,
+                        p.SilentChecks
+                    )),
+            ]
+            : [];
 
     /// <summary>Term of the entry at <paramref name="index"/>, or null if it is compacted away or beyond the log.</summary>
     public ulong? TermAt(ulong index) => _log.TermAt(index);
@@ -199,16 +213,31 @@ public sealed partial class RaftNode
         if (message.Term > Term)
         {
             if (!KeepsReceiversTerm(message))
-                BecomeFollower(message.Term, IsFromLeader(message) ? message.From : 0, "another peer has a higher term", message);
+                BecomeFollower(
+                    message.Term,
+                    IsFromLeader(message) ? message.From : 0,
+                    "another peer has a higher term",
+                    message
+                );
             return true;
         }
         if (message.Term == Term)
             return true;
-        Report(IsVoteRequest(message) ? RaftEventKind.VoteRefused : RaftEventKind.MessageIgnored,
-            "the message is of an earlier term", message);
+        Report(
+            IsVoteRequest(message) ? RaftEventKind.VoteRefused : RaftEventKind.MessageIgnored,
+            "the message is of an earlier term",
+            message
+        );
         // A deposed leader, or a candidate with an old term, learns the current term from the answer. Other senders need no answer.
         if (IsFromLeader(message))
-            Send(new Message { MsgType = MessageType.MsgAppendResponse, To = message.From, Reject = true });
+            Send(
+                new Message
+                {
+                    MsgType = MessageType.MsgAppendResponse,
+                    To = message.From,
+                    Reject = true,
+                }
+            );
         else if (IsVoteRequest(message))
             Send(VoteResponse(message, granted: false));
         return false;
@@ -219,9 +248,11 @@ public sealed partial class RaftNode
 
     /// <summary>Returns whether the receiver keeps its own term. A pre-vote only asks about a term that no peer has entered yet.</summary>
     private static bool KeepsReceiversTerm(Message message) =>
-        message.MsgType == MessageType.MsgRequestPreVote || (message.MsgType == MessageType.MsgRequestPreVoteResponse && !message.Reject);
+        message.MsgType == MessageType.MsgRequestPreVote
+        || (message.MsgType == MessageType.MsgRequestPreVoteResponse && !message.Reject);
 
-    private static bool IsVoteRequest(Message message) => message.MsgType is MessageType.MsgRequestVote or MessageType.MsgRequestPreVote;
+    private static bool IsVoteRequest(Message message) =>
+        message.MsgType is MessageType.MsgRequestVote or MessageType.MsgRequestPreVote;
 
     private static bool IsFromLeader(Message message) =>
         message.MsgType is MessageType.MsgAppend or MessageType.MsgHeartbeat or MessageType.MsgSnapshot;
@@ -235,7 +266,10 @@ public sealed partial class RaftNode
     public bool HasReady =>
         (_writing is null && NeedsWrite)
         || HasSendableMessage
-        || _readStates.Count > 0 || _droppedReads.Count > 0 || _logReads.Count > 0 || _snapshotRequests.Count > 0
+        || _readStates.Count > 0
+        || _droppedReads.Count > 0
+        || _logReads.Count > 0
+        || _snapshotRequests.Count > 0
         || _reported != SoftState
         || CanHandOut
         || (IsLeader && ((_newReads.Count > 0 && HasCommittedInTerm) || HasAppendToSend));
@@ -253,7 +287,8 @@ public sealed partial class RaftNode
         }
     }
 
-    private bool NeedsWrite => PublicCommit < CommittedIndex || Term != _durableTerm || _vote != _durableVote || _log.HasUnwritten;
+    private bool NeedsWrite =>
+        PublicCommit < CommittedIndex || Term != _durableTerm || _vote != _durableVote || _log.HasUnwritten;
 
     /// <summary>
     /// The commit index that this peer may tell to others and apply. It stops before a configuration change whose commit is not durable
@@ -286,7 +321,14 @@ public sealed partial class RaftNode
         {
             Number = ++_readyNumber,
             Messages = TakeMessages(m => !DependsOnWrite(m)),
-            HardState = write ? new HardState { Term = Term, Vote = _vote, Commit = Math.Min(CommittedIndex, _log.WritingIndex) } : null,
+            HardState = write
+                ? new HardState
+                {
+                    Term = Term,
+                    Vote = _vote,
+                    Commit = Math.Min(CommittedIndex, _log.WritingIndex),
+                }
+                : null,
             Entries = entries,
             Snapshot = write ? _log.PendingSnapshot : null,
             MessagesAfterPersist = write ? TakeMessages(IsCoveredByWrite) : [],
@@ -311,9 +353,14 @@ public sealed partial class RaftNode
     {
         Invariant.Check(
             ReferenceEquals(ready, _writing),
-            $"Ready {ready.Number} was reported as written, but the write in flight is that of Ready {_writing?.Number} ({_config.Name})");
+            $"Ready {ready.Number} was reported as written, but the write in flight is that of Ready {_writing?.Number} ({_config.Name})"
+        );
         _writing = null;
-        (_durableTerm, _durableVote, _durableCommit) = (ready.HardState!.Term, ready.HardState.Vote, ready.HardState.Commit);
+        (_durableTerm, _durableVote, _durableCommit) = (
+            ready.HardState!.Term,
+            ready.HardState.Vote,
+            ready.HardState.Commit
+        );
         _log.EndWrite(ready.Snapshot is not null);
         if (ready.Snapshot is not null)
             ForgetApplying(AppliedIndex);
@@ -426,10 +473,12 @@ public sealed partial class RaftNode
         for (var i = 0; i < entries.Count; i++)
         {
             Invariant.Check(
-                entries[i].Index == read.FirstIndex + (ulong)i && entries[i].Index <= ApplicableIndex
+                entries[i].Index == read.FirstIndex + (ulong)i
+                    && entries[i].Index <= ApplicableIndex
                     && _log.Matches(entries[i].Index, entries[i].Term),
                 $"the journal returned entry {entries[i].Index} of term {entries[i].Term}, but the log has entry "
-                    + $"{read.FirstIndex + (ulong)i} of term {_log.TermAt(read.FirstIndex + (ulong)i)} there ({_config.Name})");
+                    + $"{read.FirstIndex + (ulong)i} of term {_log.TermAt(read.FirstIndex + (ulong)i)} there ({_config.Name})"
+            );
         }
         _readToApply = entries;
     }
@@ -446,7 +495,8 @@ public sealed partial class RaftNode
             _applyingBytes -= _applying.Dequeue().Bytes;
     }
 
-    private long CachedBytesForFollowers => Math.Min(_config.MaxCachedLogBytes, _config.CachedLogShare?.Bytes ?? long.MaxValue);
+    private long CachedBytesForFollowers =>
+        Math.Min(_config.MaxCachedLogBytes, _config.CachedLogShare?.Bytes ?? long.MaxValue);
 
     private void Evict()
     {
@@ -474,7 +524,14 @@ public sealed partial class RaftNode
 /// The number of quorum checks since the follower was last heard from. There is one check in each election timeout.
 /// </param>
 public readonly record struct FollowerStatus(
-    ulong Id, bool IsLearner, ReplicationState State, ulong MatchIndex, ulong NextIndex, ulong PendingSnapshotIndex, int SilentChecks)
+    ulong Id,
+    bool IsLearner,
+    ReplicationState State,
+    ulong MatchIndex,
+    ulong NextIndex,
+    ulong PendingSnapshotIndex,
+    int SilentChecks
+)
 {
     public bool RecentlyActive => SilentChecks == 0;
 }

@@ -51,7 +51,8 @@ internal sealed class TermTable
 
     private int RunOf(ulong index)
     {
-        int low = 0, high = _runs.Count - 1;
+        int low = 0,
+            high = _runs.Count - 1;
         while (low < high)
         {
             var middle = (low + high + 1) / 2;

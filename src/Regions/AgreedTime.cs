@@ -31,7 +31,11 @@ internal sealed class AgreedTime(TimeProvider machine) : TimeProvider
     public void Compare(IEnumerable<Reading> others)
     {
         var now = GetTimestamp();
-        var times = others.Select(other => other.Time + GetElapsedTime(other.At, now)).Append(machine.GetUtcNow()).Order().ToList();
+        var times = others
+            .Select(other => other.Time + GetElapsedTime(other.At, now))
+            .Append(machine.GetUtcNow())
+            .Order()
+            .ToList();
         var middle = times[times.Count / 2];
         if (times.Count(time => Agree(time, middle)) > Math.Max(1, times.Count / 2))
             _agreed = new Reading(middle, now);

@@ -16,14 +16,18 @@ internal static class Erasures
     /// <summary>Returns the region with further erasures, and without those that no longer concern it.</summary>
     public static Region Add(Region region, params IEnumerable<Erasure> added)
     {
-        var all = region.Erasures.Union(added)
-            .Where(e => e.Ts > region.GcSafePoint && Overlaps(e, region.StartKey, region.EndKey)).OrderBy(e => e.Ts).ToList();
+        var all = region
+            .Erasures.Union(added)
+            .Where(e => e.Ts > region.GcSafePoint && Overlaps(e, region.StartKey, region.EndKey))
+            .OrderBy(e => e.Ts)
+            .ToList();
         while (all.Count > MaxCount)
         {
             all[1] = new Erasure
             {
                 StartKey = KeyRanges.Compare(all[0].StartKey, all[1].StartKey) < 0 ? all[0].StartKey : all[1].StartKey,
-                EndKey = RegionKeys.CompareEnds(all[0].EndKey.Span, all[1].EndKey.Span) > 0 ? all[0].EndKey : all[1].EndKey,
+                EndKey =
+                    RegionKeys.CompareEnds(all[0].EndKey.Span, all[1].EndKey.Span) > 0 ? all[0].EndKey : all[1].EndKey,
                 Ts = all[1].Ts,
             };
             all.RemoveAt(0);

@@ -12,7 +12,8 @@ namespace TiKvActors.Regions;
 internal static class ImportFence
 {
     /// <returns>Null if the region serves clients.</returns>
-    public static Error? CheckOpen(Region region) => region.IsImporting ? RegionErrors.ImportInProgress(region.Id, region.ImportId) : null;
+    public static Error? CheckOpen(Region region) =>
+        region.IsImporting ? RegionErrors.ImportInProgress(region.Id, region.ImportId) : null;
 
     /// <returns>Null if this import has closed the region.</returns>
     public static Error? CheckClosedBy(Region region, ulong importId) =>
@@ -28,7 +29,8 @@ internal static class ImportFence
         var closes = fence.Change == Fence.Types.Change.Close;
         if (IsClosedBy(region, fence.ImportId))
             return (closes ? region : Next(region, fence), null);
-        var refusal = CheckOpen(region) ?? RegionState.CheckFlashback(region, flags: 0)
+        var refusal = CheckOpen(region)
+            ?? RegionState.CheckFlashback(region, flags: 0)
             ?? (fence.ImportId <= region.ImportId ? RegionErrors.ImportEnded(region.Id, fence.ImportId) : null);
         // Opening a region that is not closed records the id, so that a late request of the same import cannot close it.
         return refusal is null ? (Next(region, fence), null) : (region, closes ? refusal : null);

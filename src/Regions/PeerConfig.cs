@@ -108,5 +108,9 @@ internal sealed record PeerConfig
 
     /// <summary>Returns a copy with this topology, whose round trips lengthen Raft's time-outs.</summary>
     public PeerConfig In(StoreTopology topology) =>
-        this with { Topology = topology, Raft = Raft with { ExtraTicks = () => topology.ExtraTicks } };
+        this with
+        {
+            Topology = topology,
+            Raft = Raft with { ExtraTicks = () => topology.ExtraTicks },
+        };
 }

@@ -86,14 +86,19 @@ internal sealed class ReadProgress(MetaPeer self)
     {
         lock (_gate)
         {
-            return _leaderId != self.Id || _region.RegionEpoch is null ? null : (_region, new LeaderInfo
-            {
-                RegionId = _region.Id,
-                PeerId = self.Id,
-                Term = _term,
-                RegionEpoch = _region.RegionEpoch,
-                ReadState = _newest ?? _next ?? _reached,
-            });
+            return _leaderId != self.Id || _region.RegionEpoch is null
+                ? null
+                : (
+                    _region,
+                    new LeaderInfo
+                    {
+                        RegionId = _region.Id,
+                        PeerId = self.Id,
+                        Term = _term,
+                        RegionEpoch = _region.RegionEpoch,
+                        ReadState = _newest ?? _next ?? _reached,
+                    }
+                );
         }
     }
 
@@ -110,7 +115,9 @@ internal sealed class ReadProgress(MetaPeer self)
     public bool Follows(LeaderInfo leader)
     {
         lock (_gate)
-            return _leaderId == leader.PeerId && _term == leader.Term && leader.RegionEpoch?.Equals(_region.RegionEpoch) == true;
+            return _leaderId == leader.PeerId
+                && _term == leader.Term
+                && leader.RegionEpoch?.Equals(_region.RegionEpoch) == true;
     }
 
     public bool Overlaps(ByteString startKey, ByteString endKey)
@@ -150,11 +157,12 @@ internal sealed class ReadProgressTable
     public ReadProgress? Find(ulong regionId) => _byRegion.GetValueOrDefault(regionId);
 
     /// <summary>Returns those of the requested regions whose peer on this store follows the leader that the request names.</summary>
-    public CheckLeaderResponse Check(CheckLeaderRequest request) => new()
-    {
-        Ts = request.Ts,
-        Regions = { request.Regions.Where(l => Find(l.RegionId)?.Follows(l) == true).Select(l => l.RegionId) },
-    };
+    public CheckLeaderResponse Check(CheckLeaderRequest request) =>
+        new()
+        {
+            Ts = request.Ts,
+            Regions = { request.Regions.Where(l => Find(l.RegionId)?.Follows(l) == true).Select(l => l.RegionId) },
+        };
 
     /// <summary>
     /// Returns the lowest safe timestamp of the peers in a range of region keys; 0 if no peer has one. An empty end key stands for the end

@@ -14,9 +14,16 @@ internal sealed class RegionLoad(StoreCounters store)
     private long _writeRequests;
     private long _readRequests;
 
-    public LoadTotals Totals => new(
-        Volatile.Read(ref _writtenBytes), Volatile.Read(ref _writtenRows), Volatile.Read(ref _readBytes), Volatile.Read(ref _readRows),
-        Volatile.Read(ref _writeRequests), Volatile.Read(ref _readRequests), TimeSpan.FromTicks(Volatile.Read(ref _scanTicks)));
+    public LoadTotals Totals =>
+        new(
+            Volatile.Read(ref _writtenBytes),
+            Volatile.Read(ref _writtenRows),
+            Volatile.Read(ref _readBytes),
+            Volatile.Read(ref _readRows),
+            Volatile.Read(ref _writeRequests),
+            Volatile.Read(ref _readRequests),
+            TimeSpan.FromTicks(Volatile.Read(ref _scanTicks))
+        );
 
     public void AddRequests(int writes, int reads)
     {
@@ -44,10 +51,23 @@ internal sealed class RegionLoad(StoreCounters store)
 }
 
 internal readonly record struct LoadTotals(
-    long WrittenBytes, long WrittenRows, long ReadBytes, long ReadRows, long WriteRequests, long ReadRequests, TimeSpan ScanTime = default)
+    long WrittenBytes,
+    long WrittenRows,
+    long ReadBytes,
+    long ReadRows,
+    long WriteRequests,
+    long ReadRequests,
+    TimeSpan ScanTime = default
+)
 {
-    public static LoadTotals operator -(LoadTotals now, LoadTotals then) => new(
-        now.WrittenBytes - then.WrittenBytes, now.WrittenRows - then.WrittenRows, now.ReadBytes - then.ReadBytes,
-        now.ReadRows - then.ReadRows,
-        now.WriteRequests - then.WriteRequests, now.ReadRequests - then.ReadRequests, now.ScanTime - then.ScanTime);
+    public static LoadTotals operator -(LoadTotals now, LoadTotals then) =>
+        new(
+            now.WrittenBytes - then.WrittenBytes,
+            now.WrittenRows - then.WrittenRows,
+            now.ReadBytes - then.ReadBytes,
+            now.ReadRows - then.ReadRows,
+            now.WriteRequests - then.WriteRequests,
+            now.ReadRequests - then.ReadRequests,
+            now.ScanTime - then.ScanTime
+        );
 }

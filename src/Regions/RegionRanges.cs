@@ -137,7 +137,12 @@ internal sealed class RegionRanges
     private Region? Overlapping(ulong regionId, ByteString startKey, ByteString endKey) =>
         Overlapping(_owned, regionId, startKey, endKey) ?? Overlapping(_incoming, regionId, startKey, endKey);
 
-    private static Region? Overlapping(Dictionary<ulong, Region> regions, ulong regionId, ByteString startKey, ByteString endKey)
+    private static Region? Overlapping(
+        Dictionary<ulong, Region> regions,
+        ulong regionId,
+        ByteString startKey,
+        ByteString endKey
+    )
     {
         foreach (var (id, region) in regions)
         {

@@ -39,7 +39,8 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
     public abstract Error? CheckKeys(Region region);
 
     /// <returns>Null if the region accepts the request. During a flashback or an import it accepts only their requests.</returns>
-    public virtual Error? CheckOpen(Region region) => RegionState.CheckFlashback(region, flags: 0) ?? ImportFence.CheckOpen(region);
+    public virtual Error? CheckOpen(Region region) =>
+        RegionState.CheckFlashback(region, flags: 0) ?? ImportFence.CheckOpen(region);
 
     /// <summary>Returns one of the region keys that the request reads or writes, to find out where the region's load is.</summary>
     /// <returns>Null or empty if there is none.</returns>
@@ -87,7 +88,9 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
 
     /// <summary>Also accepts reads from before the flashback or import, which don't change the versions that these reads see.</summary>
     public override Error? CheckOpen(Region region) =>
-        ReadTs != 0 && ReadTs < (region.IsImporting ? region.ImportId : region.FlashbackStartTs) ? null : base.CheckOpen(region);
+        ReadTs != 0 && ReadTs < (region.IsImporting ? region.ImportId : region.FlashbackStartTs)
+            ? null
+            : base.CheckOpen(region);
 
     /// <summary>Returns whether this request, if it reads at a timestamp, reads the key.</summary>
     public virtual bool Covers(ByteString key) => false;
@@ -134,8 +137,10 @@ internal abstract class WriteRequest(Context context, TimeSpan deadline) : Regio
 
     public abstract void Succeed();
 
-    public override ByteString? PickKey(Random random) => Mutations.Count == 0 ? null
-        : Mutations[random.Next(Mutations.Count)] is var picked ? picked.Put?.Key ?? picked.Delete?.Key ?? picked.DeleteRange?.StartKey
+    public override ByteString? PickKey(Random random) =>
+        Mutations.Count == 0 ? null
+        : Mutations[random.Next(Mutations.Count)] is var picked
+            ? picked.Put?.Key ?? picked.Delete?.Key ?? picked.DeleteRange?.StartKey
         : null;
 
     public override Error? CheckKeys(Region region)
@@ -238,7 +243,8 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     public abstract void Complete();
 
     /// <summary>Tells the request that its wait for a lock is part of a deadlock. <see cref="Complete"/> follows.</summary>
-    public virtual void Deadlocked(Deadlock deadlock) => throw new InvalidOperationException($"{GetType().Name} never waits for locks");
+    public virtual void Deadlocked(Deadlock deadlock) =>
+        throw new InvalidOperationException($"{GetType().Name} never waits for locks");
 
     /// <summary>
     /// True if the answer tells the client to send the request again. The client gets a moment to do so before the next request that waits
@@ -317,7 +323,8 @@ internal abstract record LatchedStep
 /// <summary>
 /// A command for PD's Raft group. It gets a log entry of its own and is answered with the result that the group's state machine computed.
 /// </summary>
-internal abstract class MetaWriteRequest(Context context, TimeSpan deadline, MetaCommand command) : RegionRequest(context, deadline)
+internal abstract class MetaWriteRequest(Context context, TimeSpan deadline, MetaCommand command)
+    : RegionRequest(context, deadline)
 {
     public MetaCommand Command => command;
 
@@ -415,9 +422,11 @@ internal abstract class FenceRequest(Context context, TimeSpan deadline, Fence f
 /// <summary>
 /// Proposes an entry at which all replicas hash their rows. It is not answered: the replicas report to PD, or PD asks again.
 /// </summary>
-internal sealed class HashRequest(Context context, RegionToVerify wanted, IRegionEvents events) : RegionRequest(context, TimeSpan.MaxValue)
+internal sealed class HashRequest(Context context, RegionToVerify wanted, IRegionEvents events)
+    : RegionRequest(context, TimeSpan.MaxValue)
 {
-    public Protocol.RaftCmdpb.ComputeHashRequest Command => new() { VerificationId = wanted.VerificationId, ExpiredAt = wanted.ExpiredAt };
+    public Protocol.RaftCmdpb.ComputeHashRequest Command =>
+        new() { VerificationId = wanted.VerificationId, ExpiredAt = wanted.ExpiredAt };
 
     public override Error? CheckKeys(Region region) => null;
 

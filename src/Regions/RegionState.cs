@@ -20,11 +20,12 @@ internal static class RegionState
     public const ulong InitialLogIndex = 5;
     public const ulong InitialLogTerm = 5;
 
-    public static RaftApplyState InitialApplyState() => new()
-    {
-        AppliedIndex = InitialLogIndex,
-        TruncatedState = new RaftTruncatedState { Index = InitialLogIndex, Term = InitialLogTerm },
-    };
+    public static RaftApplyState InitialApplyState() =>
+        new()
+        {
+            AppliedIndex = InitialLogIndex,
+            TruncatedState = new RaftTruncatedState { Index = InitialLogIndex, Term = InitialLogTerm },
+        };
 
     /// <summary>
     /// Returns the tombstone that stays of a removed peer. It holds the region as of the removal, and the removed peer itself: the peer's
@@ -41,7 +42,8 @@ internal static class RegionState
     /// <summary>
     /// Returns whether this is the tombstone of a region that was merged here. Its rows belong to the target of the merge.
     /// </summary>
-    public static bool IsMerged(RegionLocalState? state) => state is { State: PeerState.Tombstone, MergeState: not null };
+    public static bool IsMerged(RegionLocalState? state) =>
+        state is { State: PeerState.Tombstone, MergeState: not null };
 
     public static MetaPeer? FindPeer(Region region, ulong peerId) => region.Peers.FirstOrDefault(p => p.Id == peerId);
 
@@ -52,7 +54,8 @@ internal static class RegionState
         return next.Erasures.Count == 0 ? next : Erasures.Add(next);
     }
 
-    private static bool IsJoint(Region region) => region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
+    private static bool IsJoint(Region region) =>
+        region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
 
     /// <summary>Returns the Raft configuration that the roles of the region's peers describe.</summary>
     public static ConfState ToConfState(Region region)
@@ -95,7 +98,9 @@ internal static class RegionState
             Transition = request.Changes.Count > 1 ? ConfChangeTransition.Explicit : ConfChangeTransition.Auto,
             KeepsOutgoing = request.KeepsOutgoing,
         };
-        change.Changes.AddRange(request.Changes.Select(c => new ConfChangeSingle { ChangeType = c.ChangeType, NodeId = c.Peer.Id }));
+        change.Changes.AddRange(
+            request.Changes.Select(c => new ConfChangeSingle { ChangeType = c.ChangeType, NodeId = c.Peer.Id })
+        );
         return change;
     }
 
@@ -116,7 +121,10 @@ internal static class RegionState
         // Raft always enters a joint configuration for several changes, and the leader leaves it when it sees the peers' roles. Without a
         // voter among the changes no role would show it.
         if (joint && !IsJoint(next))
-            return ($"{request.Changes.Count} changes of region {region.Id} involve no voter: make them one at a time", region);
+            return (
+                $"{request.Changes.Count} changes of region {region.Id} involve no voter: make them one at a time",
+                region
+            );
 
         next.RegionEpoch.ConfVer += (ulong)request.Changes.Count;
         return (null, next);
@@ -128,19 +136,28 @@ internal static class RegionState
         switch (type)
         {
             case ConfChangeType.AddNode when onStore is null:
-                region.Peers.Add(new MetaPeer
-                {
-                    Id = peer.Id,
-                    StoreId = peer.StoreId,
-                    Role = joint ? PeerRole.IncomingVoter : PeerRole.Voter
-                });
+                region.Peers.Add(
+                    new MetaPeer
+                    {
+                        Id = peer.Id,
+                        StoreId = peer.StoreId,
+                        Role = joint ? PeerRole.IncomingVoter : PeerRole.Voter,
+                    }
+                );
                 return null;
             case ConfChangeType.AddNode when onStore.Id == peer.Id && onStore.Role == PeerRole.Learner:
                 onStore.Role = joint ? PeerRole.IncomingVoter : PeerRole.Voter;
                 return null;
             case ConfChangeType.AddLearnerNode when onStore is null:
                 region.Peers.Add(
-                    new MetaPeer { Id = peer.Id, StoreId = peer.StoreId, Role = PeerRole.Learner, CopiesLeader = peer.CopiesLeader });
+                    new MetaPeer
+                    {
+                        Id = peer.Id,
+                        StoreId = peer.StoreId,
+                        Role = PeerRole.Learner,
+                        CopiesLeader = peer.CopiesLeader,
+                    }
+                );
                 return null;
             case ConfChangeType.AddLearnerNode when onStore.Id == peer.Id && onStore.Role == PeerRole.Voter:
                 onStore.Role = joint ? PeerRole.DemotingVoter : PeerRole.Learner;
@@ -165,7 +182,7 @@ internal static class RegionState
             {
                 PeerRole.IncomingVoter => keepsOutgoing ? PeerRole.Learner : PeerRole.Voter,
                 PeerRole.DemotingVoter => keepsOutgoing ? PeerRole.Voter : PeerRole.Learner,
-                var role => role
+                var role => role,
             };
             if (settled != peer.Role)
                 changed++;
@@ -192,10 +209,18 @@ internal static class RegionState
         foreach (var split in request.Requests)
         {
             if (KeyRanges.Compare(split.SplitKey, boundaries[^1]) <= 0 || !KeyRanges.Contains(region, split.SplitKey))
-                return ($"split key {Convert.ToHexString(split.SplitKey.Span)} must be inside "
-                    + $"region {region.Id} {KeyRanges.Describe(region)} and above the previous split key", [], 0);
+                return (
+                    $"split key {Convert.ToHexString(split.SplitKey.Span)} must be inside "
+                        + $"region {region.Id} {KeyRanges.Describe(region)} and above the previous split key",
+                    [],
+                    0
+                );
             if (split.NewPeerIds.Count != region.Peers.Count)
-                return ($"region {region.Id} has {region.Peers.Count} peers, but the split has ids for {split.NewPeerIds.Count}", [], 0);
+                return (
+                    $"region {region.Id} has {region.Peers.Count} peers, but the split has ids for {split.NewPeerIds.Count}",
+                    [],
+                    0
+                );
             boundaries.Add(split.SplitKey);
         }
 
@@ -205,7 +230,8 @@ internal static class RegionState
         var regions = new List<Region>();
         for (var i = 0; i + 1 < boundaries.Count; i++)
         {
-            var part = i == derivedAt ? region.Clone() : NewPart(region, request.Requests[request.RightDerive ? i : i - 1]);
+            var part =
+                i == derivedAt ? region.Clone() : NewPart(region, request.Requests[request.RightDerive ? i : i - 1]);
             part.StartKey = boundaries[i];
             part.EndKey = boundaries[i + 1];
             part.RegionEpoch.Version = version;
@@ -236,12 +262,13 @@ internal static class RegionState
     /// Null if the region accepts a command with these flags. During a flashback it accepts only the flashback's commands, otherwise only
     /// other commands.
     /// </returns>
-    public static Error? CheckFlashback(Region region, ulong flags) => (region.IsInFlashback, (flags & FlashbackFlag) != 0) switch
-    {
-        (true, false) => RegionErrors.FlashbackInProgress(region.Id, region.FlashbackStartTs),
-        (false, true) => RegionErrors.FlashbackNotPrepared(region.Id),
-        _ => null,
-    };
+    public static Error? CheckFlashback(Region region, ulong flags) =>
+        (region.IsInFlashback, (flags & FlashbackFlag) != 0) switch
+        {
+            (true, false) => RegionErrors.FlashbackInProgress(region.Id, region.FlashbackStartTs),
+            (false, true) => RegionErrors.FlashbackNotPrepared(region.Id),
+            _ => null,
+        };
 
     /// <summary>Returns the region with a new version, so that commands which were accepted before are refused.</summary>
     public static Region WithNextVersion(Region region)
@@ -265,13 +292,18 @@ internal static class RegionState
             return $"{names}: an earlier merge is not stored by all replicas yet";
         if (!IsBefore(source, target) && !IsBefore(target, source))
             return $"{names}: their ranges {KeyRanges.Describe(source)} and {KeyRanges.Describe(target)} are not adjacent";
-        if (IsJoint(source) || IsJoint(target) || source.Peers.Count != target.Peers.Count
-            || source.Peers.Any(p => target.Peers.All(q => q.StoreId != p.StoreId || q.Role != p.Role)))
+        if (
+            IsJoint(source)
+            || IsJoint(target)
+            || source.Peers.Count != target.Peers.Count
+            || source.Peers.Any(p => target.Peers.All(q => q.StoreId != p.StoreId || q.Role != p.Role))
+        )
             return $"{names}: their replicas are not on the same stores in the same roles";
         return null;
     }
 
-    private static bool IsBefore(Region left, Region right) => !left.EndKey.IsEmpty && left.EndKey.Equals(right.StartKey);
+    private static bool IsBefore(Region left, Region right) =>
+        !left.EndKey.IsEmpty && left.EndKey.Equals(right.StartKey);
 
     /// <summary>Returns the target after the merge.</summary>
     /// <param name="index">The index of the merge's entry in the target's log.</param>

@@ -64,7 +64,8 @@ internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int M
             var refusal = (IRegionResponse)response.Descriptor.Parser.ParseFrom(ByteString.Empty);
             refusal.RegionError = RegionErrors.ServerIsBusy(
                 "this node has no memory for the response (tikv.gateway.max-responses-size): retry, or request fewer keys at a time",
-                _memoryBackoff);
+                _memoryBackoff
+            );
             Responder.Respond(refusal);
             return;
         }
@@ -77,14 +78,19 @@ internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int M
         }
 
         Events.ResponseTooLarge(response.Descriptor.Name, bytes, MaxResponseBytes);
-        var why = $"the response has {bytes} bytes, but the caller accepts only {MaxResponseBytes}: "
+        var why =
+            $"the response has {bytes} bytes, but the caller accepts only {MaxResponseBytes}: "
             + "raise max_response_bytes (and the caller's frame size), or request less data";
-        Responder.Respond(response switch
-        {
-            RawCASResponse cas => new RawCASResponse { Succeed = cas.Succeed, Error = why },
-            IRegionResponse => ((IRegionResponse)response.Descriptor.Parser.ParseFrom(ByteString.Empty)).WithError(why),
-            _ => response,
-        });
+        Responder.Respond(
+            response switch
+            {
+                RawCASResponse cas => new RawCASResponse { Succeed = cas.Succeed, Error = why },
+                IRegionResponse => ((IRegionResponse)response.Descriptor.Parser.ParseFrom(ByteString.Empty)).WithError(
+                    why
+                ),
+                _ => response,
+            }
+        );
     }
 
     /// <summary>Creates the response to an invalid request. The error is in the field that this kind of response has for it.</summary>

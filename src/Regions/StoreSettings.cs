@@ -13,7 +13,8 @@ internal sealed record StoreSettings(
     int ScanReaders,
     TimeSpan PeerRestartBackoff,
     TimeSpan PeerRestartBackoffMax,
-    TimeSpan EngineRestartBackoff)
+    TimeSpan EngineRestartBackoff
+)
 {
     public IReadOnlyList<StoreLabel> Labels { get; init; } = [];
 

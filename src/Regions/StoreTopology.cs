@@ -38,20 +38,29 @@ internal sealed class StoreTopology(ulong storeId, TimeSpan tickInterval)
     /// <summary>Forgets the round trip to a store that no longer answers. Called by the same thread.</summary>
     public void NoteProbe(ulong otherId)
     {
-        if ((_unanswered[otherId] = _unanswered.GetValueOrDefault(otherId) + 1) > Samples && _roundTrips.TryRemove(otherId, out _))
+        if (
+            (_unanswered[otherId] = _unanswered.GetValueOrDefault(otherId) + 1) > Samples
+            && _roundTrips.TryRemove(otherId, out _)
+        )
             CountExtraTicks();
     }
 
     /// <summary>Returns zero until the round trip is measured.</summary>
-    public TimeSpan RoundTripTo(ulong otherId) => _roundTrips.TryGetValue(otherId, out var times) ? times.Min() : TimeSpan.Zero;
+    public TimeSpan RoundTripTo(ulong otherId) =>
+        _roundTrips.TryGetValue(otherId, out var times) ? times.Min() : TimeSpan.Zero;
 
     /// <summary>Returns whether both stores have a site, and the other one's is not this one's.</summary>
-    public bool IsRemote(ulong otherId) => SiteOf(otherId).Length > 0 && SiteOf(storeId).Length > 0 && !ShareSite(storeId, otherId);
+    public bool IsRemote(ulong otherId) =>
+        SiteOf(otherId).Length > 0 && SiteOf(storeId).Length > 0 && !ShareSite(storeId, otherId);
 
     public bool ShareSite(ulong a, ulong b) => SiteOf(a) is { Length: > 0 } site && site == SiteOf(b);
 
     private string SiteOf(ulong id) => _sites.GetValueOrDefault(id, "");
 
-    private void CountExtraTicks() => _extraTicks =
-        (int)Math.Min(Math.Round(2 * _sites.Keys.Where(IsRemote).Select(RoundTripTo).DefaultIfEmpty().Max() / tickInterval), MaxExtraTicks);
+    private void CountExtraTicks() =>
+        _extraTicks = (int)
+            Math.Min(
+                Math.Round(2 * _sites.Keys.Where(IsRemote).Select(RoundTripTo).DefaultIfEmpty().Max() / tickInterval),
+                MaxExtraTicks
+            );
 }

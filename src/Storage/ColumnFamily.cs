@@ -28,7 +28,8 @@ public static class ColumnFamilies
     private static readonly IReadOnlyList<ColumnFamily> OfMeta = [ColumnFamily.Meta];
 
     /// <summary>The families that hold rows of regions other than the meta group.</summary>
-    public static IReadOnlyList<ColumnFamily> OfData { get; } = [ColumnFamily.Default, ColumnFamily.Lock, ColumnFamily.Write];
+    public static IReadOnlyList<ColumnFamily> OfData { get; } =
+    [ColumnFamily.Default, ColumnFamily.Lock, ColumnFamily.Write];
 
     /// <summary>The column families that exist in RocksDB.</summary>
     internal static IReadOnlyList<ColumnFamily> Physical { get; } = [.. OfData, ColumnFamily.Raft];
@@ -36,15 +37,16 @@ public static class ColumnFamilies
     /// <summary>Returns the families that hold the rows of the given region.</summary>
     public static IReadOnlyList<ColumnFamily> Of(ulong regionId) => regionId == MetaRegion.Id ? OfMeta : OfData;
 
-    public static string NameOf(ColumnFamily family) => family switch
-    {
-        ColumnFamily.Default => "default",
-        ColumnFamily.Lock => "lock",
-        ColumnFamily.Write => "write",
-        ColumnFamily.Raft => "raft",
-        ColumnFamily.Meta => "meta",
-        _ => throw new ArgumentOutOfRangeException(nameof(family), family, null),
-    };
+    public static string NameOf(ColumnFamily family) =>
+        family switch
+        {
+            ColumnFamily.Default => "default",
+            ColumnFamily.Lock => "lock",
+            ColumnFamily.Write => "write",
+            ColumnFamily.Raft => "raft",
+            ColumnFamily.Meta => "meta",
+            _ => throw new ArgumentOutOfRangeException(nameof(family), family, null),
+        };
 
     /// <summary>Parses the column family in a request; an empty name means <c>default</c>. Accepts only families that hold rows.</summary>
     public static bool TryParse(string name, out ColumnFamily family)

@@ -63,7 +63,8 @@ public sealed class FailPoints
     private ImmutableDictionary<string, Action> _actions = [];
 
     /// <param name="action">Runs at every <see cref="Hit"/> of the name; <see cref="Hit"/> lets its exceptions through.</param>
-    public void Set(string name, Action action) => ImmutableInterlocked.AddOrUpdate(ref _actions, name, action, (_, _) => action);
+    public void Set(string name, Action action) =>
+        ImmutableInterlocked.AddOrUpdate(ref _actions, name, action, (_, _) => action);
 
     /// <param name="action">Runs at every <see cref="Hit"/> of any name, before the action that is set for that name.</param>
     public void SetAny(Action<string> action) => _any = action;

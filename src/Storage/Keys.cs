@@ -90,7 +90,8 @@ internal static class Keys
     public static ReadOnlySpan<byte> DataPrefix(ColumnFamily family) =>
         family == ColumnFamily.Meta ? [LocalPrefix, MetaGroup] : [DataPrefixByte];
 
-    public static byte[] Data(ColumnFamily family, ReadOnlySpan<byte> regionKey) => [.. DataPrefix(family), .. regionKey];
+    public static byte[] Data(ColumnFamily family, ReadOnlySpan<byte> regionKey) =>
+        [.. DataPrefix(family), .. regionKey];
 
     /// <summary>
     /// Returns the exclusive end of a range of data keys. An empty <paramref name="regionEnd"/> means the end of all rows.

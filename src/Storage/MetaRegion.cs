@@ -36,11 +36,13 @@ public static class MetaRegion
 
     public static byte[] Head(string persistenceId) => Named(HeadPrefix, persistenceId, 0);
 
-    public static byte[] Event(string persistenceId, long sequenceNr) => Numbered(EventPrefix, persistenceId, sequenceNr);
+    public static byte[] Event(string persistenceId, long sequenceNr) =>
+        Numbered(EventPrefix, persistenceId, sequenceNr);
 
     public static byte[] SnapshotTable(string persistenceId) => Named(SnapshotTablePrefix, persistenceId, 0);
 
-    public static byte[] Snapshot(string persistenceId, long sequenceNr) => Numbered(SnapshotPrefix, persistenceId, sequenceNr);
+    public static byte[] Snapshot(string persistenceId, long sequenceNr) =>
+        Numbered(SnapshotPrefix, persistenceId, sequenceNr);
 
     public static byte[] Record(string name) => Named(RecordPrefix, name, 0);
 

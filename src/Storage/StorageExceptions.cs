@@ -5,31 +5,36 @@ namespace TiKvActors.Storage;
 /// <summary>Thrown when a store's directory cannot be used as requested. The message says why, and what to do.</summary>
 public class StorageException : Exception
 {
-    public StorageException(string message) : base(message)
-    {
-    }
+    public StorageException(string message)
+        : base(message) { }
 
-    public StorageException(string message, Exception cause) : base(message, cause)
-    {
-    }
+    public StorageException(string message, Exception cause)
+        : base(message, cause) { }
 }
 
 /// <summary>Thrown when another process, or another store in this process, has the directory open.</summary>
-public sealed class DirectoryInUseException(string directory, string holder, Exception cause) : StorageException(
-    $"data directory {directory} is in use{holder}: stop the process that uses it, or choose another directory", cause);
+public sealed class DirectoryInUseException(string directory, string holder, Exception cause)
+    : StorageException(
+        $"data directory {directory} is in use{holder}: stop the process that uses it, or choose another directory",
+        cause
+    );
 
 /// <summary>Thrown when a newer version of the program wrote the directory.</summary>
-public sealed class NewerFormatException(string directory, uint found, uint known) : StorageException(
-    $"data directory {directory} has format version {found}, this program knows versions up to {known}: use the program that wrote it, "
-        + "or a newer one");
+public sealed class NewerFormatException(string directory, uint found, uint known)
+    : StorageException(
+        $"data directory {directory} has format version {found}, this program knows versions up to {known}: use the program that wrote it, "
+            + "or a newer one"
+    );
 
 /// <summary>Thrown when the program is too old or too new for the cluster version of the directory.</summary>
 public sealed class UnsupportedVersionException(string message) : StorageException(message);
 
 /// <summary>Thrown when the directory belongs to another store, cluster or API mode than the one that opens it.</summary>
-public sealed class IdentityMismatchException(string directory, string what, string found, string expected) : StorageException(
-    $"data directory {directory} belongs to {what} {found}, but is opened for {what} {expected}: use the directory of "
-        + $"{what} {expected}, or an empty one");
+public sealed class IdentityMismatchException(string directory, string what, string found, string expected)
+    : StorageException(
+        $"data directory {directory} belongs to {what} {found}, but is opened for {what} {expected}: use the directory of "
+            + $"{what} {expected}, or an empty one"
+    );
 
 /// <summary>
 /// Thrown when a directory is intact, but the cluster has gone on without it: it lacks writes that it has acknowledged, or its meta group
@@ -46,23 +51,17 @@ public sealed class CorruptionException : StorageException
 
     internal const string RemedyForMissingFiles = $"If you still have the files, put them back. If not: {Remedy}";
 
-    public CorruptionException(string file, string what, Exception cause) : base($"corruption in {file}: {what}", cause)
-    {
-    }
+    public CorruptionException(string file, string what, Exception cause)
+        : base($"corruption in {file}: {what}", cause) { }
 
-    public CorruptionException(string file, string what) : base($"corruption in {file}: {what}")
-    {
-    }
+    public CorruptionException(string file, string what)
+        : base($"corruption in {file}: {what}") { }
 
     public CorruptionException(string file, ReadOnlySpan<byte> key, string what)
-        : base($"corruption in {file}, key {KeyText.Brief(key)}: {what}")
-    {
-    }
+        : base($"corruption in {file}, key {KeyText.Brief(key)}: {what}") { }
 
     public CorruptionException(string file, ReadOnlySpan<byte> key, string what, Exception cause)
-        : base($"corruption in {file}, key {KeyText.Brief(key)}: {what}", cause)
-    {
-    }
+        : base($"corruption in {file}, key {KeyText.Brief(key)}: {what}", cause) { }
 }
 
 /// <summary>

@@ -10,21 +10,23 @@ public sealed record StorageSettings
 
     public long BlockCacheBytes { get; init; } = 256 << 20;
 
-    public EngineSettings Data { get; init; } = new()
-    {
-        MaxWalBytes = 256 << 20,
-        MaxBackgroundCompactions = 2,
-        MaxBackgroundFlushes = 1,
-        MaxOpenFiles = 1024,
-    };
+    public EngineSettings Data { get; init; } =
+        new()
+        {
+            MaxWalBytes = 256 << 20,
+            MaxBackgroundCompactions = 2,
+            MaxBackgroundFlushes = 1,
+            MaxOpenFiles = 1024,
+        };
 
-    public EngineSettings Raft { get; init; } = new()
-    {
-        MaxWalBytes = 128 << 20,
-        MaxBackgroundCompactions = 1,
-        MaxBackgroundFlushes = 1,
-        MaxOpenFiles = 256,
-    };
+    public EngineSettings Raft { get; init; } =
+        new()
+        {
+            MaxWalBytes = 128 << 20,
+            MaxBackgroundCompactions = 1,
+            MaxBackgroundFlushes = 1,
+            MaxOpenFiles = 256,
+        };
 
     public TimeSpan JournalWriteTimeout { get; init; } = TimeSpan.FromSeconds(5);
 

@@ -44,7 +44,11 @@ public sealed class ConsoleSite(ConsoleOptions options)
     public async Task HandleAsync(HttpContext http)
     {
         var headers = http.Response.Headers;
-        (headers.ContentSecurityPolicy, headers.XContentTypeOptions, headers.CacheControl) = (ContentPolicy, "nosniff", "no-store");
+        (headers.ContentSecurityPolicy, headers.XContentTypeOptions, headers.CacheControl) = (
+            ContentPolicy,
+            "nosniff",
+            "no-store"
+        );
         try
         {
             await RouteAsync(http);
@@ -84,12 +88,16 @@ public sealed class ConsoleSite(ConsoleOptions options)
         await using var visit = NewVisit(http, _actionTimeout);
         var change = await ChangeCatalog.PrepareAsync(name, visit);
         var outcome = HttpMethods.IsPost(http.Request.Method) ? await ApplyAsync(change, http) : null;
-        await RenderAsync(http, typeof(ActionPage), new()
-        {
-            [nameof(Visit)] = visit,
-            [nameof(ActionPage.Change)] = change,
-            [nameof(ActionPage.Outcome)] = outcome,
-        });
+        await RenderAsync(
+            http,
+            typeof(ActionPage),
+            new()
+            {
+                [nameof(Visit)] = visit,
+                [nameof(ActionPage.Change)] = change,
+                [nameof(ActionPage.Outcome)] = outcome,
+            }
+        );
     }
 
     /// <summary>Makes a change and records its outcome, even if the browser has gone meanwhile.</summary>
@@ -104,15 +112,31 @@ public sealed class ConsoleSite(ConsoleOptions options)
         catch (TikvException e)
         {
             // The error's text may contain keys.
-            options.RecordAction(http, change.Title, e is UndeterminedException ? "its outcome is unknown" : "failed in the console");
+            options.RecordAction(
+                http,
+                change.Title,
+                e is UndeterminedException ? "its outcome is unknown" : "failed in the console"
+            );
             throw;
         }
     }
 
     /// <summary>A visit uses the node's certificate, so its options must not allow more than its user may do.</summary>
-    private Visit NewVisit(HttpContext http, TimeSpan timeout) => new(
-        http, new Query(http.Request.Query),
-        options.IsAdmin(http) ? options : options with { AllowsChanges = false, ReadsData = false, WritesData = false }, _cache, timeout);
+    private Visit NewVisit(HttpContext http, TimeSpan timeout) =>
+        new(
+            http,
+            new Query(http.Request.Query),
+            options.IsAdmin(http)
+                ? options
+                : options with
+                {
+                    AllowsChanges = false,
+                    ReadsData = false,
+                    WritesData = false,
+                },
+            _cache,
+            timeout
+        );
 
     private async Task FailAsync(HttpContext http, Exception failure)
     {
@@ -133,11 +157,11 @@ public sealed class ConsoleSite(ConsoleOptions options)
 
         if (http.Request.GetTypedHeaders().Accept.Any(type => type.MediaType == "text/html"))
         {
-            await RenderAsync(http, typeof(ErrorPage), new()
-            {
-                [nameof(ErrorPage.Status)] = http.Response.StatusCode,
-                [nameof(ErrorPage.Reason)] = reason,
-            });
+            await RenderAsync(
+                http,
+                typeof(ErrorPage),
+                new() { [nameof(ErrorPage.Status)] = http.Response.StatusCode, [nameof(ErrorPage.Reason)] = reason }
+            );
         }
         else
         {
@@ -157,8 +181,9 @@ public sealed class ConsoleSite(ConsoleOptions options)
     private static async Task RenderAsync(HttpContext http, Type page, Dictionary<string, object?> parameters)
     {
         await using var renderer = new HtmlRenderer(http.RequestServices, NullLoggerFactory.Instance);
-        var html = await renderer.Dispatcher.InvokeAsync(
-            async () => (await renderer.RenderComponentAsync(page, ParameterView.FromDictionary(parameters))).ToHtmlString());
+        var html = await renderer.Dispatcher.InvokeAsync(async () =>
+            (await renderer.RenderComponentAsync(page, ParameterView.FromDictionary(parameters))).ToHtmlString()
+        );
         http.Response.ContentType = "text/html; charset=utf-8";
         await http.Response.WriteAsync(html, http.RequestAborted);
     }

@@ -23,8 +23,13 @@ internal sealed class Application(IHost host) : IAsyncDisposable
 
     public static async Task<Application> StartAsync(Action<AkkaConfigurationBuilder> configure)
     {
-        var host = new HostBuilder().ConfigureServices(services => services
-            .AddAkka("shop", akka => configure(akka.AddHocon("akka.loglevel = OFF", HoconAddMode.Prepend))).AddHealthChecks()).Build();
+        var host = new HostBuilder()
+            .ConfigureServices(services =>
+                services
+                    .AddAkka("shop", akka => configure(akka.AddHocon("akka.loglevel = OFF", HoconAddMode.Prepend)))
+                    .AddHealthChecks()
+            )
+            .Build();
         await host.StartAsync();
         return new Application(host);
     }
@@ -33,7 +38,9 @@ internal sealed class Application(IHost host) : IAsyncDisposable
     public static int FreePortOffset()
     {
         int[] ports = [2379, 2551, 5001, 8111, 20160, 20180];
-        return Enumerable.Range(0, 100).Select(_ => Random.Shared.Next(10_000, 12_000))
+        return Enumerable
+            .Range(0, 100)
+            .Select(_ => Random.Shared.Next(10_000, 12_000))
             .First(offset => ports.SelectMany(port => Enumerable.Range(port + offset, 3)).All(IsFree));
 
         static bool IsFree(int port)
@@ -45,13 +52,17 @@ internal sealed class Application(IHost host) : IAsyncDisposable
 
     public Entity Entity(string id, string plugin = "tikv") => new(System, id, plugin);
 
-    public async Task<List<T>> RunAsync<T>(Source<T, NotUsed> query) => [.. await query.RunWith(Sink.Seq<T>(), System).WaitAsync(Patience)];
+    public async Task<List<T>> RunAsync<T>(Source<T, NotUsed> query) =>
+        [.. await query.RunWith(Sink.Seq<T>(), System).WaitAsync(Patience)];
 
-    public Task<List<object>> EventsAsync(Source<EventEnvelope, NotUsed> query) => RunAsync(query.Select(envelope => envelope.Event));
+    public Task<List<object>> EventsAsync(Source<EventEnvelope, NotUsed> query) =>
+        RunAsync(query.Select(envelope => envelope.Event));
 
     public async Task<List<HealthStatus>> CheckPluginsAsync()
     {
-        var report = await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync(c => c.Tags.Contains("persistence"));
+        var report = await host
+            .Services.GetRequiredService<HealthCheckService>()
+            .CheckHealthAsync(c => c.Tags.Contains("persistence"));
         return [.. report.Entries.Values.Select(entry => entry.Status)];
     }
 

@@ -12,7 +12,10 @@ namespace TiKvActors.Akka.Tests;
 [Collection(nameof(SharedCluster))]
 public sealed class CacheTests(SharedCluster shared)
 {
-    private static readonly DistributedCacheEntryOptions _sliding = new() { SlidingExpiration = TimeSpan.FromMinutes(10) };
+    private static readonly DistributedCacheEntryOptions _sliding = new()
+    {
+        SlidingExpiration = TimeSpan.FromMinutes(10),
+    };
 
     private readonly TikvCache _cache = new(shared.Cluster.Client);
 
@@ -27,7 +30,12 @@ public sealed class CacheTests(SharedCluster shared)
         // A session is saved after its response, and a stop waits for that.
         await first.StopAsync();
         Assert.Equal("2", await browser.GetStringAsync(second.Urls.Single()));
-        Assert.Equal(40, await second.Services.GetRequiredService<HybridCache>().GetOrCreateAsync("price", _ => ValueTask.FromResult(0)));
+        Assert.Equal(
+            40,
+            await second
+                .Services.GetRequiredService<HybridCache>()
+                .GetOrCreateAsync("price", _ => ValueTask.FromResult(0))
+        );
     }
 
     [Fact]
@@ -41,7 +49,11 @@ public sealed class CacheTests(SharedCluster shared)
             Assert.Equal($"{n}", await _cache.GetStringAsync("hot"));
         }
 
-        Assert.InRange((await shared.Cluster.Client.Raw.GetTtlAsync("cache/hot"))!.Value.Remaining!.Value.TotalMinutes, 9, 11);
+        Assert.InRange(
+            (await shared.Cluster.Client.Raw.GetTtlAsync("cache/hot"))!.Value.Remaining!.Value.TotalMinutes,
+            9,
+            11
+        );
     }
 
     [Fact]

@@ -14,27 +14,30 @@ internal sealed class Entity(ActorSystem system, string id, string? plugin)
 
     /// <returns>The last sequence number.</returns>
     /// <exception cref="InvalidDataException">The journal has rejected the events. A failure is thrown as it is.</exception>
-    public Task<long> PersistAsync(params object[] events) => AskAsync<long>(actor =>
-    {
-        actor.PersistAll(events, _ => { });
-        actor.DeferAsync(actor.Caller, caller => caller.Tell(actor.LastSequenceNr));
-    });
+    public Task<long> PersistAsync(params object[] events) =>
+        AskAsync<long>(actor =>
+        {
+            actor.PersistAll(events, _ => { });
+            actor.DeferAsync(actor.Caller, caller => caller.Tell(actor.LastSequenceNr));
+        });
 
     /// <summary>Persists independent events, without waiting in between.</summary>
-    public Task PersistEachAsync(IEnumerable<object> events) => AskAsync<long>(actor =>
-    {
+    public Task PersistEachAsync(IEnumerable<object> events) =>
+        AskAsync<long>(actor =>
+        {
 #pragma warning disable AK1006 // PersistAllAsync would make the events one atomic write.
-        foreach (var one in events)
-            actor.PersistAsync(one, _ => { });
+            foreach (var one in events)
+                actor.PersistAsync(one, _ => { });
 #pragma warning restore AK1006
-        actor.DeferAsync(actor.Caller, caller => caller.Tell(actor.LastSequenceNr));
-    });
+            actor.DeferAsync(actor.Caller, caller => caller.Tell(actor.LastSequenceNr));
+        });
 
     public Task SaveSnapshotAsync(object state) => AskAsync<SaveSnapshotSuccess>(actor => actor.SaveSnapshot(state));
 
     public Task DeleteAsync(long to) => AskAsync<DeleteMessagesSuccess>(actor => actor.DeleteMessages(to));
 
-    public Task DeleteSnapshotAsync(long sequenceNr) => AskAsync<DeleteSnapshotSuccess>(actor => actor.DeleteSnapshot(sequenceNr));
+    public Task DeleteSnapshotAsync(long sequenceNr) =>
+        AskAsync<DeleteSnapshotSuccess>(actor => actor.DeleteSnapshot(sequenceNr));
 
     public Task DeleteSnapshotsAsync() =>
         AskAsync<DeleteSnapshotsSuccess>(actor => actor.DeleteSnapshots(SnapshotSelectionCriteria.Latest));
@@ -47,7 +50,10 @@ internal sealed class Entity(ActorSystem system, string id, string? plugin)
         {
             PersistenceId = id;
             if (plugin is not null)
-                (JournalPluginId, SnapshotPluginId) = ($"akka.persistence.journal.{plugin}", $"akka.persistence.snapshot-store.{plugin}");
+                (JournalPluginId, SnapshotPluginId) = (
+                    $"akka.persistence.journal.{plugin}",
+                    $"akka.persistence.snapshot-store.{plugin}"
+                );
             Recover<RecoveryCompleted>(_ => { });
             RecoverAny(message => Recovered.Add(message is SnapshotOffer offer ? offer.Snapshot : message));
             Command<Action<Puppet>>(command =>
@@ -68,7 +74,8 @@ internal sealed class Entity(ActorSystem system, string id, string? plugin)
 
         public IActorRef Caller { get; private set; } = ActorRefs.Nobody;
 
-        protected override void OnPersistFailure(Exception cause, object @event, long sequenceNr) => Caller.Tell(new Status.Failure(cause));
+        protected override void OnPersistFailure(Exception cause, object @event, long sequenceNr) =>
+            Caller.Tell(new Status.Failure(cause));
 
         protected override void OnPersistRejected(Exception cause, object @event, long sequenceNr) =>
             Caller.Tell(new Status.Failure(new InvalidDataException(cause.Message)));

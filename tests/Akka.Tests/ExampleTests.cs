@@ -39,14 +39,21 @@ public sealed class ExampleTests(SharedCluster shared)
         await entity.SaveSnapshotAsync("empty");
         await entity.PersistAsync("pear");
 
-        using var plain = ActorSystem.Create("plain", ConfigurationFactory.ParseString("""
-            // begin
-            akka.persistence {
-              journal { plugin = akka.persistence.journal.tikv, tikv.connection-string = "127.0.0.1:2379" }
-              snapshot-store { plugin = akka.persistence.snapshot-store.tikv, tikv.connection-string = "127.0.0.1:2379" }
-            }
-            // end
-            """.Replace("127.0.0.1:2379", endpoint)).WithFallback(TikvPersistence.DefaultConfiguration));
+        using var plain = ActorSystem.Create(
+            "plain",
+            ConfigurationFactory
+                .ParseString(
+                    """
+                    // begin
+                    akka.persistence {
+                      journal { plugin = akka.persistence.journal.tikv, tikv.connection-string = "127.0.0.1:2379" }
+                      snapshot-store { plugin = akka.persistence.snapshot-store.tikv, tikv.connection-string = "127.0.0.1:2379" }
+                    }
+                    // end
+                    """.Replace("127.0.0.1:2379", endpoint)
+                )
+                .WithFallback(TikvPersistence.DefaultConfiguration)
+        );
         Assert.Equal(["empty", "pear"], await new Entity(plain, "basket", plugin: null).RecoveredAsync());
     }
 
@@ -55,28 +62,36 @@ public sealed class ExampleTests(SharedCluster shared)
     {
         // The other tests use the tag "order" in the default keyspace.
         await shared.Cluster.Client.Admin.CreateKeyspaceAsync("orders");
-        var host = new HostBuilder().ConfigureServices(services => services
-            .AddTikvClient($"{shared.Cluster.ConnectionString},keyspace=orders")
-            .AddAkka("shop", akka =>
-            {
-                // begin
-                akka.WithTikvPersistence(
-                    journalBuilder: journal => journal.AddWriteEventAdapter<OrderTagger>("orders", [typeof(OrderPlaced)]));
-                // end
-            })).Build();
+        var host = new HostBuilder()
+            .ConfigureServices(services =>
+                services
+                    .AddTikvClient($"{shared.Cluster.ConnectionString},keyspace=orders")
+                    .AddAkka("shop", akka =>
+                    {
+                        // begin
+                        akka.WithTikvPersistence(journalBuilder: journal =>
+                            journal.AddWriteEventAdapter<OrderTagger>("orders", [typeof(OrderPlaced)])
+                        );
+                        // end
+                    })
+            )
+            .Build();
         await host.StartAsync();
         await using var app = new Application(host);
         await app.Entity("ada").PersistAsync(new OrderPlaced("pear"), "no order", new OrderPlaced("fig"));
 
         var console = new FirstLine();
-        await await Task.WhenAny(FollowAsync(app.System, stored: 1), console.Written.Task).WaitAsync(Application.Patience);
+        await await Task.WhenAny(FollowAsync(app.System, stored: 1), console.Written.Task)
+            .WaitAsync(Application.Patience);
         Assert.Equal(new OrderPlaced("fig"), await console.Written.Task.WaitAsync(Application.Patience));
 
         async Task FollowAsync(ActorSystem system, long stored)
         {
             // begin
             var queries = system.ReadJournalFor<TikvReadJournal>(TikvReadJournal.Identifier);
-            await queries.EventsByTag("order", Offset.Sequence(stored)).RunForeach(envelope => console.WriteLine(envelope.Event), system);
+            await queries
+                .EventsByTag("order", Offset.Sequence(stored))
+                .RunForeach(envelope => console.WriteLine(envelope.Event), system);
             // end
         }
     }
@@ -88,7 +103,14 @@ public sealed class ExampleTests(SharedCluster shared)
         await using var app = await Application.StartAsync(akka =>
         {
             // begin
-            akka.WithTikvPersistence(new TikvPersistenceOptions { ConnectionString = endpoint, KeyPrefix = "shop/", AllEvents = false });
+            akka.WithTikvPersistence(
+                new TikvPersistenceOptions
+                {
+                    ConnectionString = endpoint,
+                    KeyPrefix = "shop/",
+                    AllEvents = false,
+                }
+            );
             // end
             // A second journal stands for that of Akka.Persistence.Sql.
             akka.WithTikvPersistence(shared.NewJournal() with { Identifier = "sql", IsDefaultPlugin = false });
@@ -98,14 +120,17 @@ public sealed class ExampleTests(SharedCluster shared)
         var sqlReadJournal = system.ReadJournalFor<TikvReadJournal>("akka.persistence.query.journal.sql");
 
         // begin
-        var totals = await JournalCopy.RunAsync(system, new JournalCopyOptions
-        {
-            Journal = "akka.persistence.journal.sql",
-            SnapshotStore = "akka.persistence.snapshot-store.sql",
-            ReadJournal = sqlReadJournal,
-            PersistenceIds = ids, // SELECT persistence_id FROM journal UNION SELECT persistence_id FROM snapshot
-            Progress = new Progress<JournalCopyTotals>(soFar => console.WriteLine(soFar)),
-        });
+        var totals = await JournalCopy.RunAsync(
+            system,
+            new JournalCopyOptions
+            {
+                Journal = "akka.persistence.journal.sql",
+                SnapshotStore = "akka.persistence.snapshot-store.sql",
+                ReadJournal = sqlReadJournal,
+                PersistenceIds = ids, // SELECT persistence_id FROM journal UNION SELECT persistence_id FROM snapshot
+                Progress = new Progress<JournalCopyTotals>(soFar => console.WriteLine(soFar)),
+            }
+        );
         // end
 
         Assert.Equal(new JournalCopyTotals(1, 2, 0), totals);
@@ -121,7 +146,10 @@ public sealed class ExampleTests(SharedCluster shared)
         builder.Services.AddTikvClient(endpoint).AddTikvLocks();
         // end
         await using var services = builder.Services.BuildServiceProvider();
-        var (locks, tikv) = (services.GetRequiredService<TikvLockProvider>(), services.GetRequiredService<ITikvClient>());
+        var (locks, tikv) = (
+            services.GetRequiredService<TikvLockProvider>(),
+            services.GetRequiredService<ITikvClient>()
+        );
         await tikv.Transactions.RunAsync(transaction => transaction.DeleteAsync("invoice:7"));
 
         // begin
@@ -164,15 +192,24 @@ public sealed class ExampleTests(SharedCluster shared)
             // begin
             var lease = new TikvLeaseOptions { ConnectionString = endpoint };
             akka.WithTikvLease(lease)
-                .WithClustering(new ClusterOptions { SplitBrainResolver = new LeaseMajorityOption { LeaseImplementation = lease } })
-                .WithSingleton<Scheduler>("scheduler", props, new ClusterSingletonOptions { LeaseImplementation = lease })
+                .WithClustering(
+                    new ClusterOptions { SplitBrainResolver = new LeaseMajorityOption { LeaseImplementation = lease } }
+                )
+                .WithSingleton<Scheduler>(
+                    "scheduler",
+                    props,
+                    new ClusterSingletonOptions { LeaseImplementation = lease }
+                )
                 .WithShardRegion<Cart>("cart", cartProps, extractor, new ShardOptions { LeaseImplementation = lease });
             // end
         });
         await Cluster.Get(app.System).JoinAsync(Cluster.Get(app.System).SelfAddress).WaitAsync(Application.Patience);
 
         var actors = ActorRegistry.For(app.System);
-        await Task.WhenAll(actors.Get<Scheduler>().Ask("hi", Application.Patience), actors.Get<Cart>().Ask("hi", Application.Patience));
+        await Task.WhenAll(
+            actors.Get<Scheduler>().Ask("hi", Application.Patience),
+            actors.Get<Cart>().Ask("hi", Application.Patience)
+        );
         using var records = await shared.Cluster.Client.Transactions.SnapshotAsync();
         var prefix = TikvLease.DefaultConfiguration.GetString($"{TikvLease.ConfigPath}.key-prefix");
         var names = await records.ScanPrefixAsync(prefix).Select(record => record.KeyString).ToListAsync();
@@ -186,7 +223,8 @@ public sealed class ExampleTests(SharedCluster shared)
     {
         var builder = Host.CreateEmptyApplicationBuilder(null);
         // begin
-        builder.Services.AddOpenTelemetry()
+        builder
+            .Services.AddOpenTelemetry()
             .WithTracing(traces => traces.AddSource(TikvClient.TelemetryName))
             .WithMetrics(metrics => metrics.AddMeter(TikvClient.TelemetryName));
         // end

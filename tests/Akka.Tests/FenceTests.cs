@@ -53,7 +53,9 @@ public sealed class FenceTests(SharedCluster shared)
         await stale.SaveSnapshotAsync("snapshot");
         var live = app.Entity("a");
         await (kept == "snapshot" ? live.DeleteAsync(1) : live.DeleteSnapshotsAsync());
-        await Assert.ThrowsAsync<WriterFencedException>(() => kept == "snapshot" ? stale.DeleteSnapshotsAsync() : stale.DeleteAsync(1));
+        await Assert.ThrowsAsync<WriterFencedException>(() =>
+            kept == "snapshot" ? stale.DeleteSnapshotsAsync() : stale.DeleteAsync(1)
+        );
         Assert.Equal([kept], await app.Entity("a").RecoveredAsync());
     }
 
@@ -90,8 +92,10 @@ public sealed class FenceTests(SharedCluster shared)
     public async Task Snapshot_whose_answer_was_lost_is_kept()
     {
         var client = Intercepted.Wrap(shared.Cluster.Client);
-        await using var app = await Application.StartAsync(akka => akka
-            .AddSetup(new TikvClientSetup(_ => client)).WithTikvPersistence(shared.NewJournal() with { ConnectionString = null }));
+        await using var app = await Application.StartAsync(akka =>
+            akka.AddSetup(new TikvClientSetup(_ => client))
+                .WithTikvPersistence(shared.NewJournal() with { ConnectionString = null })
+        );
         var entity = app.Entity("a");
         await entity.SaveSnapshotAsync("first");
         client.OnCall = result => result is Task<bool> write ? LoseAnswerAsync(write) : result;

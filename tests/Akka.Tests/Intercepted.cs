@@ -15,8 +15,11 @@ public class Intercepted : DispatchProxy, ITikvClient
 
     public ITransactionClient Transactions => (ITransactionClient)this;
 
-    public IAsyncEnumerable<WatchUpdate> WatchAsync(WatchRange range, WatchOptions? options, CancellationToken cancellationToken) =>
-        _inner.WatchAsync(range, options, cancellationToken);
+    public IAsyncEnumerable<WatchUpdate> WatchAsync(
+        WatchRange range,
+        WatchOptions? options,
+        CancellationToken cancellationToken
+    ) => _inner.WatchAsync(range, options, cancellationToken);
 
     public static Intercepted Wrap(ITikvClient client)
     {
@@ -25,5 +28,6 @@ public class Intercepted : DispatchProxy, ITikvClient
         return wrapper;
     }
 
-    protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) => OnCall(targetMethod!.Invoke(_inner.Transactions, args));
+    protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) =>
+        OnCall(targetMethod!.Invoke(_inner.Transactions, args));
 }

@@ -22,7 +22,10 @@ public sealed class JournalContractTests(SharedCluster shared) : JournalPluginTe
 
     protected override (int SerializerId, string Manifest) StoredWith()
     {
-        var rows = PluginStore.Of(System, PluginId).Events.ReadAsync([new Pointer { PersistenceId = Id, SequenceNr = 1 }], default).Result;
+        var rows = PluginStore
+            .Of(System, PluginId)
+            .Events.ReadAsync([new Pointer { PersistenceId = Id, SequenceNr = 1 }], default)
+            .Result;
         return (rows[0]!.Payload.SerializerId, rows[0]!.Payload.Manifest);
     }
 }

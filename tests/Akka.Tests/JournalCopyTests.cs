@@ -10,7 +10,11 @@ namespace TiKvActors.Akka.Tests;
 [Collection(nameof(SharedCluster))]
 public sealed class JournalCopyTests(SharedCluster shared)
 {
-    private readonly TikvPersistenceOptions _old = shared.NewJournal() with { Identifier = "old", IsDefaultPlugin = false };
+    private readonly TikvPersistenceOptions _old = shared.NewJournal() with
+    {
+        Identifier = "old",
+        IsDefaultPlugin = false,
+    };
     private readonly TikvPersistenceOptions _new = shared.NewJournal();
 
     [Fact]
@@ -24,7 +28,10 @@ public sealed class JournalCopyTests(SharedCluster shared)
         await compacted.SaveSnapshotAsync("state");
         await compacted.DeleteAsync(2);
 
-        Assert.Contains("lacks event", (await Assert.ThrowsAsync<InvalidOperationException>(() => CopyAsync(app, app.Queries))).Message);
+        Assert.Contains(
+            "lacks event",
+            (await Assert.ThrowsAsync<InvalidOperationException>(() => CopyAsync(app, app.Queries))).Message
+        );
         Assert.Equal(new JournalCopyTotals(2, 1100, 1), await CopyAsync(app));
         await longLived.PersistAsync("late");
         await longLived.DeleteAsync(200);
@@ -34,7 +41,10 @@ public sealed class JournalCopyTests(SharedCluster shared)
         Assert.Equal(["state"], await app.Entity("compacted").RecoveredAsync());
         Assert.Equal(3, await app.Entity("compacted").PersistAsync("new"));
         await compacted.PersistAsync("diverged", "further");
-        Assert.Contains("not from the source", (await Assert.ThrowsAsync<InvalidOperationException>(() => CopyAsync(app))).Message);
+        Assert.Contains(
+            "not from the source",
+            (await Assert.ThrowsAsync<InvalidOperationException>(() => CopyAsync(app))).Message
+        );
 
         Task<List<(long, long, object)>> RedAsync(TikvReadJournal journal) =>
             app.RunAsync(journal.CurrentEventsByTag("red").Select(e => (e.SequenceNr, e.Timestamp, e.Event)));
@@ -65,11 +75,16 @@ public sealed class JournalCopyTests(SharedCluster shared)
         await CopyAsync(app);
         await shared.Cluster.Client.Transactions.RunAsync(async transaction =>
         {
-            var row = await transaction.ScanPrefixAsync(_new.KeyPrefix!).SingleAsync(pair => pair.ValueString.Contains(lost));
+            var row = await transaction
+                .ScanPrefixAsync(_new.KeyPrefix!)
+                .SingleAsync(pair => pair.ValueString.Contains(lost));
             await transaction.DeleteAsync(row.Key);
         });
 
-        Assert.Contains("new KeyPrefix", (await Assert.ThrowsAsync<InvalidOperationException>(() => CopyAsync(app))).Message);
+        Assert.Contains(
+            "new KeyPrefix",
+            (await Assert.ThrowsAsync<InvalidOperationException>(() => CopyAsync(app))).Message
+        );
     }
 
     [Fact]
@@ -78,11 +93,15 @@ public sealed class JournalCopyTests(SharedCluster shared)
         await using var app = await StartAsync();
         await app.Entity("long", "old").PersistAsync("first");
         await CopyAsync(app);
-        await using var other = await Application.StartAsync(
-            akka => akka.WithTikvPersistence(_new).WithTikvPersistence(_old with { KeyPrefix = shared.NewJournal().KeyPrefix }));
+        await using var other = await Application.StartAsync(akka =>
+            akka.WithTikvPersistence(_new).WithTikvPersistence(_old with { KeyPrefix = shared.NewJournal().KeyPrefix })
+        );
         await other.Entity("long", "old").PersistAsync("other", "second");
 
-        Assert.Contains("new KeyPrefix", (await Assert.ThrowsAsync<InvalidOperationException>(() => CopyAsync(other))).Message);
+        Assert.Contains(
+            "new KeyPrefix",
+            (await Assert.ThrowsAsync<InvalidOperationException>(() => CopyAsync(other))).Message
+        );
     }
 
     private static TikvReadJournal Source(Application app) =>
@@ -91,15 +110,17 @@ public sealed class JournalCopyTests(SharedCluster shared)
     private static Task<JournalCopyTotals> CopyAsync(Application app, TikvReadJournal? source = null) =>
         JournalCopy.RunAsync(app.System, Options(source ?? Source(app)));
 
-    private static JournalCopyOptions Options(TikvReadJournal source) => new()
-    {
-        Journal = "akka.persistence.journal.old",
-        SnapshotStore = "akka.persistence.snapshot-store.old",
-        ReadJournal = source,
-        PersistenceIds = ["long", "compacted"],
-    };
+    private static JournalCopyOptions Options(TikvReadJournal source) =>
+        new()
+        {
+            Journal = "akka.persistence.journal.old",
+            SnapshotStore = "akka.persistence.snapshot-store.old",
+            ReadJournal = source,
+            PersistenceIds = ["long", "compacted"],
+        };
 
     private Task<Application> StartAsync(
-        Action<AkkaPersistenceJournalBuilder>? old = null, Action<AkkaPersistenceJournalBuilder>? target = null) =>
-        Application.StartAsync(akka => akka.WithTikvPersistence(_new, target).WithTikvPersistence(_old, old));
+        Action<AkkaPersistenceJournalBuilder>? old = null,
+        Action<AkkaPersistenceJournalBuilder>? target = null
+    ) => Application.StartAsync(akka => akka.WithTikvPersistence(_new, target).WithTikvPersistence(_old, old));
 }

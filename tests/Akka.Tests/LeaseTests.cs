@@ -33,7 +33,9 @@ public sealed class LeaseTests(SharedCluster shared)
         Assert.All(await Task.WhenAll(ada.Release(), ada.Acquire(), ada.Release()), Assert.True);
         Assert.True(await grace.Acquire(lost.SetResult) && !ada.CheckLease());
 
-        await shared.Cluster.Client.Transactions.RunAsync(transaction => transaction.DeleteAsync($"{_lease.KeyPrefix}name"));
+        await shared.Cluster.Client.Transactions.RunAsync(transaction =>
+            transaction.DeleteAsync($"{_lease.KeyPrefix}name")
+        );
         Assert.IsType<LeaseException>(await lost.Task.WaitAsync(Application.Patience));
         Assert.True(!grace.CheckLease() && await grace.Acquire());
     }
@@ -41,7 +43,9 @@ public sealed class LeaseTests(SharedCluster shared)
     [Fact]
     public async Task Unreachable_store_is_an_error_and_not_a_refusal()
     {
-        await using var app = await Application.StartAsync(akka => akka.WithTikvLease(new() { ConnectionString = "127.0.0.1:1" }));
+        await using var app = await Application.StartAsync(akka =>
+            akka.WithTikvLease(new() { ConnectionString = "127.0.0.1:1" })
+        );
         await Assert.ThrowsAnyAsync<LeaseException>(LeaseOf(app, "ada").Acquire);
     }
 
@@ -55,7 +59,10 @@ public sealed class LeaseTests(SharedCluster shared)
             await JoinAsync(first, first);
             await AskBothAsync(first);
             using var records = await shared.Cluster.Client.Transactions.SnapshotAsync();
-            Assert.Equal(2, await records.ScanPrefixAsync(_lease.KeyPrefix!).CountAsync(r => !r.KeyString.Contains("Coordinator")));
+            Assert.Equal(
+                2,
+                await records.ScanPrefixAsync(_lease.KeyPrefix!).CountAsync(r => !r.KeyString.Contains("Coordinator"))
+            );
             await JoinAsync(second, second);
             waiting = AskBothAsync(second);
             await Assert.ThrowsAsync<TimeoutException>(() => waiting.WaitAsync(TimeSpan.FromSeconds(3)));
@@ -63,15 +70,20 @@ public sealed class LeaseTests(SharedCluster shared)
 
         await waiting;
 
-        void AddActors(AkkaConfigurationBuilder akka) => akka
-            .WithSingleton<Echo>("echo", Props.Create<Echo>(), new() { LeaseImplementation = _lease })
-            .WithShardRegion<ShardRegion>(
-                "echoes", _ => Props.Create<Echo>(), HashCodeMessageExtractor.Create(1, _ => "id"),
-                new ShardOptions { LeaseImplementation = _lease, StateStoreMode = StateStoreMode.DData });
+        void AddActors(AkkaConfigurationBuilder akka) =>
+            akka.WithSingleton<Echo>("echo", Props.Create<Echo>(), new() { LeaseImplementation = _lease })
+                .WithShardRegion<ShardRegion>(
+                    "echoes",
+                    _ => Props.Create<Echo>(),
+                    HashCodeMessageExtractor.Create(1, _ => "id"),
+                    new ShardOptions { LeaseImplementation = _lease, StateStoreMode = StateStoreMode.DData }
+                );
 
-        static Task<string[]> AskBothAsync(Application app) => Task.WhenAll(
-            ActorRegistry.For(app.System).Get<Echo>().Ask<string>("hello", Application.Patience),
-            ActorRegistry.For(app.System).Get<ShardRegion>().Ask<string>("hello", Application.Patience));
+        static Task<string[]> AskBothAsync(Application app) =>
+            Task.WhenAll(
+                ActorRegistry.For(app.System).Get<Echo>().Ask<string>("hello", Application.Patience),
+                ActorRegistry.For(app.System).Get<ShardRegion>().Ask<string>("hello", Application.Patience)
+            );
     }
 
     [Fact]
@@ -84,17 +96,31 @@ public sealed class LeaseTests(SharedCluster shared)
         await JoinAsync(second, first);
         var transport = ((IRemoteActorRefProvider)((ExtendedActorSystem)first.System).Provider).Transport;
         await transport.ManagementCommand(
-            new SetThrottle(Cluster.Get(second.System).SelfAddress, ThrottleTransportAdapter.Direction.Both, Blackhole.Instance));
+            new SetThrottle(
+                Cluster.Get(second.System).SelfAddress,
+                ThrottleTransportAdapter.Direction.Both,
+                Blackhole.Instance
+            )
+        );
 
-        var ended = await Task.WhenAny(first.System.WhenTerminated, second.System.WhenTerminated).WaitAsync(Application.Patience);
+        var ended = await Task.WhenAny(first.System.WhenTerminated, second.System.WhenTerminated)
+            .WaitAsync(Application.Patience);
         var survivor = Cluster.Get(ended == first.System.WhenTerminated ? second.System : first.System);
-        await Eventually.TrueAsync(() => survivor.State.Members is [{ Status: MemberStatus.Up }], "a cluster of the survivor");
+        await Eventually.TrueAsync(
+            () => survivor.State.Members is [{ Status: MemberStatus.Up }],
+            "a cluster of the survivor"
+        );
         using var records = await shared.Cluster.Client.Transactions.SnapshotAsync();
-        Assert.Contains($":{survivor.SelfAddress.Port}\"", (await records.ScanPrefixAsync(_lease.KeyPrefix!).SingleAsync()).ValueString);
+        Assert.Contains(
+            $":{survivor.SelfAddress.Port}\"",
+            (await records.ScanPrefixAsync(_lease.KeyPrefix!).SingleAsync()).ValueString
+        );
 
-        static void AllowPartitions(AkkaConfigurationBuilder akka) => akka.AddHocon(
-            "akka.remote.dot-netty.tcp.applied-adapters = [trttl]\nakka.cluster.split-brain-resolver.stable-after = 5s",
-            HoconAddMode.Prepend);
+        static void AllowPartitions(AkkaConfigurationBuilder akka) =>
+            akka.AddHocon(
+                "akka.remote.dot-netty.tcp.applied-adapters = [trttl]\nakka.cluster.split-brain-resolver.stable-after = 5s",
+                HoconAddMode.Prepend
+            );
     }
 
     private static Lease LeaseOf(Application app, string owner) =>
@@ -103,10 +129,19 @@ public sealed class LeaseTests(SharedCluster shared)
     private static Task JoinAsync(Application node, Application seed) =>
         Cluster.Get(node.System).JoinAsync(Cluster.Get(seed.System).SelfAddress).WaitAsync(Application.Patience);
 
-    private Task<Application> StartNodeAsync(Action<AkkaConfigurationBuilder> configure) => Application.StartAsync(akka => configure(akka
-        .WithRemoting("127.0.0.1", 0)
-        .WithTikvLease(_lease)
-        .WithClustering(new ClusterOptions { SplitBrainResolver = new LeaseMajorityOption { LeaseImplementation = _lease } })));
+    private Task<Application> StartNodeAsync(Action<AkkaConfigurationBuilder> configure) =>
+        Application.StartAsync(akka =>
+            configure(
+                akka.WithRemoting("127.0.0.1", 0)
+                    .WithTikvLease(_lease)
+                    .WithClustering(
+                        new ClusterOptions
+                        {
+                            SplitBrainResolver = new LeaseMajorityOption { LeaseImplementation = _lease },
+                        }
+                    )
+            )
+        );
 
     private sealed class Echo : UntypedActor
     {

@@ -16,13 +16,22 @@ public sealed class PersistenceTests(SharedCluster shared)
     [InlineData("hyperion")]
     public async Task Events_and_snapshots_keep_what_the_serializers_of_the_application_produce(string serializer)
     {
-        await using var app = await shared.StartAsync($$"""
+        await using var app = await shared.StartAsync(
+            $$"""
             akka.actor.serializers.hyperion = "Akka.Serialization.HyperionSerializer, Akka.Serialization.Hyperion"
             akka.actor.serializers.proto = "Akka.Remote.Serialization.ProtobufSerializer, Akka.Remote"
             akka.actor.serialization-identifiers { "Akka.Remote.Serialization.ProtobufSerializer, Akka.Remote" = 2 }
             akka.actor.serialization-bindings { "System.Object" = {{serializer}}, "Google.Protobuf.IMessage, Google.Protobuf" = proto }
-            """);
-        object[] values = [new Added("pear", 1), new Added("fig", 2), new Protocol.Metapb.Store { Id = 7 }, "text", Array.Empty<byte>()];
+            """
+        );
+        object[] values =
+        [
+            new Added("pear", 1),
+            new Added("fig", 2),
+            new Protocol.Metapb.Store { Id = 7 },
+            "text",
+            Array.Empty<byte>(),
+        ];
         var entity = app.Entity("a");
         await entity.SaveSnapshotAsync(values[0]);
         await entity.PersistAsync(values[1..]);
@@ -74,7 +83,9 @@ public sealed class PersistenceTests(SharedCluster shared)
         await using var app = await shared.StartAsync();
         var stale = app.Entity("a");
         await Assert.ThrowsAsync<InvalidDataException>(() => stale.PersistAsync("small", new byte[8 << 20]));
-        await Assert.ThrowsAsync<InvalidDataException>(() => stale.PersistAsync(new Tagged("small", [new string('x', 2000)])));
+        await Assert.ThrowsAsync<InvalidDataException>(() =>
+            stale.PersistAsync(new Tagged("small", [new string('x', 2000)]))
+        );
         await app.Entity("a").PersistAsync("kept");
         await Assert.ThrowsAsync<WriterFencedException>(() => stale.PersistAsync("stale"));
         Assert.Equal(["kept"], await app.Entity("a").RecoveredAsync());
@@ -85,8 +96,10 @@ public sealed class PersistenceTests(SharedCluster shared)
     {
         var client = Intercepted.Wrap(shared.Cluster.Client);
         client.OnCall = result => result is Task<long[]> write ? LoseAnswerAsync(write) : result;
-        await using var app = await Application.StartAsync(akka => akka
-            .AddSetup(new TikvClientSetup(_ => client)).WithTikvPersistence(shared.NewJournal() with { ConnectionString = null }));
+        await using var app = await Application.StartAsync(akka =>
+            akka.AddSetup(new TikvClientSetup(_ => client))
+                .WithTikvPersistence(shared.NewJournal() with { ConnectionString = null })
+        );
         await Assert.ThrowsAsync<UndeterminedException>(() => app.Entity("a").PersistAsync("written"));
         Assert.Equal(["written"], await app.Entity("a").RecoveredAsync());
 
@@ -101,13 +114,28 @@ public sealed class PersistenceTests(SharedCluster shared)
     public async Task Recoveries_and_queries_wait_for_a_store_that_starts_later()
     {
         var (offset, directory) = (Application.FreePortOffset(), Directory.CreateTempSubdirectory("tikv-test-"));
-        await using (var early = await Application.StartAsync(a => a.WithTikvPersistence($"127.0.0.1:{2379 + offset},connectTimeout=1s")))
+        await using (
+            var early = await Application.StartAsync(a =>
+                a.WithTikvPersistence($"127.0.0.1:{2379 + offset},connectTimeout=1s")
+            )
+        )
         {
-            var (write, query) = (early.Entity("a").PersistAsync("first"), early.RunAsync(early.Queries.CurrentEventsByTag("none")));
+            var (write, query) = (
+                early.Entity("a").PersistAsync("first"),
+                early.RunAsync(early.Queries.CurrentEventsByTag("none"))
+            );
             Assert.Equal([HealthStatus.Unhealthy, HealthStatus.Unhealthy], await early.CheckPluginsAsync());
 
-            await using var embedded = await Application.StartAsync(akka => akka.WithTikvPersistence().WithTikv(
-                node => (node.DataDirectory, node.Port, node.ClientPortOffset) = (directory.FullName, 2551 + offset, offset)));
+            await using var embedded = await Application.StartAsync(akka =>
+                akka.WithTikvPersistence()
+                    .WithTikv(node =>
+                        (node.DataDirectory, node.Port, node.ClientPortOffset) = (
+                            directory.FullName,
+                            2551 + offset,
+                            offset
+                        )
+                    )
+            );
             await Task.WhenAll(write, query);
             Assert.Equal(["first"], await embedded.Entity("a").RecoveredAsync());
             Assert.Equal([HealthStatus.Healthy, HealthStatus.Healthy], await early.CheckPluginsAsync());

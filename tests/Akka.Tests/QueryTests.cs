@@ -27,32 +27,47 @@ public sealed class QueryTests(SharedCluster shared)
         var red = await app.RunAsync(queries.CurrentEventsByTag("red"));
         Assert.Equal(
             ["1000000000001 b 1 red", "1000000000003 a 3 red", "1000000000004 b 2 red"],
-            red.Select(e => $"{((Sequence)e.Offset).Value / 1_000_000} {e.PersistenceId} {e.SequenceNr} {e.Tags[0]}"));
+            red.Select(e => $"{((Sequence)e.Offset).Value / 1_000_000} {e.PersistenceId} {e.SequenceNr} {e.Tags[0]}")
+        );
         Assert.Equal(["b2"], await app.EventsAsync(queries.CurrentEventsByTag("red", red[1].Offset)));
         Assert.Empty(await app.EventsAsync(queries.CurrentEventsByTag("red", red[2].Offset)));
         Assert.Equal(["b2"], await app.EventsAsync(queries.CurrentEventsByTag("red", Offset.Sequence(3))));
         Assert.Equal(["a3", "b2"], await app.EventsAsync(queries.CurrentEventsByTag("red", Offset.FromEnd(2))));
         Assert.Empty(await app.EventsAsync(queries.CurrentEventsByTag("re")));
-        await Assert.ThrowsAsync<InvalidDataException>(() => app.EventsAsync(queries.CurrentEventsByTag("red", Offset.Sequence(5))));
+        await Assert.ThrowsAsync<InvalidDataException>(() =>
+            app.EventsAsync(queries.CurrentEventsByTag("red", Offset.Sequence(5)))
+        );
     }
 
     [Fact]
     public async Task Live_queries_follow_concurrent_writers_in_one_order()
     {
         await using var app = await shared.StartAsync();
-        var readers = Enumerable.Range(0, 3).Select(_ => app.RunAsync(app.Queries.EventsByTag("red").Take(1000))).ToList();
-        var (all, ids) = (app.EventsAsync(app.Queries.AllEvents().Take(1000)), app.RunAsync(app.Queries.PersistenceIds().Take(100)));
+        var readers = Enumerable
+            .Range(0, 3)
+            .Select(_ => app.RunAsync(app.Queries.EventsByTag("red").Take(1000)))
+            .ToList();
+        var (all, ids) = (
+            app.EventsAsync(app.Queries.AllEvents().Take(1000)),
+            app.RunAsync(app.Queries.PersistenceIds().Take(100))
+        );
         var one = app.EventsAsync(app.Queries.EventsByPersistenceId("7", 9, 10));
-        await Task.WhenAll(Enumerable.Range(0, 100).Select(async id =>
-        {
-            var entity = app.Entity($"{id}");
-            for (var n = 1; n <= 10; n++)
-                await entity.PersistAsync(Red($"{id}.{n}"));
-        }));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 100)
+                .Select(async id =>
+                {
+                    var entity = app.Entity($"{id}");
+                    for (var n = 1; n <= 10; n++)
+                        await entity.PersistAsync(Red($"{id}.{n}"));
+                })
+        );
 
         var seen = await Task.WhenAll(readers);
         Assert.All(seen, other => Assert.Equal(seen[0].Select(e => e.Event), other.Select(e => e.Event)));
-        Assert.All(seen[0].GroupBy(e => e.PersistenceId, e => (int)e.SequenceNr), own => Assert.Equal(Enumerable.Range(1, 10), own));
+        Assert.All(seen[0].GroupBy(e => e.PersistenceId, e => (int)e.SequenceNr), own =>
+            Assert.Equal(Enumerable.Range(1, 10), own)
+        );
         Assert.Equal((1000, 100), ((await all).Distinct().Count(), (await ids).Distinct().Count()));
         Assert.Equal(["7.9", "7.10"], await one);
     }
@@ -68,7 +83,8 @@ public sealed class QueryTests(SharedCluster shared)
         await otherApp.EventsAsync(otherApp.Queries.CurrentEventsByTag("red"));
         var stored = Assert.Single(await app.RunAsync(app.Queries.CurrentEventsByTag("red"))).Offset;
         var queues = new[] { app.Queries.EventsByTag("red"), app.Queries.EventsByPersistenceId("a", 0, long.MaxValue) }
-            .Select(query => query.RunWith(Sink.Queue<EventEnvelope>(), app.System)).ToList();
+            .Select(query => query.RunWith(Sink.Queue<EventEnvelope>(), app.System))
+            .ToList();
         foreach (var queue in queues)
             Assert.Equal("paid bob", (await queue.PullAsync().WaitAsync(Application.Patience)).Value.Event);
 
@@ -79,13 +95,19 @@ public sealed class QueryTests(SharedCluster shared)
                 await transaction.DeleteAsync(pair.Key);
             foreach (var pair in await transaction.ScanPrefixAsync(other.KeyPrefix!).ToListAsync())
             {
-                byte[] key = [.. Encoding.UTF8.GetBytes(journal.KeyPrefix!), .. pair.Key.AsSpan(other.KeyPrefix!.Length)];
+                byte[] key =
+                [
+                    .. Encoding.UTF8.GetBytes(journal.KeyPrefix!),
+                    .. pair.Key.AsSpan(other.KeyPrefix!.Length),
+                ];
                 await transaction.PutAsync(key, pair.Value);
             }
         });
         await app.Entity("b").PersistAsync(Red("wakes the query"));
 
-        await Assert.ThrowsAsync<InvalidDataException>(() => app.EventsAsync(app.Queries.CurrentEventsByTag("red", stored)));
+        await Assert.ThrowsAsync<InvalidDataException>(() =>
+            app.EventsAsync(app.Queries.CurrentEventsByTag("red", stored))
+        );
         foreach (var queue in queues)
         {
             var error = await Assert.ThrowsAnyAsync<Exception>(() => queue.PullAsync().WaitAsync(Application.Patience));
@@ -102,14 +124,20 @@ public sealed class QueryTests(SharedCluster shared)
         await app.Entity("a").DeleteAsync(2500);
         Assert.Equal(events[2500..], await app.Entity("a").RecoveredAsync());
         Assert.Equal(events[2500..], await app.EventsAsync(app.Queries.CurrentAllEvents()));
-        Assert.Equal(events[2500..], await app.EventsAsync(app.Queries.CurrentEventsByPersistenceId("a", 0, long.MaxValue)));
+        Assert.Equal(
+            events[2500..],
+            await app.EventsAsync(app.Queries.CurrentEventsByPersistenceId("a", 0, long.MaxValue))
+        );
     }
 
     [Fact]
     public async Task Adapters_tag_events_and_get_their_manifests_back()
     {
-        await using var app = await Application.StartAsync(akka => akka.WithTikvPersistence(
-            shared.NewJournal() with { AllEvents = false }, journal => journal.AddEventAdapter<Splitter>("split", [typeof(string)])));
+        await using var app = await Application.StartAsync(akka =>
+            akka.WithTikvPersistence(shared.NewJournal() with { AllEvents = false }, journal =>
+                journal.AddEventAdapter<Splitter>("split", [typeof(string)])
+            )
+        );
         await app.Entity("a").PersistAsync("event");
         Assert.Equal(["v2", "event"], await app.Entity("a").RecoveredAsync());
         Assert.Equal(["v2", "event"], await app.EventsAsync(app.Queries.CurrentEventsByTag("red")));
@@ -125,9 +153,14 @@ public sealed class QueryTests(SharedCluster shared)
             Interlocked.Increment(ref calls);
             return result;
         };
-        var options = shared.NewJournal() with { ConnectionString = null, RefreshInterval = TimeSpan.FromMilliseconds(1) };
-        await using var app = await Application.StartAsync(
-            akka => akka.AddSetup(new TikvClientSetup(_ => client)).WithTikvPersistence(options));
+        var options = shared.NewJournal() with
+        {
+            ConnectionString = null,
+            RefreshInterval = TimeSpan.FromMilliseconds(1),
+        };
+        await using var app = await Application.StartAsync(akka =>
+            akka.AddSetup(new TikvClientSetup(_ => client)).WithTikvPersistence(options)
+        );
         var (byTag, byId) = (app.Queries.EventsByTag("red"), app.Queries.EventsByPersistenceId("a", 1, 9));
         var queries = Task.WhenAll(app.EventsAsync(byTag.Take(1)), app.EventsAsync(byId.Take(1)));
         await Eventually.TrueAsync(() => calls > 1, "the first looks");

@@ -29,7 +29,12 @@ public sealed class ReadmeTests(SharedCluster shared)
         var host = builder.Build();
         await host.StartAsync();
         await using var app = new Application(host);
-        var (system, locks, cache, tikv) = (Get<ActorSystem>(), Get<TikvLockProvider>(), Get<IDistributedCache>(), Get<ITikvClient>());
+        var (system, locks, cache, tikv) = (
+            Get<ActorSystem>(),
+            Get<TikvLockProvider>(),
+            Get<IDistributedCache>(),
+            Get<ITikvClient>()
+        );
         await app.Entity("cart").PersistAsync(new Tagged("pears", ["order"]));
 
         // begin
@@ -50,6 +55,7 @@ public sealed class ReadmeTests(SharedCluster shared)
         Assert.Equal("sent", await tikv.Transactions.RunAsync(transaction => transaction.GetStringAsync("invoice:7")));
         Assert.Equal("40", await cache.GetStringAsync("price:pear"));
 
-        T Get<T>() where T : notnull => host.Services.GetRequiredService<T>();
+        T Get<T>()
+            where T : notnull => host.Services.GetRequiredService<T>();
     }
 }

@@ -40,7 +40,10 @@ public sealed class SampleTests(ITestOutputHelper output) : IDisposable
         }
 
         foreach (var node in _nodes)
-            await Eventually.TrueAsync(async () => await _http.GetStringAsync(Url(node, "awake")) == "0", "the passivation");
+            await Eventually.TrueAsync(
+                async () => await _http.GetStringAsync(Url(node, "awake")) == "0",
+                "the passivation"
+            );
         await ForEachAccountAsync(account => CallAsync(HttpMethod.Get, 1, account, ""));
         var (events, statements) = (_acknowledged.Values.Sum(amounts => amounts.Length), new Dictionary<int, int[]>());
         await Eventually.TrueAsync(HasCaughtUpAsync, () => $"{events} deposits in the statements");
@@ -70,17 +73,23 @@ public sealed class SampleTests(ITestOutputHelper output) : IDisposable
     }
 
     /// <summary>Calls each account until it answers. Akka.Cluster.Sharding loses the messages to a node that has died.</summary>
-    private static Task ForEachAccountAsync(Func<int, Task<bool>> call) => Parallel.ForAsync(
-        0, Accounts, new ParallelOptions { MaxDegreeOfParallelism = 100 },
-        async (account, _) => await Eventually.TrueAsync(() => call(account), $"an answer of account {account}"));
+    private static Task ForEachAccountAsync(Func<int, Task<bool>> call) =>
+        Parallel.ForAsync(0, Accounts, new ParallelOptions { MaxDegreeOfParallelism = 100 }, async (account, _) =>
+            await Eventually.TrueAsync(() => call(account), $"an answer of account {account}")
+        );
 
     /// <summary>Checks that the account's answer begins with its previous one.</summary>
     private async Task<bool> CallAsync(HttpMethod method, int node, int account, string suffix)
     {
-        using var response = await _http.SendAsync(new HttpRequestMessage(method, Url(node, $"accounts/{account}{suffix}")));
+        using var response = await _http.SendAsync(
+            new HttpRequestMessage(method, Url(node, $"accounts/{account}{suffix}"))
+        );
         if (!response.IsSuccessStatusCode)
             return false;
-        var (before, now) = (_acknowledged.GetValueOrDefault(account, []), (await response.Content.ReadFromJsonAsync<int[]>())!);
+        var (before, now) = (
+            _acknowledged.GetValueOrDefault(account, []),
+            (await response.Content.ReadFromJsonAsync<int[]>())!
+        );
         Assert.Equal(before, now.Take(before.Length));
         Assert.Distinct(now);
         _acknowledged[account] = now;
@@ -91,9 +100,13 @@ public sealed class SampleTests(ITestOutputHelper output) : IDisposable
     {
         var program = Path.Combine(AppContext.BaseDirectory, "PersistentEntities.dll");
         var command = $"exec dotnet '{program}' --node {node} --port-offset {_offset} >>{node}.log 2>&1";
-        _processes[node] = Process.Start(new ProcessStartInfo("sh", ["-c", command]) { WorkingDirectory = _directory.FullName })!;
+        _processes[node] = Process.Start(
+            new ProcessStartInfo("sh", ["-c", command]) { WorkingDirectory = _directory.FullName }
+        )!;
         return Eventually.TrueAsync(
-            async () => await Record.ExceptionAsync(() => _http.GetStringAsync(Url(node, "health"))) is null, $"the start of node {node}");
+            async () => await Record.ExceptionAsync(() => _http.GetStringAsync(Url(node, "health"))) is null,
+            $"the start of node {node}"
+        );
     }
 
     private string Url(int node, string path) => $"http://127.0.0.1:{5000 + _offset + node}/{path}";

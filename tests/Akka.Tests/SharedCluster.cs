@@ -18,17 +18,27 @@ public sealed class SharedCluster : IAsyncLifetime, ICollectionFixture<SharedClu
     public Task DisposeAsync() => Cluster.DisposeAsync().AsTask();
 
     /// <summary>Starts an actor system that has the plugins by HOCON alone.</summary>
-    public ActorSystem StartSystem(string keyPrefix) => ActorSystem.Create("plain", ConfigurationFactory.ParseString($$"""
-        akka.loglevel = WARNING
-        # The shared tests need a type that its serializer refuses.
-        akka.actor.serialization-bindings { "TiKvActors.Protocol.Eraftpb.Entry, TiKvActors.Protocol" = tikvactors-client }
-        akka.persistence.journal.tikv { connection-string = "{{Cluster.ConnectionString}}", key-prefix = "{{keyPrefix}}" }
-        akka.persistence.snapshot-store.tikv { connection-string = "{{Cluster.ConnectionString}}", key-prefix = "{{keyPrefix}}" }
-        """).WithFallback(TikvPersistence.DefaultConfiguration).WithFallback(TikvActorProtocol.Config));
+    public ActorSystem StartSystem(string keyPrefix) =>
+        ActorSystem.Create(
+            "plain",
+            ConfigurationFactory
+                .ParseString(
+                    $$"""
+                    akka.loglevel = WARNING
+                    # The shared tests need a type that its serializer refuses.
+                    akka.actor.serialization-bindings { "TiKvActors.Protocol.Eraftpb.Entry, TiKvActors.Protocol" = tikvactors-client }
+                    akka.persistence.journal.tikv { connection-string = "{{Cluster.ConnectionString}}", key-prefix = "{{keyPrefix}}" }
+                    akka.persistence.snapshot-store.tikv { connection-string = "{{Cluster.ConnectionString}}", key-prefix = "{{keyPrefix}}" }
+                    """
+                )
+                .WithFallback(TikvPersistence.DefaultConfiguration)
+                .WithFallback(TikvActorProtocol.Config)
+        );
 
     /// <summary>Starts an application with an empty journal.</summary>
-    internal Task<Application> StartAsync(string hocon = "") => Application.StartAsync(akka => akka
-        .AddHocon(hocon, HoconAddMode.Prepend).WithTikvPersistence(NewJournal()));
+    internal Task<Application> StartAsync(string hocon = "") =>
+        Application.StartAsync(akka => akka.AddHocon(hocon, HoconAddMode.Prepend).WithTikvPersistence(NewJournal()));
 
-    internal TikvPersistenceOptions NewJournal() => new() { ConnectionString = Cluster.ConnectionString, KeyPrefix = $"{Guid.NewGuid()}/" };
+    internal TikvPersistenceOptions NewJournal() =>
+        new() { ConnectionString = Cluster.ConnectionString, KeyPrefix = $"{Guid.NewGuid()}/" };
 }

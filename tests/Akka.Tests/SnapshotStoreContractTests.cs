@@ -22,7 +22,10 @@ public sealed class SnapshotStoreContractTests(SharedCluster shared) : SnapshotS
 
     protected override (int SerializerId, string Manifest) StoredWith()
     {
-        var stored = PluginStore.Of(System, PluginId).Snapshots.LoadAsync(Id, new SnapshotRange(0, long.MaxValue), null, default).Result!;
+        var stored = PluginStore
+            .Of(System, PluginId)
+            .Snapshots.LoadAsync(Id, new SnapshotRange(0, long.MaxValue), null, default)
+            .Result!;
         return (stored.Payload.SerializerId, stored.Payload.Manifest);
     }
 }

@@ -36,15 +36,24 @@ public sealed class BackupFilesTests : IDisposable
 
         // These two bits never turn white space into other white space.
         foreach (var damaged in Damage(File.ReadAllBytes(ManifestPath), masks: [0x04, 0x80]))
-            Assert.StartsWith("NAME", Assert.Throws<BackupUnreadableException>(() => ManifestCodec.Decode(damaged, "NAME", key)).Message);
+            Assert.StartsWith(
+                "NAME",
+                Assert.Throws<BackupUnreadableException>(() => ManifestCodec.Decode(damaged, "NAME", key)).Message
+            );
         foreach (var damaged in Damage(File.ReadAllBytes(RowsPath), masks: [0x01]))
         {
             File.WriteAllBytes(RowsPath, damaged);
             await AssertUnreadableAsync($"{RowsPath} is damaged", key);
         }
 
-        static IEnumerable<byte[]> Damage(byte[] whole, int[] masks) => Enumerable.Range(0, whole.Length).SelectMany(
-            at => masks.Select(byte[] (mask) => [.. whole[..at], (byte)(whole[at] ^ mask), .. whole[(at + 1)..]]).Append(whole[..at]));
+        static IEnumerable<byte[]> Damage(byte[] whole, int[] masks) =>
+            Enumerable
+                .Range(0, whole.Length)
+                .SelectMany(at =>
+                    masks
+                        .Select(byte[] (mask) => [.. whole[..at], (byte)(whole[at] ^ mask), .. whole[(at + 1)..]])
+                        .Append(whole[..at])
+                );
     }
 
     [Theory]
@@ -75,7 +84,13 @@ public sealed class BackupFilesTests : IDisposable
         var part = content.Sections[0].Parts[0];
         await RefusedAsync(part with { End = Bytes("t") }, ManifestPath);
         await RefusedAsync(part with { File = part.File! with { Name = $"../b/{part.File.Name}" } }, ManifestPath);
-        await RefusedAsync(part with { File = part.File with { Rows = part.File.Rows with { Checksum = 1 } } }, RowsPath);
+        await RefusedAsync(
+            part with
+            {
+                File = part.File with { Rows = part.File.Rows with { Checksum = 1 } },
+            },
+            RowsPath
+        );
 
         Task RefusedAsync(Part wrong, string file)
         {
@@ -95,10 +110,14 @@ public sealed class BackupFilesTests : IDisposable
         Assert.Equal([false, false], Directory.GetFiles(_folder.File("b")).Select(Reveals));
         Assert.Null((await _location.GetAsync("b")).Sections);
         Assert.Contains("key must be given", await FailureAsync(_location.VerifyAsync("b")));
-        Assert.Contains($"wrong encryption key: {ManifestPath}", await FailureAsync(_location.VerifyAsync("b", new(new byte[32]))));
+        Assert.Contains(
+            $"wrong encryption key: {ManifestPath}",
+            await FailureAsync(_location.VerifyAsync("b", new(new byte[32])))
+        );
         Assert.Contains("is not encrypted", await FailureAsync(_location.VerifyAsync("plain", _key)));
 
-        static bool Reveals(string file) => File.ReadAllText(file, Encoding.Latin1) is var text
+        static bool Reveals(string file) =>
+            File.ReadAllText(file, Encoding.Latin1) is var text
             && (text.Contains("secret") || text.Contains(Convert.ToHexStringLower("secret"u8)));
     }
 
@@ -108,8 +127,14 @@ public sealed class BackupFilesTests : IDisposable
         var digits = new string('7', 64);
         File.WriteAllText(_folder.File("short"), digits[1..]);
         Func<BackupKey>[] mistakes =
-            [() => BackupKey.FromFile(digits), () => BackupKey.FromEnvironment(digits), () => BackupKey.FromFile(_folder.File("short"))];
-        Assert.All(mistakes, read => Assert.DoesNotContain(digits[..16], Assert.Throws<InvalidRequestException>(read).Message));
+        [
+            () => BackupKey.FromFile(digits),
+            () => BackupKey.FromEnvironment(digits),
+            () => BackupKey.FromFile(_folder.File("short")),
+        ];
+        Assert.All(mistakes, read =>
+            Assert.DoesNotContain(digits[..16], Assert.Throws<InvalidRequestException>(read).Message)
+        );
     }
 
     [Fact]
@@ -118,7 +143,12 @@ public sealed class BackupFilesTests : IDisposable
         await WriteBackupAsync(_location, "b");
         await WriteBackupAsync(_location, "alone");
         Directory.CreateDirectory(_folder.File("app"));
-        string[] foreign = [_folder.File("app/index.html"), _folder.File("app/manifest.json"), _folder.File("b/my.rows")];
+        string[] foreign =
+        [
+            _folder.File("app/index.html"),
+            _folder.File("app/manifest.json"),
+            _folder.File("b/my.rows"),
+        ];
         Array.ForEach(foreign, file => File.WriteAllText(file, "{}"));
 
         Assert.True(await _location.DeleteAsync("alone"));
@@ -137,8 +167,19 @@ public sealed class BackupFilesTests : IDisposable
         await WriteBackupAsync(_location, "z");
         await WriteBackupAsync(_location, "y", summary: Samples.Summary with { Timestamp = 11 });
         var running = _location.FilesOf("x", null);
-        await running.WriteProgressAsync(Samples.Summary with { Timestamp = 12, EndTimestamp = 0 }, await WriteRowsAsync(running), default);
-        Assert.Equal(["z Complete", "y Complete", "x Unfinished"], (await _location.ListAsync()).Select(b => $"{b.Name} {b.State}"));
+        await running.WriteProgressAsync(
+            Samples.Summary with
+            {
+                Timestamp = 12,
+                EndTimestamp = 0,
+            },
+            await WriteRowsAsync(running),
+            default
+        );
+        Assert.Equal(
+            ["z Complete", "y Complete", "x Unfinished"],
+            (await _location.ListAsync()).Select(b => $"{b.Name} {b.State}")
+        );
         Assert.Equal("y", (await _location.GetAsync()).Name);
         Assert.Contains("unfinished", await FailureAsync(_location.VerifyAsync("x")));
 
@@ -155,7 +196,10 @@ public sealed class BackupFilesTests : IDisposable
         var abandoned = await WriteRowsAsync(files);
         await WriteBackupAsync(_location, "b");
 
-        Assert.Contains("was deleted", await FailureAsync(files.WriteManifestAsync(Samples.Summary, abandoned, default)));
+        Assert.Contains(
+            "was deleted",
+            await FailureAsync(files.WriteManifestAsync(Samples.Summary, abandoned, default))
+        );
         Assert.Contains("another program", await FailureAsync(WriteBackupAsync(_location, "b")));
         await _location.VerifyAsync("b");
     }
@@ -167,7 +211,9 @@ public sealed class BackupFilesTests : IDisposable
         using var storage = new FolderStorage(_folder.Path);
         for (var round = 0; round < Tier.Count(50, full: 1_000); round++)
         {
-            var writes = Enumerable.Range(0, 8).Select(_ => storage.WriteAsync($"{round}", new byte[1], overwrite: false, default));
+            var writes = Enumerable
+                .Range(0, 8)
+                .Select(_ => storage.WriteAsync($"{round}", new byte[1], overwrite: false, default));
             Assert.Single(await Task.WhenAll(writes), isWritten => isWritten);
         }
     }
@@ -190,10 +236,17 @@ public sealed class BackupFilesTests : IDisposable
     [InlineData("s3://bucket?endpoint=host:9000")]
     [InlineData("s3://bucket?region=a.b/hunter2")]
     public void Malformed_location_is_refused_without_being_quoted(string location) =>
-        Assert.DoesNotContain("hunter2", Assert.Throws<InvalidRequestException>(() => BackupLocation.Open(location)).ToString());
+        Assert.DoesNotContain(
+            "hunter2",
+            Assert.Throws<InvalidRequestException>(() => BackupLocation.Open(location)).ToString()
+        );
 
-    private static async Task<string> FailureAsync(Task call) => (await Assert.ThrowsAsync<BackupException>(() => call)).Message;
+    private static async Task<string> FailureAsync(Task call) =>
+        (await Assert.ThrowsAsync<BackupException>(() => call)).Message;
 
     private async Task AssertUnreadableAsync(string message, BackupKey? key = null) =>
-        Assert.StartsWith(message, (await Assert.ThrowsAsync<BackupUnreadableException>(() => _location.VerifyAsync("b", key))).Message);
+        Assert.StartsWith(
+            message,
+            (await Assert.ThrowsAsync<BackupUnreadableException>(() => _location.VerifyAsync("b", key))).Message
+        );
 }

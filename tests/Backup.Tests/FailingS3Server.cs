@@ -57,7 +57,10 @@ internal sealed class FailingS3Server : IAsyncDisposable
         var (status, body) = fault switch
         {
             S3Fault.SlowDown => Error(503, "SlowDown"),
-            S3Fault.BadGateway => (502, Encoding.UTF8.GetBytes($"<html><hr>Cannot pass on {request.Headers.Authorization}</html>")),
+            S3Fault.BadGateway => (
+                502,
+                Encoding.UTF8.GetBytes($"<html><hr>Cannot pass on {request.Headers.Authorization}</html>")
+            ),
             S3Fault.Forbidden => Error(403, "AccessDenied", $"<Signed>{request.Headers.Authorization}</Signed>"),
             S3Fault.NoSuchBucket => Error(404, "NoSuchBucket"),
             _ => Execute(request, request.Path.Value!["/bucket".Length..].TrimStart('/'), upload.ToArray()),
@@ -69,7 +72,9 @@ internal sealed class FailingS3Server : IAsyncDisposable
         }
 
         (response.StatusCode, response.ContentLength) = (status, body.Length);
-        await response.Body.WriteAsync(fault is S3Fault.CutBody or S3Fault.StalledBody ? body[..(body.Length / 2)] : body);
+        await response.Body.WriteAsync(
+            fault is S3Fault.CutBody or S3Fault.StalledBody ? body[..(body.Length / 2)] : body
+        );
         if (fault == S3Fault.StalledBody)
             await Task.Delay(Timeout.Infinite, context.RequestAborted);
     }
@@ -95,16 +100,25 @@ internal sealed class FailingS3Server : IAsyncDisposable
 
     private byte[] List(string prefix, int page)
     {
-        var entries = Objects.Where(o => o.Key.StartsWith(prefix, StringComparison.Ordinal))
-            .Select(o => o.Key.IndexOf('/', prefix.Length) is >= 0 and var slash
-                ? $"<CommonPrefixes><Prefix>{o.Key[..(slash + 1)]}</Prefix></CommonPrefixes>"
-                : $"<Contents><Key>{o.Key}</Key><Size>{o.Value.Length}</Size></Contents>").Distinct().Order().ToList();
+        var entries = Objects
+            .Where(o => o.Key.StartsWith(prefix, StringComparison.Ordinal))
+            .Select(o =>
+                o.Key.IndexOf('/', prefix.Length) is >= 0 and var slash
+                    ? $"<CommonPrefixes><Prefix>{o.Key[..(slash + 1)]}</Prefix></CommonPrefixes>"
+                    : $"<Contents><Key>{o.Key}</Key><Size>{o.Value.Length}</Size></Contents>"
+            )
+            .Distinct()
+            .Order()
+            .ToList();
         var more = $"<IsTruncated>true</IsTruncated><NextContinuationToken>{page + 1}</NextContinuationToken>";
-        return Xml($"<ListBucketResult>{entries.ElementAtOrDefault(page)}{(page + 1 < entries.Count ? more : "")}</ListBucketResult>");
+        return Xml(
+            $"<ListBucketResult>{entries.ElementAtOrDefault(page)}{(page + 1 < entries.Count ? more : "")}</ListBucketResult>"
+        );
     }
 
     private static (int, byte[]) Error(int status, string code, string details = "") =>
         (status, Xml($"<Error><Code>{code}</Code><Message>refused</Message>{details}</Error>"));
 
-    private static byte[] Xml(string element) => Encoding.UTF8.GetBytes($"<?xml version=\"1.0\" encoding=\"UTF-8\"?>{element}");
+    private static byte[] Xml(string element) =>
+        Encoding.UTF8.GetBytes($"<?xml version=\"1.0\" encoding=\"UTF-8\"?>{element}");
 }

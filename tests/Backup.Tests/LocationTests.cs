@@ -69,7 +69,10 @@ public sealed class LocationTests : IDisposable
         var file = Directory.GetFiles(_folder.File("a.second"), "*.rows").Single();
         File.Delete(file);
 
-        Assert.Contains(file, (await Assert.ThrowsAsync<BackupUnreadableException>(() => _location.VerifyLogAsync(Log))).Message);
+        Assert.Contains(
+            file,
+            (await Assert.ThrowsAsync<BackupUnreadableException>(() => _location.VerifyLogAsync(Log))).Message
+        );
     }
 
     [Fact]
@@ -92,7 +95,10 @@ public sealed class LocationTests : IDisposable
 
         await WriteBackupAsync(_location, "present", summary: InEras(1, 5) with { Timestamp = 20 });
 
-        Assert.Contains("present and abandoned", (await Assert.ThrowsAsync<InvalidRequestException>(() => _location.GetAsync())).Message);
+        Assert.Contains(
+            "present and abandoned",
+            (await Assert.ThrowsAsync<InvalidRequestException>(() => _location.GetAsync())).Message
+        );
     }
 
     [Fact]
@@ -115,7 +121,14 @@ public sealed class LocationTests : IDisposable
         await WriteBackupAsync(_location, "b", summary: summary);
         Assert.Equal("b", (await _location.GetAsync()).Name);
         var files = _location.FilesOf("c", null);
-        await files.WriteManifestAsync(summary, await WriteRowsAsync(files) with { Sections = [new(Range("a", "b"), [])] }, default);
+        await files.WriteManifestAsync(
+            summary,
+            await WriteRowsAsync(files) with
+            {
+                Sections = [new(Range("a", "b"), [])],
+            },
+            default
+        );
 
         await Assert.ThrowsAsync<InvalidRequestException>(() => _location.GetAsync());
     }
@@ -150,7 +163,10 @@ public sealed class LocationTests : IDisposable
         Directory.CreateDirectory(_folder.File("manual/manifest.json"));
         File.CreateSymbolicLink(_folder.File("b@log/rows"), "rows");
 
-        Assert.Equal([BackupState.Damaged, BackupState.Complete, BackupState.Complete], (await _location.ListAsync()).Select(b => b.State));
+        Assert.Equal(
+            [BackupState.Damaged, BackupState.Complete, BackupState.Complete],
+            (await _location.ListAsync()).Select(b => b.State)
+        );
         Assert.Equal([0, 1], (await _location.ListLogsAsync()).Select(log => log.Problems.Count));
         await _location.VerifyLogAsync(Log);
         await Assert.ThrowsAsync<BackupUnreadableException>(() => _location.GetAsync());
@@ -162,11 +178,21 @@ public sealed class LocationTests : IDisposable
         return Samples.Summary with { Mark = timeline.LastMark, Timeline = timeline };
     }
 
-    private string[] SegmentsOf(string log) => [.. Directory.GetFiles(_folder.File(log), "*.json").Order(StringComparer.Ordinal)];
+    private string[] SegmentsOf(string log) =>
+        [.. Directory.GetFiles(_folder.File(log), "*.json").Order(StringComparer.Ordinal)];
 
-    private Task<Summary> ChooseAsync(ulong timestamp, string? name = null, string? keyspace = null) => PointInTime.UseAsync(
-        _location, new() { ToTimestamp = timestamp, Name = name, Keyspace = keyspace }, (_, found) => Task.FromResult(found.Summary),
-        default);
+    private Task<Summary> ChooseAsync(ulong timestamp, string? name = null, string? keyspace = null) =>
+        PointInTime.UseAsync(
+            _location,
+            new()
+            {
+                ToTimestamp = timestamp,
+                Name = name,
+                Keyspace = keyspace,
+            },
+            (_, found) => Task.FromResult(found.Summary),
+            default
+        );
 
     /// <summary>Writes a full backup, and a log from its timestamp on, with a segment for each checkpoint.</summary>
     private async Task WriteLogAsync(string feed, Summary summary, params ulong[] checkpoints)
@@ -174,6 +200,11 @@ public sealed class LocationTests : IDisposable
         await WriteBackupAsync(_location, $"{feed}.first", summary: summary);
         var writer = new LogWriter(_location.LogOf($"{feed}@log", null), summary.Timestamp, segmentLength: 1);
         foreach (var checkpoint in checkpoints)
-            await writer.CheckpointAsync(checkpoint, summary, new Content([], new Dictionary<string, string>(), [], []), default);
+            await writer.CheckpointAsync(
+                checkpoint,
+                summary,
+                new Content([], new Dictionary<string, string>(), [], []),
+                default
+            );
     }
 }

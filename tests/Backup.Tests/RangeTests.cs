@@ -17,11 +17,15 @@ public sealed class RangeTests
     [InlineData("a-z", "a-c d-z", "c-d")]
     public void Gaps_are_what_no_part_covers(string range, string parts, string gaps)
     {
-        var section = new Section(Parse(range).Single(), [.. Parse(parts).Select(part => new Part(part.Start, part.End, null))]);
+        var section = new Section(
+            Parse(range).Single(),
+            [.. Parse(parts).Select(part => new Part(part.Start, part.End, null))]
+        );
         Assert.Equal(Parse(gaps), section.Gaps());
 
         static IEnumerable<RowRange> Parse(string text) =>
-            text.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(one => Range(one.Split('-')[0], one.Split('-')[1]));
+            text.Split(' ', StringSplitOptions.RemoveEmptyEntries)
+                .Select(one => Range(one.Split('-')[0], one.Split('-')[1]));
     }
 
     [Theory]
@@ -29,16 +33,26 @@ public sealed class RangeTests
     [InlineData(1, 20 << 20, "df")]
     [InlineData(150_000, 1, "e")]
     [InlineData(1, 1 << 30, "cdefg")]
-    public void Split_keys_divide_the_samples_within_the_range_by_size_and_by_count(long keys, long bytes, string expected)
+    public void Split_keys_divide_the_samples_within_the_range_by_size_and_by_count(
+        long keys,
+        long bytes,
+        string expected
+    )
     {
         var samples = "hagbfced".Select(key => new SizeSample(Bytes($"{key}"), keys, bytes));
-        Assert.Equal(expected, string.Concat(RegionSpreader.ChooseSplitKeys(Range("b", "h"), samples).Select(key => key.ToStringUtf8())));
+        Assert.Equal(
+            expected,
+            string.Concat(RegionSpreader.ChooseSplitKeys(Range("b", "h"), samples).Select(key => key.ToStringUtf8()))
+        );
     }
 
     [Fact]
     public void Key_that_is_too_long_for_a_split_is_passed_over()
     {
         string[] keys = ["a", new('b', RequestLimits.MaxKeyBytes + 1), "c"];
-        Assert.Equal([Bytes("c")], RegionSpreader.ChooseSplitKeys(Range("", ""), keys.Select(k => new SizeSample(Bytes(k), 1, 1 << 30))));
+        Assert.Equal(
+            [Bytes("c")],
+            RegionSpreader.ChooseSplitKeys(Range("", ""), keys.Select(k => new SizeSample(Bytes(k), 1, 1 << 30)))
+        );
     }
 }

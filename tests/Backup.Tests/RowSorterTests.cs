@@ -19,7 +19,14 @@ public sealed class RowSorterTests
         for (var i = 0; i < 600; i++)
         {
             var key = random.GetItems<byte>([0, 1, 0x80, 0xFF], random.Next(1, 5));
-            var value = new byte[random.Next(40) switch { 0 => 70_000, < 10 => 0, _ => random.Next(500) }];
+            var value = new byte[
+                random.Next(40) switch
+                {
+                    0 => 70_000,
+                    < 10 => 0,
+                    _ => random.Next(500),
+                }
+            ];
             random.NextBytes(value);
             expected[Convert.ToHexString(key)] = (Convert.ToHexString(value), i);
             sorter.Add(key, value, livesUntil: i);
@@ -29,8 +36,14 @@ public sealed class RowSorterTests
 
         var (first, last) = sorter.EndRun();
 
-        Assert.Equal((expected.Keys.First(), expected.Keys.Last()), (Convert.ToHexString(first), Convert.ToHexString(last)));
-        Assert.Equal(expected.Select(row => (row.Key, row.Value.Value, row.Value.LivesUntil)), sorter.Merge().Select(Unpack).ToList());
+        Assert.Equal(
+            (expected.Keys.First(), expected.Keys.Last()),
+            (Convert.ToHexString(first), Convert.ToHexString(last))
+        );
+        Assert.Equal(
+            expected.Select(row => (row.Key, row.Value.Value, row.Value.LivesUntil)),
+            sorter.Merge().Select(Unpack).ToList()
+        );
         Assert.InRange(sorter.Samples.Sum(sample => sample.Keys), expected.Count, 600);
         Assert.Empty(Directory.GetFiles(folder.Path));
     }

@@ -49,7 +49,10 @@ public sealed class S3StorageTests : IAsyncLifetime
         if (body == "listing")
             Assert.Equal(["b"], await storage.ListFoldersAsync(default).WaitAsync(patience));
         else
-            Assert.Equal(body == "file" ? new byte[] { 1, 2, 3 } : null, await storage.ReadAsync($"b/{body}", default).WaitAsync(patience));
+            Assert.Equal(
+                body == "file" ? new byte[] { 1, 2, 3 } : null,
+                await storage.ReadAsync($"b/{body}", default).WaitAsync(patience)
+            );
     }
 
     [Theory]

@@ -10,11 +10,13 @@ namespace TiKvActors.Backup.Tests;
 /// <summary>Builds ranges and backups without a cluster.</summary>
 internal static class Samples
 {
-    public static Summary Summary { get; } = new(ClusterId: ulong.MaxValue, TikvApiVersion.V2, "the cluster", 10, EndTimestamp: 99);
+    public static Summary Summary { get; } =
+        new(ClusterId: ulong.MaxValue, TikvApiVersion.V2, "the cluster", 10, EndTimestamp: 99);
 
     public static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
 
-    public static RowRange Range(string start, string end) => new(KeyKind.Raw, null, ByteString.Empty, Bytes(start), Bytes(end));
+    public static RowRange Range(string start, string end) =>
+        new(KeyKind.Raw, null, ByteString.Empty, Bytes(start), Bytes(end));
 
     /// <summary>Writes a data file, and returns the content of its manifest. All that encryption must hide has the word "secret".</summary>
     public static async Task<Content> WriteRowsAsync(BackupFiles files)
@@ -24,11 +26,19 @@ internal static class Samples
         var file = await files.WriteRowsAsync(rows.WrittenMemory, RowSum.Of(rows.WrittenSpan), default);
         var range = Range("secret", "");
         return new Content(
-            [new SavedKeyspace(1, "secret", default)], new Dictionary<string, string> { ["secret"] = "1" },
-            [new PlacementRule { Id = "secret" }], [new Section(range, [new Part(range.Start, range.End, file)])]);
+            [new SavedKeyspace(1, "secret", default)],
+            new Dictionary<string, string> { ["secret"] = "1" },
+            [new PlacementRule { Id = "secret" }],
+            [new Section(range, [new Part(range.Start, range.End, file)])]
+        );
     }
 
-    public static async Task WriteBackupAsync(BackupLocation location, string name, BackupKey? key = null, Summary? summary = null)
+    public static async Task WriteBackupAsync(
+        BackupLocation location,
+        string name,
+        BackupKey? key = null,
+        Summary? summary = null
+    )
     {
         var files = location.FilesOf(name, key);
         await files.WriteManifestAsync(summary ?? Summary, await WriteRowsAsync(files), default);

@@ -20,7 +20,10 @@ public class AdminApiTests
         _cluster.Lead(1, 2);
         var admin = await ConnectAsync();
         var regions = await admin.ListRegionsAsync();
-        Assert.Equal([("", "m", 1ul), ("m", "", 2ul)], regions.Select(r => (r.StartKey.S()!, r.EndKey.S()!, r.Leader!.StoreId)));
+        Assert.Equal(
+            [("", "m", 1ul), ("m", "", 2ul)],
+            regions.Select(r => (r.StartKey.S()!, r.EndKey.S()!, r.Leader!.StoreId))
+        );
         Assert.Equal(3, (await admin.ListStoresAsync()).Count);
     }
 
@@ -30,7 +33,10 @@ public class AdminApiTests
     public async Task TTL_of_a_barrier_is_rounded_up(int milliseconds, long seconds)
     {
         await (await ConnectAsync()).SetGcBarrierAsync("backup", 5, TimeSpan.FromMilliseconds(milliseconds));
-        Assert.Equal(seconds, _cluster.PdRequests.Select(r => r.Request).OfType<SetGCBarrierRequest>().Single().TtlSeconds);
+        Assert.Equal(
+            seconds,
+            _cluster.PdRequests.Select(r => r.Request).OfType<SetGCBarrierRequest>().Single().TtlSeconds
+        );
     }
 
     /// <summary>Such boundaries are the keys of clients that use no keyspaces, and the limits of keyspaces.</summary>
@@ -42,7 +48,8 @@ public class AdminApiTests
         var admin = await ConnectAsync();
         Assert.Equal(
             [("", "t_1"), ("t_1", "x\0\0\0"), ("x\0\0\0", "")],
-            (await admin.ListRegionsAsync()).Select(r => (r.StartKey.S()!, r.EndKey.S()!)));
+            (await admin.ListRegionsAsync()).Select(r => (r.StartKey.S()!, r.EndKey.S()!))
+        );
     }
 
     [Fact]
@@ -78,13 +85,20 @@ public class AdminApiTests
     public async Task Keyspaces_are_listed_page_by_page()
     {
         var admin = await ConnectAsync();
-        var all = Enumerable.Range(0, 20_001).Select(i => new KeyspaceMeta { Id = (uint)i * 3, Name = $"k{i}" }).ToList();
-        _cluster.OnPd = (_, request, _) => Task.FromResult<IPdResponse?>(request is not GetAllKeyspacesRequest r ? null
-            : new GetAllKeyspacesResponse
-            {
-                Header = Header(),
-                Keyspaces = { all.Where(k => k.Id >= r.StartId).Take((int)r.Limit) },
-            });
+        var all = Enumerable
+            .Range(0, 20_001)
+            .Select(i => new KeyspaceMeta { Id = (uint)i * 3, Name = $"k{i}" })
+            .ToList();
+        _cluster.OnPd = (_, request, _) =>
+            Task.FromResult<IPdResponse?>(
+                request is not GetAllKeyspacesRequest r
+                    ? null
+                    : new GetAllKeyspacesResponse
+                    {
+                        Header = Header(),
+                        Keyspaces = { all.Where(k => k.Id >= r.StartId).Take((int)r.Limit) },
+                    }
+            );
         Assert.Equal(all, await admin.ListKeyspacesAsync());
         Assert.Equal([0u, 29_998, 59_998], Asked<GetAllKeyspacesRequest>().Select(r => r.StartId));
         Assert.Equal(21u, (await admin.GetKeyspaceAsync("k7"))!.Id);
@@ -119,7 +133,9 @@ public class AdminApiTests
         _cluster.OnKv = (address, _, _, _) => throw new NodeUnreachableException(address, "connection refused");
         var patience = TimeSpan.FromSeconds(30);
         await Assert.ThrowsAsync<RegionUnavailableException>(() => admin.ListOldestLocksAsync(1).WaitAsync(patience));
-        await Assert.ThrowsAsync<RegionUnavailableException>(() => admin.FindMvccAsync(1).ToListAsync().AsTask().WaitAsync(patience));
+        await Assert.ThrowsAsync<RegionUnavailableException>(() =>
+            admin.FindMvccAsync(1).ToListAsync().AsTask().WaitAsync(patience)
+        );
     }
 
     /// <summary>
@@ -133,29 +149,35 @@ public class AdminApiTests
         var cluster = new FakeCluster(mode);
         var admin = await ConnectAsync(new TikvClientOptions(), cluster);
         var key = new TxnKeySpace(mode, KeyspaceId.Default).ToRequestKey("k".B());
-        cluster.OnKv = (_, request, _, _) => Task.FromResult<IRegionResponse?>(cluster.KvRequests.Count == 1
-            ? FakeCluster.Failed(request, RegionErrors.NotLeader(1, null))
-            : new MvccGetByStartTsResponse { Key = key, Info = new MvccInfo() });
+        cluster.OnKv = (_, request, _, _) =>
+            Task.FromResult<IRegionResponse?>(
+                cluster.KvRequests.Count == 1
+                    ? FakeCluster.Failed(request, RegionErrors.NotLeader(1, null))
+                    : new MvccGetByStartTsResponse { Key = key, Info = new MvccInfo() }
+            );
         Assert.Equal("k", Assert.Single(await admin.FindMvccAsync(1).ToListAsync()).Key.S());
     }
 
-    private void Exists(Func<CreateKeyspaceResponse> after) => _cluster.OnPd = async (_, request, _) =>
-    {
-        await Task.Yield();
-        if (request is not CreateKeyspaceRequest)
-            return null;
-        return Asked<CreateKeyspaceRequest>().Count() == 1
-            ? after()
-            : new CreateKeyspaceResponse { Header = Header(ErrorType.DuplicatedEntry, "k is there") };
-    };
+    private void Exists(Func<CreateKeyspaceResponse> after) =>
+        _cluster.OnPd = async (_, request, _) =>
+        {
+            await Task.Yield();
+            if (request is not CreateKeyspaceRequest)
+                return null;
+            return Asked<CreateKeyspaceRequest>().Count() == 1
+                ? after()
+                : new CreateKeyspaceResponse { Header = Header(ErrorType.DuplicatedEntry, "k is there") };
+        };
 
-    private IEnumerable<T> Asked<T>() where T : IPdRequest => _cluster.PdRequests.Select(r => r.Request).OfType<T>();
+    private IEnumerable<T> Asked<T>()
+        where T : IPdRequest => _cluster.PdRequests.Select(r => r.Request).OfType<T>();
 
-    private static ResponseHeader Header(ErrorType type = ErrorType.Ok, string message = "") => new()
-    {
-        ClusterId = FakeCluster.Id,
-        Error = type == ErrorType.Ok ? null : new Error { Type = type, Message = message },
-    };
+    private static ResponseHeader Header(ErrorType type = ErrorType.Ok, string message = "") =>
+        new()
+        {
+            ClusterId = FakeCluster.Id,
+            Error = type == ErrorType.Ok ? null : new Error { Type = type, Message = message },
+        };
 
     private async Task<AdminApi> ConnectAsync(TikvClientOptions? options = null, FakeCluster? cluster = null) =>
         (await (cluster ?? _cluster).ConnectAsync(options ?? new TikvClientOptions())).Admin;

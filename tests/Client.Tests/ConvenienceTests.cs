@@ -16,7 +16,10 @@ public sealed class ConvenienceTests
         await client.Raw.PutAsync("clé", "été");
         Assert.Equal("été", await client.Raw.GetStringAsync("clé"u8));
         Assert.Equal("été"u8.ToArray(), await client.Raw.GetAsync("clé"u8.ToArray()));
-        Assert.Equal(["été", null], (await client.Raw.BatchGetAsync(new List<string> { "clé", "x" })).Select(value => value.S()));
+        Assert.Equal(
+            ["été", null],
+            (await client.Raw.BatchGetAsync(new List<string> { "clé", "x" })).Select(value => value.S())
+        );
     }
 
     [Fact]
@@ -68,7 +71,9 @@ public sealed class ConvenienceTests
     [Fact]
     public async Task Raw_keys_transactions_and_snapshots_use_the_chosen_serializer()
     {
-        var snake = new JsonTikvSerializer(new JsonSerializerOptions { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower });
+        var snake = new JsonTikvSerializer(
+            new JsonSerializerOptions { PropertyNamingPolicy = JsonNamingPolicy.SnakeCaseLower }
+        );
         await using var client = await _cluster.ConnectAsync(options => options with { Serializer = snake });
         await client.Raw.PutObjectAsync("k", new User("Ada"));
         await client.Transactions.RunAsync(transaction => transaction.InsertObjectAsync("k", new User("Ada")));
@@ -95,6 +100,9 @@ public sealed class ConvenienceTests
         Assert.Equal(all.Except(expected), await KeysAsync(""));
 
         ValueTask<List<string>> KeysAsync(string hex) =>
-            client.Raw.ScanPrefixAsync(Convert.FromHexString(hex)).Select(pair => Convert.ToHexString(pair.Key)).ToListAsync();
+            client
+                .Raw.ScanPrefixAsync(Convert.FromHexString(hex))
+                .Select(pair => Convert.ToHexString(pair.Key))
+                .ToListAsync();
     }
 }

@@ -12,7 +12,8 @@ public class EndpointTests
     [Theory]
     [InlineData("http://a:1")]
     [InlineData("http://a:1/")]
-    public void Endpoint_may_be_written_as_an_HTTP_address(string text) => Assert.Equal("a:1", Endpoint.Parse(text).ToString());
+    public void Endpoint_may_be_written_as_an_HTTP_address(string text) =>
+        Assert.Equal("a:1", Endpoint.Parse(text).ToString());
 
     [Theory]
     [InlineData("fd00::1", "[fd00::1]:2379")]

@@ -11,8 +11,9 @@ internal sealed partial class FakeCluster
 {
     public static IRegionResponse Failed(IRegionRequest request, Protocol.Errorpb.Error error)
     {
-        var type = typeof(RawGetResponse).Assembly
-            .GetType(request.GetType().FullName!.Replace("Request", "Response", StringComparison.Ordinal))!;
+        var type = typeof(RawGetResponse).Assembly.GetType(
+            request.GetType().FullName!.Replace("Request", "Response", StringComparison.Ordinal)
+        )!;
         var response = (IRegionResponse)Activator.CreateInstance(type)!;
         response.RegionError = error;
         return response;
@@ -48,7 +49,7 @@ internal sealed partial class FakeCluster
                 {
                     Succeed = succeed,
                     PreviousNotExist = present is null,
-                    PreviousValue = present ?? ByteString.Empty
+                    PreviousValue = present ?? ByteString.Empty,
                 };
             case RawGetKeyTTLRequest r:
                 return new RawGetKeyTTLResponse { NotFound = !_data.ContainsKey(r.Key) };
@@ -56,11 +57,14 @@ internal sealed partial class FakeCluster
                 if (r.Keys.Count > MaxPairs)
                     return new RawBatchGetResponse
                     {
-                        RegionError = RegionErrors.ServerIsBusy("the response is too large", TimeSpan.FromMilliseconds(1)),
+                        RegionError = RegionErrors.ServerIsBusy(
+                            "the response is too large",
+                            TimeSpan.FromMilliseconds(1)
+                        ),
                     };
                 return new RawBatchGetResponse
                 {
-                    Pairs = { r.Keys.Where(_data.ContainsKey).Select(k => new KvPair { Key = k, Value = _data[k] }) }
+                    Pairs = { r.Keys.Where(_data.ContainsKey).Select(k => new KvPair { Key = k, Value = _data[k] }) },
                 };
             case RawBatchPutRequest r:
                 foreach (var pair in r.Pairs)
@@ -98,10 +102,16 @@ internal sealed partial class FakeCluster
             : Range(region, request.StartKey, request.EndKey);
         var all = pairs.Take((int)request.Limit).ToList();
         return all.Count > MaxPairs
-            ? new RawScanResponse { RegionError = RegionErrors.ServerIsBusy("the response is too large", TimeSpan.FromMilliseconds(1)) }
+            ? new RawScanResponse
+            {
+                RegionError = RegionErrors.ServerIsBusy("the response is too large", TimeSpan.FromMilliseconds(1)),
+            }
             : new RawScanResponse
             {
-                Kvs = { all.Select(p => new KvPair { Key = p.Key, Value = request.KeyOnly ? ByteString.Empty : p.Value }) },
+                Kvs =
+                {
+                    all.Select(p => new KvPair { Key = p.Key, Value = request.KeyOnly ? ByteString.Empty : p.Value }),
+                },
             };
     }
 
@@ -115,8 +125,12 @@ internal sealed partial class FakeCluster
     private static void CheckRange(KeySpace keys, Region region, ByteString start, ByteString end)
     {
         Assert.True(
-            RegionKeys.CompareEnds(keys.ToRegionKey(end).Span, region.EndKey.Span) <= 0, "the range ends beyond the region");
+            RegionKeys.CompareEnds(keys.ToRegionKey(end).Span, region.EndKey.Span) <= 0,
+            "the range ends beyond the region"
+        );
         Assert.True(
-            keys.ToRegionKey(start).Span.SequenceCompareTo(region.StartKey.Span) >= 0, "the range begins before the region");
+            keys.ToRegionKey(start).Span.SequenceCompareTo(region.StartKey.Span) >= 0,
+            "the range begins before the region"
+        );
     }
 }

@@ -23,7 +23,11 @@ internal sealed partial class FakeCluster
 
     public int LockCount
     {
-        get { lock (_lock) return _rows.State.Lock.All.Length; }
+        get
+        {
+            lock (_lock)
+                return _rows.State.Lock.All.Length;
+        }
     }
 
     public ByteString TxnKey(string userKey) => _txnKeys.ToRequestKey(userKey.B());
@@ -34,7 +38,8 @@ internal sealed partial class FakeCluster
     public string? TxnValue(string userKey)
     {
         lock (_lock)
-            return Read(TxnKey(userKey), ulong.MaxValue, new Context { IsolationLevel = IsolationLevel.Rc })?.Value.ToStringUtf8();
+            return Read(TxnKey(userKey), ulong.MaxValue, new Context { IsolationLevel = IsolationLevel.Rc })
+                ?.Value.ToStringUtf8();
     }
 
     /// <summary>Writes a value in a transaction of another client, which is committed at once.</summary>
@@ -46,9 +51,28 @@ internal sealed partial class FakeCluster
             // The last one-phase commit may have taken the next timestamp.
             _lastTimestamp += 3;
             var startTs = (ulong)_lastTimestamp - 1;
-            var put = new Mutation { Op = Op.Put, Key = key, Value = ByteString.CopyFromUtf8(value) };
-            Decide(new Region(), new PrewriteRequest { Mutations = { put }, PrimaryLock = key, StartVersion = startTs, LockTtl = 1 });
-            var commit = new CommitRequest { Keys = { key }, StartVersion = startTs, CommitVersion = startTs + 1 };
+            var put = new Mutation
+            {
+                Op = Op.Put,
+                Key = key,
+                Value = ByteString.CopyFromUtf8(value),
+            };
+            Decide(
+                new Region(),
+                new PrewriteRequest
+                {
+                    Mutations = { put },
+                    PrimaryLock = key,
+                    StartVersion = startTs,
+                    LockTtl = 1,
+                }
+            );
+            var commit = new CommitRequest
+            {
+                Keys = { key },
+                StartVersion = startTs,
+                CommitVersion = startTs + 1,
+            };
             Assert.Null(((CommitResponse)Decide(new Region(), commit)).Error);
         }
     }
@@ -59,50 +83,65 @@ internal sealed partial class FakeCluster
         lock (_lock)
         {
             using var reader = _rows.Read();
-            foreach (var (key, _) in reader.ReadLocks(ByteString.Empty, ByteString.Empty).Where(l => l.Lock.Kind == LockKind.Pessimistic))
+            foreach (
+                var (key, _) in reader
+                    .ReadLocks(ByteString.Empty, ByteString.Empty)
+                    .Where(l => l.Lock.Kind == LockKind.Pessimistic)
+            )
                 _rows.State = _rows.State with { Lock = _rows.State.Lock.Without(key) };
         }
     }
 
-    private static IEnumerable<ByteString> TransactionalKeysOf(IRegionRequest request) => request switch
-    {
-        GetRequest r => [r.Key],
-        BatchGetRequest r => r.Keys,
-        ScanRequest { Reverse: false } r => [r.StartKey],
-        PrewriteRequest r => r.Mutations.Select(m => m.Key),
-        CommitRequest r => r.Keys,
-        BatchRollbackRequest r => r.Keys,
-        PessimisticLockRequest r => r.Mutations.Select(m => m.Key),
-        PessimisticRollbackRequest r => r.Keys,
-        TxnHeartBeatRequest r => [r.PrimaryLock],
-        CheckTxnStatusRequest r => [r.PrimaryKey],
-        CheckSecondaryLocksRequest r => r.Keys,
-        ResolveLockRequest r => r.Keys,
-        _ => [],
-    };
+    private static IEnumerable<ByteString> TransactionalKeysOf(IRegionRequest request) =>
+        request switch
+        {
+            GetRequest r => [r.Key],
+            BatchGetRequest r => r.Keys,
+            ScanRequest { Reverse: false } r => [r.StartKey],
+            PrewriteRequest r => r.Mutations.Select(m => m.Key),
+            CommitRequest r => r.Keys,
+            BatchRollbackRequest r => r.Keys,
+            PessimisticLockRequest r => r.Mutations.Select(m => m.Key),
+            PessimisticRollbackRequest r => r.Keys,
+            TxnHeartBeatRequest r => [r.PrimaryLock],
+            CheckTxnStatusRequest r => [r.PrimaryKey],
+            CheckSecondaryLocksRequest r => r.Keys,
+            ResolveLockRequest r => r.Keys,
+            _ => [],
+        };
 
-    private IRegionResponse ExecuteTransactional(Region region, IRegionRequest request) => request switch
-    {
-        GetRequest r => Get(r),
-        BatchGetRequest r => new BatchGetResponse { Pairs = { r.Keys.Select(k => Read(k, r.Version, r.Context)).OfType<KvPair>() } },
-        ScanRequest r => Scan(region, r),
-        _ => Decide(region, request),
-    };
+    private IRegionResponse ExecuteTransactional(Region region, IRegionRequest request) =>
+        request switch
+        {
+            GetRequest r => Get(r),
+            BatchGetRequest r => new BatchGetResponse
+            {
+                Pairs = { r.Keys.Select(k => Read(k, r.Version, r.Context)).OfType<KvPair>() },
+            },
+            ScanRequest r => Scan(region, r),
+            _ => Decide(region, request),
+        };
 
-    private GetResponse Get(GetRequest r) => Read(r.Key, r.Version, r.Context) switch
-    {
-        null => new GetResponse { NotFound = true },
-        { Error: { } error } => new GetResponse { Error = error },
-        var pair => new GetResponse { Value = pair.Value },
-    };
+    private GetResponse Get(GetRequest r) =>
+        Read(r.Key, r.Version, r.Context) switch
+        {
+            null => new GetResponse { NotFound = true },
+            { Error: { } error } => new GetResponse { Error = error },
+            var pair => new GetResponse { Value = pair.Value },
+        };
 
     private ScanResponse Scan(Region region, ScanRequest r)
     {
         var (start, end) = r.Reverse ? (r.EndKey, r.StartKey) : (r.StartKey, r.EndKey);
         CheckRange(_txnKeys, region, start, end);
         using var scanner = new SnapshotScanner(
-            new DataStateSnapshot(_rows.State), ViewAt(r.Version, r.Context), _txnKeys.ToRegionKey(start).Span,
-            _txnKeys.ToRegionKey(end).Span, r.Reverse, r.KeyOnly);
+            new DataStateSnapshot(_rows.State),
+            ViewAt(r.Version, r.Context),
+            _txnKeys.ToRegionKey(start).Span,
+            _txnKeys.ToRegionKey(end).Span,
+            r.Reverse,
+            r.KeyOnly
+        );
         var response = new ScanResponse();
         while (response.Pairs.Count < r.Limit && scanner.MoveNext() == true)
             response.Pairs.Add(ToPair(ByteString.CopyFrom(Memcomparable.Decode(scanner.Key)), scanner.Row));
@@ -117,7 +156,12 @@ internal sealed partial class FakeCluster
     }
 
     private static KvPair ToPair(ByteString key, SnapshotRow row) =>
-        new() { Key = key, Error = row.Error, Value = row.Value ?? ByteString.Empty };
+        new()
+        {
+            Key = key,
+            Error = row.Error,
+            Value = row.Value ?? ByteString.Empty,
+        };
 
     private ReadView ViewAt(ulong version, Context context)
     {
@@ -133,6 +177,8 @@ internal sealed partial class FakeCluster
         var (decision, _, refusal) = _rows.Execute(request);
         Assert.Null(refusal);
         _maxTs = _rows.HighestReadTs ?? _maxTs;
-        return (IRegionResponse)(decision is TxnDecision.WaitForLock wait ? wait.Refusal : ((TxnDecision.Answer)decision!).Response);
+        return (IRegionResponse)(
+            decision is TxnDecision.WaitForLock wait ? wait.Refusal : ((TxnDecision.Answer)decision!).Response
+        );
     }
 }

@@ -35,8 +35,15 @@ internal sealed partial class FakeCluster : ITransport
     public FakeCluster(APIVersion apiVersion = APIVersion.V2)
     {
         ApiVersion = apiVersion;
-        (_rawKeys, _txnKeys) = (new RawKeySpace(apiVersion, KeyspaceId.Default), new TxnKeySpace(apiVersion, KeyspaceId.Default));
-        var region = new Region { Id = 1, RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 } };
+        (_rawKeys, _txnKeys) = (
+            new RawKeySpace(apiVersion, KeyspaceId.Default),
+            new TxnKeySpace(apiVersion, KeyspaceId.Default)
+        );
+        var region = new Region
+        {
+            Id = 1,
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
+        };
         for (ulong store = 1; store <= 3; store++)
             region.Peers.Add(new Peer { Id = 10 + store, StoreId = store });
         _regions.Add(region);
@@ -47,7 +54,12 @@ internal sealed partial class FakeCluster : ITransport
 
     public FeedConnections Feeds => throw new ServerErrorException("this transport has no streams");
 
-    public delegate Task<IRegionResponse?> KvHandler(string address, IRegionRequest request, Delivery delivery, CancellationToken attempt);
+    public delegate Task<IRegionResponse?> KvHandler(
+        string address,
+        IRegionRequest request,
+        Delivery delivery,
+        CancellationToken attempt
+    );
 
     public delegate Task<IPdResponse?> PdHandler(string address, IPdRequest request, CancellationToken attempt);
 
@@ -96,12 +108,19 @@ internal sealed partial class FakeCluster : ITransport
 
     public IReadOnlyList<Region> Regions
     {
-        get { lock (_lock) return [.. _regions]; }
+        get
+        {
+            lock (_lock)
+                return [.. _regions];
+        }
     }
 
     /// <param name="change">Changes the client's options.</param>
     public async Task<TikvClient> ConnectAsync(
-        Func<TikvClientOptions, TikvClientOptions>? change = null, string endpoints = "n1:1", TimeSpan? callTimeout = null)
+        Func<TikvClientOptions, TikvClientOptions>? change = null,
+        string endpoints = "n1:1",
+        TimeSpan? callTimeout = null
+    )
     {
         var options = new TikvClientOptions
         {
@@ -113,7 +132,8 @@ internal sealed partial class FakeCluster : ITransport
     }
 
     /// <summary>Returns a connected client with exactly these options. Its endpoint is n1:1 unless they name others.</summary>
-    public Task<TikvClient> ConnectAsync(TikvClientOptions options) => TikvClient.OpenAsync(() => NewClient(options), default);
+    public Task<TikvClient> ConnectAsync(TikvClientOptions options) =>
+        TikvClient.OpenAsync(() => NewClient(options), default);
 
     /// <summary>Returns a client that has not connected yet.</summary>
     public TikvClient NewClient(TikvClientOptions options) =>
@@ -154,10 +174,19 @@ internal sealed partial class FakeCluster : ITransport
             _leaderStores[_regions[regionIndex].Id] = storeId;
     }
 
-    public Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt) =>
-        SendAsync(address, request, delivery, attempt.Token);
+    public Task<IRegionResponse> SendAsync(
+        string address,
+        IRegionRequest request,
+        Delivery delivery,
+        CallAttempt attempt
+    ) => SendAsync(address, request, delivery, attempt.Token);
 
-    public async Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CancellationToken attempt)
+    public async Task<IRegionResponse> SendAsync(
+        string address,
+        IRegionRequest request,
+        Delivery delivery,
+        CancellationToken attempt
+    )
     {
         KvRequests.Enqueue((address, request));
         if (OnKv is { } handler && await handler(address, request, delivery, attempt) is { } answer)
@@ -213,7 +242,9 @@ internal sealed partial class FakeCluster : ITransport
     private ByteString RequestKeyOf(string userKey) => _rawKeys.ToRequestKey(userKey.B());
 
     private KeySpace KeysLike(IRegionRequest request) =>
-        request is SplitRegionRequest || request.GetType().Name.StartsWith("Raw", StringComparison.Ordinal) ? _rawKeys : _txnKeys;
+        request is SplitRegionRequest || request.GetType().Name.StartsWith("Raw", StringComparison.Ordinal)
+            ? _rawKeys
+            : _txnKeys;
 
     private IPdResponse Serve(IPdRequest request)
     {
@@ -222,12 +253,18 @@ internal sealed partial class FakeCluster : ITransport
             header.Error = new Protocol.Pdpb.Error
             {
                 Type = ErrorType.Unknown,
-                Message = $"mismatch cluster id, need {Id} but got {request.Header?.ClusterId}"
+                Message = $"mismatch cluster id, need {Id} but got {request.Header?.ClusterId}",
             };
-        Region? holding(ByteString key) => _regions.FirstOrDefault(r => RegionKeys.Contains(r.StartKey.Span, r.EndKey.Span, key.Span));
+        Region? holding(ByteString key) =>
+            _regions.FirstOrDefault(r => RegionKeys.Contains(r.StartKey.Span, r.EndKey.Span, key.Span));
         Peer leader(Region region) => region.Peers.Single(p => p.StoreId == _leaderStores[region.Id]);
         GetRegionResponse found(Region? region) =>
-            new() { Header = header, Region = region, Leader = region is null ? null : leader(region) };
+            new()
+            {
+                Header = header,
+                Region = region,
+                Leader = region is null ? null : leader(region),
+            };
         switch (request)
         {
             case GetClusterIdentityRequest:
@@ -239,7 +276,9 @@ internal sealed partial class FakeCluster : ITransport
                     LeaderUrl = LeaderUrl,
                 };
             case GetMembersRequest:
-                var members = Addresses.Take(PdMembers).Select(address => new Member { ClientUrls = { $"http://{address}" } });
+                var members = Addresses
+                    .Take(PdMembers)
+                    .Select(address => new Member { ClientUrls = { $"http://{address}" } });
                 return new GetMembersResponse { Header = header, Members = { members } };
             case GetAllStoresRequest:
                 return new GetAllStoresResponse
@@ -247,12 +286,17 @@ internal sealed partial class FakeCluster : ITransport
                     Header = header,
                     Stores =
                     {
-                        Enumerable.Range(1, 3).Select(i => new Store
-                        {
-                            Id = (ulong)i,
-                            Address = Addresses[i - 1],
-                            Labels = { new StoreLabel { Key = "zone", Value = $"z{i}" } },
-                        }),
+                        Enumerable
+                            .Range(1, 3)
+                            .Select(i => new Store
+                            {
+                                Id = (ulong)i,
+                                Address = Addresses[i - 1],
+                                Labels =
+                                {
+                                    new StoreLabel { Key = "zone", Value = $"z{i}" },
+                                },
+                            }),
                     },
                 };
             case GetRegionRequest r:
@@ -261,11 +305,24 @@ internal sealed partial class FakeCluster : ITransport
                 var now = Time?.GetUtcNow() + PdClockOffset;
                 _lastTimestamp = Math.Max(_lastTimestamp, (now?.ToUnixTimeMilliseconds() ?? 0) << 18) + r.Count;
                 var highest = new Timestamp { Physical = _lastTimestamp >> 18, Logical = _lastTimestamp & 0x3FFFF };
-                return new TsoResponse { Header = header, Count = r.Count, Timestamp = highest };
+                return new TsoResponse
+                {
+                    Header = header,
+                    Count = r.Count,
+                    Timestamp = highest,
+                };
             case GetGCStateRequest:
-                return new GetGCStateResponse { Header = header, GcState = new GCState { GcSafePoint = GcSafePoint } };
+                return new GetGCStateResponse
+                {
+                    Header = header,
+                    GcState = new GCState { GcSafePoint = GcSafePoint },
+                };
             case SetGCBarrierRequest r when r.BarrierTs < GcSafePoint:
-                header.Error = new Protocol.Pdpb.Error { Type = ErrorType.Unknown, Message = "it is behind the safe point" };
+                header.Error = new Protocol.Pdpb.Error
+                {
+                    Type = ErrorType.Unknown,
+                    Message = "it is behind the safe point",
+                };
                 return new SetGCBarrierResponse { Header = header };
             case SetGCBarrierRequest:
                 return new SetGCBarrierResponse { Header = header };
@@ -282,7 +339,14 @@ internal sealed partial class FakeCluster : ITransport
                 return new ScanRegionsResponse
                 {
                     Header = header,
-                    Regions = { regions.Select(region => new Protocol.Pdpb.Region { Region_ = region, Leader = leader(region) }) }
+                    Regions =
+                    {
+                        regions.Select(region => new Protocol.Pdpb.Region
+                        {
+                            Region_ = region,
+                            Leader = leader(region),
+                        }),
+                    },
                 };
             default:
                 throw new NotSupportedException(request.Descriptor.FullName);
@@ -297,7 +361,9 @@ internal sealed partial class FakeCluster : ITransport
         Assert.InRange(context.MaxExecutionDurationMs, 1ul, 60_000ul);
         Assert.Equal(16, context.TraceId.Length);
         var region = _regions.FirstOrDefault(r => r.Id == context.RegionId);
-        return Check(storeId, context, region, request) is { } error ? Failed(request, error) : Execute(region!, request);
+        return Check(storeId, context, region, request) is { } error
+            ? Failed(request, error)
+            : Execute(region!, request);
     }
 
     private Protocol.Errorpb.Error? Check(ulong storeId, Context context, Region? region, IRegionRequest request)
@@ -323,19 +389,20 @@ internal sealed partial class FakeCluster : ITransport
         return null;
     }
 
-    private static IEnumerable<ByteString> KeysOf(IRegionRequest request) => request switch
-    {
-        RawGetRequest r => [r.Key],
-        RawPutRequest r => [r.Key],
-        RawDeleteRequest r => [r.Key],
-        RawCASRequest r => [r.Key],
-        RawGetKeyTTLRequest r => [r.Key],
-        RawBatchGetRequest r => r.Keys,
-        RawBatchDeleteRequest r => r.Keys,
-        RawBatchPutRequest r => r.Pairs.Select(p => p.Key),
-        RawDeleteRangeRequest r => [r.StartKey],
-        RawChecksumRequest r => r.Ranges.Select(range => range.StartKey),
-        RawScanRequest { Reverse: false } r => [r.StartKey],
-        _ => TransactionalKeysOf(request),
-    };
+    private static IEnumerable<ByteString> KeysOf(IRegionRequest request) =>
+        request switch
+        {
+            RawGetRequest r => [r.Key],
+            RawPutRequest r => [r.Key],
+            RawDeleteRequest r => [r.Key],
+            RawCASRequest r => [r.Key],
+            RawGetKeyTTLRequest r => [r.Key],
+            RawBatchGetRequest r => r.Keys,
+            RawBatchDeleteRequest r => r.Keys,
+            RawBatchPutRequest r => r.Pairs.Select(p => p.Key),
+            RawDeleteRangeRequest r => [r.StartKey],
+            RawChecksumRequest r => r.Ranges.Select(range => range.StartKey),
+            RawScanRequest { Reverse: false } r => [r.StartKey],
+            _ => TransactionalKeysOf(request),
+        };
 }

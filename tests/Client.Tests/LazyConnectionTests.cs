@@ -55,7 +55,10 @@ public sealed class LazyConnectionTests
     {
         _cluster.OnPd = (address, _, _) => throw new NodeUnreachableException(address, "Connection refused");
         await using var client = _cluster.NewClient(new TikvClientOptions());
-        Assert.Contains("refused", (await Assert.ThrowsAsync<ConnectionFailedException>(() => client.Raw.PutAsync("k", "v"))).Message);
+        Assert.Contains(
+            "refused",
+            (await Assert.ThrowsAsync<ConnectionFailedException>(() => client.Raw.PutAsync("k", "v"))).Message
+        );
         _cluster.OnPd = null;
         await client.Raw.PutAsync("k", "v");
     }
@@ -80,7 +83,12 @@ public sealed class LazyConnectionTests
     {
         _cluster.OnPd = (_, _, attempt) => new TaskCompletionSource<IPdResponse?>().Task.WaitAsync(attempt);
         await using var client = _cluster.NewClient(
-            new TikvClientOptions { CallTimeout = TimeSpan.FromMilliseconds(50), ConnectTimeout = TimeSpan.FromHours(1) });
+            new TikvClientOptions
+            {
+                CallTimeout = TimeSpan.FromMilliseconds(50),
+                ConnectTimeout = TimeSpan.FromHours(1),
+            }
+        );
         await Assert.ThrowsAsync<ConnectionFailedException>(() => client.Raw.GetAsync("k"));
     }
 
@@ -116,17 +124,38 @@ public sealed class LazyConnectionTests
     public async Task Keyspace_that_cannot_be_used_is_an_error(string keyspace, APIVersion mode, string expected)
     {
         HasKeyspace(KeyspaceState.Disabled);
-        await using var client = new FakeCluster(mode) { OnPd = _cluster.OnPd }.NewClient(new TikvClientOptions { Keyspace = keyspace });
-        Assert.Contains(expected, (await Assert.ThrowsAsync<InvalidRequestException>(() => client.Raw.PutAsync("k", "v"))).Message);
+        await using var client = new FakeCluster(mode) { OnPd = _cluster.OnPd }.NewClient(
+            new TikvClientOptions { Keyspace = keyspace }
+        );
+        Assert.Contains(
+            expected,
+            (await Assert.ThrowsAsync<InvalidRequestException>(() => client.Raw.PutAsync("k", "v"))).Message
+        );
     }
 
-    private void HasKeyspace(KeyspaceState state) => _cluster.OnPd = (_, request, _) => Task.FromResult<IPdResponse?>(request switch
-    {
-        LoadKeyspaceRequest { Name: "shop" or "2" } =>
-            new LoadKeyspaceResponse { Header = new(), Keyspace = new() { Id = 7, State = state } },
-        GetAllKeyspacesRequest =>
-            new GetAllKeyspacesResponse { Header = new(), Keyspaces = { new KeyspaceMeta { Id = 7, State = state } } },
-        LoadKeyspaceRequest => new LoadKeyspaceResponse { Header = new() { Error = new() { Type = ErrorType.EntryNotFound } } },
-        _ => null,
-    });
+    private void HasKeyspace(KeyspaceState state) =>
+        _cluster.OnPd = (_, request, _) =>
+            Task.FromResult<IPdResponse?>(
+                request switch
+                {
+                    LoadKeyspaceRequest { Name: "shop" or "2" } => new LoadKeyspaceResponse
+                    {
+                        Header = new(),
+                        Keyspace = new() { Id = 7, State = state },
+                    },
+                    GetAllKeyspacesRequest => new GetAllKeyspacesResponse
+                    {
+                        Header = new(),
+                        Keyspaces =
+                        {
+                            new KeyspaceMeta { Id = 7, State = state },
+                        },
+                    },
+                    LoadKeyspaceRequest => new LoadKeyspaceResponse
+                    {
+                        Header = new() { Error = new() { Type = ErrorType.EntryNotFound } },
+                    },
+                    _ => null,
+                }
+            );
 }

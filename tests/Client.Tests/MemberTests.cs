@@ -20,7 +20,9 @@ public class MemberTests
             {
                 "n1:1" => throw new NodeUnreachableException(address, "refused"),
                 "n2:2" => Task.FromResult(new MetaMembersResponse { Verdict = Verdict.Unknown, Why = "no leader" }),
-                _ => Task.FromResult(new MetaMembersResponse { Members = { new MetaMembersResponse.Types.Member { Id = 7 } } }),
+                _ => Task.FromResult(
+                    new MetaMembersResponse { Members = { new MetaMembersResponse.Types.Member { Id = 7 } } }
+                ),
             };
         };
         await using var client = Connect();
@@ -34,12 +36,19 @@ public class MemberTests
     [Fact]
     public async Task Member_change_that_is_refused_after_a_lost_response_has_failed()
     {
-        _cluster.OnMembers = (address, _, _) => address == "n1:1"
-            ? throw new NodeUnreachableException(address, "broke")
-            : Task.FromResult(new MetaMembersResponse { Verdict = Verdict.Refused, Why = "no majority would be left" });
+        _cluster.OnMembers = (address, _, _) =>
+            address == "n1:1"
+                ? throw new NodeUnreachableException(address, "broke")
+                : Task.FromResult(
+                    new MetaMembersResponse { Verdict = Verdict.Refused, Why = "no majority would be left" }
+                );
         await using var client = Connect();
-        Assert.Contains("no majority", (await Assert.ThrowsAsync<ServerErrorException>(() => client.Admin.RemoveMemberAsync(2))).Message);
-        _cluster.OnMembers = (_, _, _) => Task.FromResult(new MetaMembersResponse { Verdict = Verdict.NotFound, Why = "member 9" });
+        Assert.Contains(
+            "no majority",
+            (await Assert.ThrowsAsync<ServerErrorException>(() => client.Admin.RemoveMemberAsync(2))).Message
+        );
+        _cluster.OnMembers = (_, _, _) =>
+            Task.FromResult(new MetaMembersResponse { Verdict = Verdict.NotFound, Why = "member 9" });
         await Assert.ThrowsAsync<NoSuchMemberException>(() => client.Admin.RemoveMemberAsync(9));
     }
 
@@ -50,7 +59,9 @@ public class MemberTests
         _cluster.OnMembers = (_, _, _) => Task.FromResult(unknown);
         await using var client = Connect(TimeSpan.FromMilliseconds(300));
         Assert.Contains(
-            "no majority answers", (await Assert.ThrowsAsync<UndeterminedException>(() => client.Admin.AddMemberAsync(4, "n4:4"))).Message);
+            "no majority answers",
+            (await Assert.ThrowsAsync<UndeterminedException>(() => client.Admin.AddMemberAsync(4, "n4:4"))).Message
+        );
         await Assert.ThrowsAsync<DeadlineExceededException>(() => client.Admin.ListMembersAsync());
     }
 
@@ -74,7 +85,9 @@ public class MemberTests
         };
         await using var client = Connect();
         Assert.Contains(
-            "refused", (await Assert.ThrowsAsync<ConnectionFailedException>(() => client.Admin.AddMemberAsync(4, "n4:4"))).Message);
+            "refused",
+            (await Assert.ThrowsAsync<ConnectionFailedException>(() => client.Admin.AddMemberAsync(4, "n4:4"))).Message
+        );
     }
 
     [Fact]
@@ -86,5 +99,11 @@ public class MemberTests
     }
 
     private TikvClient Connect(TimeSpan? callTimeout = null) =>
-        _cluster.NewClient(new TikvClientOptions { Endpoints = "n1:1,n2:2,n3:3", CallTimeout = callTimeout ?? TimeSpan.FromSeconds(20) });
+        _cluster.NewClient(
+            new TikvClientOptions
+            {
+                Endpoints = "n1:1,n2:2,n3:3",
+                CallTimeout = callTimeout ?? TimeSpan.FromSeconds(20),
+            }
+        );
 }

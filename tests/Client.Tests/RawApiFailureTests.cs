@@ -8,20 +8,28 @@ namespace TiKvActors.Client.Tests;
 /// <summary>Tests how calls handle errors, lost responses, time-outs and cancellation.</summary>
 public class RawApiFailureTests
 {
-    private static readonly Func<TikvClientOptions, TikvClientOptions> Impatient = o => o with
-    {
-        AttemptTimeout = TimeSpan.FromMilliseconds(40),
-        SlowAttemptTimeout = TimeSpan.FromMilliseconds(40),
-        PdAttemptTimeout = TimeSpan.FromMilliseconds(40),
-    };
+    private static readonly Func<TikvClientOptions, TikvClientOptions> Impatient = o =>
+        o with
+        {
+            AttemptTimeout = TimeSpan.FromMilliseconds(40),
+            SlowAttemptTimeout = TimeSpan.FromMilliseconds(40),
+            PdAttemptTimeout = TimeSpan.FromMilliseconds(40),
+        };
     private static readonly TimeSpan Soon = TimeSpan.FromMilliseconds(300);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
     private static readonly ReadOnlyMemory<byte> K = "k".B();
 
     private readonly FakeCluster _cluster = new();
 
-    public static TheoryData<string> Retried => [.. Protocol.Errorpb.Error.Descriptor.Fields.InDeclarationOrder().Select(f => f.Name)
-        .Where(f => f is not ("message" or "raft_entry_too_large" or "FlashbackInProgress" or "FlashbackNotPrepared"))];
+    public static TheoryData<string> Retried =>
+        [
+            .. Protocol
+                .Errorpb.Error.Descriptor.Fields.InDeclarationOrder()
+                .Select(f => f.Name)
+                .Where(f =>
+                    f is not ("message" or "raft_entry_too_large" or "FlashbackInProgress" or "FlashbackNotPrepared")
+                ),
+        ];
 
     [Theory, MemberData(nameof(Retried))]
     public async Task Call_succeeds_after_a_temporary_region_error(string field)
@@ -30,9 +38,10 @@ public class RawApiFailureTests
         var client = tikv.Raw;
         await client.PutAsync(K, "v".B());
         var failures = 2;
-        _cluster.OnKv = (_, request, _, _) => Task.FromResult(failures-- > 0 ? FakeCluster.Failed(request, ErrorWith(field)) : null);
+        _cluster.OnKv = (_, request, _, _) =>
+            Task.FromResult(failures-- > 0 ? FakeCluster.Failed(request, ErrorWith(field)) : null);
         Assert.Equal("v", (await client.GetAsync(K)).S());
-        Assert.True(failures < 0);      // other peers may have been asked and named the leader
+        Assert.True(failures < 0); // other peers may have been asked and named the leader
     }
 
     [Theory]
@@ -43,7 +52,8 @@ public class RawApiFailureTests
     {
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Raw;
-        _cluster.OnKv = (_, request, _, _) => Task.FromResult<IRegionResponse?>(FakeCluster.Failed(request, ErrorWith(field)));
+        _cluster.OnKv = (_, request, _, _) =>
+            Task.FromResult<IRegionResponse?>(FakeCluster.Failed(request, ErrorWith(field)));
         var e = await Assert.ThrowsAsync(exception, () => client.PutAsync(K, K));
         Assert.Contains("put of key \"k\"", e.Message);
     }
@@ -97,11 +107,22 @@ public class RawApiFailureTests
             await Task.Delay(Timeout.Infinite, attempt);
             return null;
         };
-        _cluster.OnKv = (address, request, _, _) => Task.FromResult(
-            address == "n1:1" ? FakeCluster.Failed(request, RegionErrors.RegionNotFound(request.Context.RegionId)) : null);
+        _cluster.OnKv = (address, request, _, _) =>
+            Task.FromResult(
+                address == "n1:1"
+                    ? FakeCluster.Failed(request, RegionErrors.RegionNotFound(request.Context.RegionId))
+                    : null
+            );
         if (scans)
-            Assert.Equal("1", Assert.Single(
-                await client.ScanAsync(default, default, new ScanOptions { Reverse = true }).Select(p => p.Value.S()).ToListAsync()));
+            Assert.Equal(
+                "1",
+                Assert.Single(
+                    await client
+                        .ScanAsync(default, default, new ScanOptions { Reverse = true })
+                        .Select(p => p.Value.S())
+                        .ToListAsync()
+                )
+            );
         else
             await client.PutAsync(K, "2".B());
         Assert.Equal("n3:3", _cluster.KvRequests.Last().Address);
@@ -115,10 +136,18 @@ public class RawApiFailureTests
         await client.PutAsync(K, "1".B());
         _cluster.Lead(0, 3);
         var starting = new Protocol.Pdpb.Error { Type = ErrorType.NotBootstrapped, Message = "PD is starting" };
-        _cluster.OnPd = (_, request, _) => Task.FromResult<IPdResponse?>(
-            request is ScanRegionsRequest ? new ScanRegionsResponse { Header = new ResponseHeader { Error = starting } } : null);
-        _cluster.OnKv = (address, request, _, _) => Task.FromResult(
-            address == "n1:1" ? FakeCluster.Failed(request, RegionErrors.RegionNotFound(request.Context.RegionId)) : null);
+        _cluster.OnPd = (_, request, _) =>
+            Task.FromResult<IPdResponse?>(
+                request is ScanRegionsRequest
+                    ? new ScanRegionsResponse { Header = new ResponseHeader { Error = starting } }
+                    : null
+            );
+        _cluster.OnKv = (address, request, _, _) =>
+            Task.FromResult(
+                address == "n1:1"
+                    ? FakeCluster.Failed(request, RegionErrors.RegionNotFound(request.Context.RegionId))
+                    : null
+            );
         await client.PutAsync(K, "2".B());
         Assert.Equal("n3:3", _cluster.KvRequests.Last().Address);
     }
@@ -132,7 +161,10 @@ public class RawApiFailureTests
         foreach (var key in new[] { "c", "f", "i" })
             _cluster.Split(key);
         await client.BatchPutAsync([.. "abcdefghij".Select(c => new RawKeyValue(c.ToString().B(), c.ToString().B()))]);
-        Assert.Equal("abcdefghijk", string.Concat(await client.ScanAsync(default, default).Select(p => p.Key.S()).ToListAsync()));
+        Assert.Equal(
+            "abcdefghijk",
+            string.Concat(await client.ScanAsync(default, default).Select(p => p.Key.S()).ToListAsync())
+        );
     }
 
     [Fact]
@@ -174,8 +206,12 @@ public class RawApiFailureTests
         var client = tikv.Raw;
         var losses = 1;
         var lose = LoseWhen((_, _) => losses-- > 0);
-        _cluster.OnKv = async (a, request, d, t) => await lose(a, request, d, t) ?? FakeCluster.Refused(request, "disk broken");
-        Assert.Contains("disk broken", (await Assert.ThrowsAsync<UndeterminedException>(() => client.PutAsync(K, K))).Message);
+        _cluster.OnKv = async (a, request, d, t) =>
+            await lose(a, request, d, t) ?? FakeCluster.Refused(request, "disk broken");
+        Assert.Contains(
+            "disk broken",
+            (await Assert.ThrowsAsync<UndeterminedException>(() => client.PutAsync(K, K))).Message
+        );
     }
 
     [Fact]
@@ -204,10 +240,14 @@ public class RawApiFailureTests
     {
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Raw;
-        _cluster.OnKv = (_, request, _, _) => Task.FromResult<IRegionResponse?>(
-            FakeCluster.Failed(request, RegionErrors.UndeterminedResult("the peer stopped")));
+        _cluster.OnKv = (_, request, _, _) =>
+            Task.FromResult<IRegionResponse?>(
+                FakeCluster.Failed(request, RegionErrors.UndeterminedResult("the peer stopped"))
+            );
         Assert.Contains(
-            "the peer stopped", (await Assert.ThrowsAsync<UndeterminedException>(() => client.CompareAndSwapAsync(K, null, K))).Message);
+            "the peer stopped",
+            (await Assert.ThrowsAsync<UndeterminedException>(() => client.CompareAndSwapAsync(K, null, K))).Message
+        );
     }
 
     [Fact]
@@ -227,8 +267,8 @@ public class RawApiFailureTests
     {
         await using var tikv = await _cluster.ConnectAsync(callTimeout: Soon);
         var client = tikv.Raw;
-        _cluster.OnKv =
-            (_, request, _, _) => Task.FromResult<IRegionResponse?>(FakeCluster.Failed(request, RegionErrors.NotLeader(1, null)));
+        _cluster.OnKv = (_, request, _, _) =>
+            Task.FromResult<IRegionResponse?>(FakeCluster.Failed(request, RegionErrors.NotLeader(1, null)));
         var e = await Assert.ThrowsAsync<RegionUnavailableException>(() => client.PutAsync(K, K));
         Assert.Contains("region 1 has no known leader", e.Message);
         Assert.Equal(3, _cluster.KvRequests.Select(r => r.Address).Distinct().Count());
@@ -239,15 +279,17 @@ public class RawApiFailureTests
     {
         await using var tikv = await _cluster.ConnectAsync(callTimeout: TimeSpan.FromSeconds(1));
         var client = tikv.Raw;
-        _cluster.OnKv = (address, request, _, _) => address == "n2:2"
-            ? Task.FromResult<IRegionResponse?>(FakeCluster.Failed(request, RegionErrors.NotLeader(1, null)))
-            : throw new NodeUnreachableException(address, "connection refused");
+        _cluster.OnKv = (address, request, _, _) =>
+            address == "n2:2"
+                ? Task.FromResult<IRegionResponse?>(FakeCluster.Failed(request, RegionErrors.NotLeader(1, null)))
+                : throw new NodeUnreachableException(address, "connection refused");
         var e = await Assert.ThrowsAsync<RegionUnavailableException>(() => client.GetAsync(K));
         Assert.Contains(
             "region 1 has no quorum (of its 3 voters, store 1 did not answer: store 1 at n1:1: connection refused; store 2 answered: "
                 + "region 1 has no known leader; "
-            + "store 3 did not answer: store 3 at n3:3: connection refused)",
-            e.Message);
+                + "store 3 did not answer: store 3 at n3:3: connection refused)",
+            e.Message
+        );
     }
 
     [Fact]
@@ -276,8 +318,15 @@ public class RawApiFailureTests
         var client = tikv.Raw;
         _cluster.OnKv = (_, request, _, _) =>
             Task.FromResult<IRegionResponse?>(
-                FakeCluster.Failed(request, RegionErrors.ServerIsBusy("too many proposals", TimeSpan.FromMilliseconds(50))));
-        Assert.Contains("too many proposals", (await Assert.ThrowsAsync<ServerIsBusyException>(() => client.PutAsync(K, K))).Message);
+                FakeCluster.Failed(
+                    request,
+                    RegionErrors.ServerIsBusy("too many proposals", TimeSpan.FromMilliseconds(50))
+                )
+            );
+        Assert.Contains(
+            "too many proposals",
+            (await Assert.ThrowsAsync<ServerIsBusyException>(() => client.PutAsync(K, K))).Message
+        );
     }
 
     [Fact]
@@ -285,10 +334,15 @@ public class RawApiFailureTests
     {
         await using var tikv = await _cluster.ConnectAsync(callTimeout: Soon);
         var client = tikv.Raw;
-        _cluster.OnKv = (_, request, _, _) => Task.FromResult<IRegionResponse?>(
-            FakeCluster.Failed(request, RegionErrors.DiskFull(2, "the disk of /data has 3 MiB left")));
+        _cluster.OnKv = (_, request, _, _) =>
+            Task.FromResult<IRegionResponse?>(
+                FakeCluster.Failed(request, RegionErrors.DiskFull(2, "the disk of /data has 3 MiB left"))
+            );
         var e = await Assert.ThrowsAsync<DiskFullException>(() => client.PutAsync(K, K));
-        Assert.Contains("disk full on store 2: the disk of /data has 3 MiB left): delete keys, free space on that store's disk", e.Message);
+        Assert.Contains(
+            "disk full on store 2: the disk of /data has 3 MiB left): delete keys, free space on that store's disk",
+            e.Message
+        );
     }
 
     [Fact]
@@ -297,8 +351,10 @@ public class RawApiFailureTests
         await using var tikv = await _cluster.ConnectAsync(callTimeout: Soon);
         var client = tikv.Raw;
         var peers = _cluster.Regions[0].Peers;
-        _cluster.OnKv = (address, request, _, _) => Task.FromResult<IRegionResponse?>(
-            FakeCluster.Failed(request, RegionErrors.NotLeader(1, peers[address == "n1:1" ? 1 : 0])));
+        _cluster.OnKv = (address, request, _, _) =>
+            Task.FromResult<IRegionResponse?>(
+                FakeCluster.Failed(request, RegionErrors.NotLeader(1, peers[address == "n1:1" ? 1 : 0]))
+            );
         await Assert.ThrowsAsync<RegionUnavailableException>(() => client.GetAsync(K));
         Assert.InRange(_cluster.KvRequests.Count, 2, 30);
     }
@@ -308,11 +364,16 @@ public class RawApiFailureTests
     {
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Raw;
-        _cluster.OnKv = (_, request, _, _) => Task.FromResult<IRegionResponse?>(
-            FakeCluster.Refused(request, "ttl is not enabled, but get put request with ttl"));
+        _cluster.OnKv = (_, request, _, _) =>
+            Task.FromResult<IRegionResponse?>(
+                FakeCluster.Refused(request, "ttl is not enabled, but get put request with ttl")
+            );
         Assert.Contains(
             "ttl is not enabled",
-            (await Assert.ThrowsAsync<ServerErrorException>(() => client.PutAsync(K, K, TimeSpan.FromSeconds(1)))).Message);
+            (
+                await Assert.ThrowsAsync<ServerErrorException>(() => client.PutAsync(K, K, TimeSpan.FromSeconds(1)))
+            ).Message
+        );
     }
 
     [Fact]
@@ -321,13 +382,24 @@ public class RawApiFailureTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Raw;
         var refusal = new KvPair { Error = new KeyError { Abort = "a row of 9 bytes does not fit" } };
-        _cluster.OnKv = (_, request, _, _) => Task.FromResult<IRegionResponse?>(request is RawScanRequest
-            ? new RawScanResponse { Kvs = { refusal } }
-            : new RawBatchGetResponse { Pairs = { refusal } });
+        _cluster.OnKv = (_, request, _, _) =>
+            Task.FromResult<IRegionResponse?>(
+                request is RawScanRequest
+                    ? new RawScanResponse { Kvs = { refusal } }
+                    : new RawBatchGetResponse { Pairs = { refusal } }
+            );
         Assert.Contains(
             "9 bytes",
-            (await Assert.ThrowsAsync<ServerErrorException>(async () => await client.ScanAsync(default, default).ToListAsync())).Message);
-        Assert.Contains("9 bytes", (await Assert.ThrowsAsync<ServerErrorException>(() => client.BatchGetAsync([K]))).Message);
+            (
+                await Assert.ThrowsAsync<ServerErrorException>(async () =>
+                    await client.ScanAsync(default, default).ToListAsync()
+                )
+            ).Message
+        );
+        Assert.Contains(
+            "9 bytes",
+            (await Assert.ThrowsAsync<ServerErrorException>(() => client.BatchGetAsync([K]))).Message
+        );
     }
 
     [Fact]
@@ -335,9 +407,9 @@ public class RawApiFailureTests
     {
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Raw;
-        var e =
-            await Assert.ThrowsAnyAsync<OperationCanceledException>(
-                () => client.PutAsync(K, K, cancellationToken: new CancellationToken(true)));
+        var e = await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
+            client.PutAsync(K, K, cancellationToken: new CancellationToken(true))
+        );
         Assert.Null(e.InnerException);
         Assert.Empty(_cluster.KvRequests);
     }
@@ -355,7 +427,9 @@ public class RawApiFailureTests
             cancellation.Cancel();
             return lost;
         };
-        await Assert.ThrowsAsync<UndeterminedException>(() => client.PutAsync(K, K, cancellationToken: cancellation.Token));
+        await Assert.ThrowsAsync<UndeterminedException>(() =>
+            client.PutAsync(K, K, cancellationToken: cancellation.Token)
+        );
 
         var e = await Assert.ThrowsAnyAsync<OperationCanceledException>(() => client.GetAsync(K, cancellation.Token));
         Assert.Null(e.InnerException);
@@ -371,9 +445,12 @@ public class RawApiFailureTests
         {
             cancellation.CancelAfter(20);
             return Task.FromResult<IRegionResponse?>(
-                FakeCluster.Failed(request, RegionErrors.ServerIsBusy("full", TimeSpan.FromSeconds(9))));
+                FakeCluster.Failed(request, RegionErrors.ServerIsBusy("full", TimeSpan.FromSeconds(9)))
+            );
         };
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => client.GetAsync(K, cancellation.Token)).WaitAsync(Patience);
+        await Assert
+            .ThrowsAnyAsync<OperationCanceledException>(() => client.GetAsync(K, cancellation.Token))
+            .WaitAsync(Patience);
     }
 
     [Fact]
@@ -410,8 +487,9 @@ public class RawApiFailureTests
     public async Task Connection_error_names_the_endpoints_that_did_not_answer()
     {
         _cluster.OnPd = (address, _, _) => throw new NodeUnreachableException(address, "connection refused");
-        var e = await Assert.ThrowsAsync<ConnectionFailedException>(
-            () => _cluster.ConnectAsync(o => o with { ConnectTimeout = TimeSpan.FromMilliseconds(200) }, "localhost:2379"));
+        var e = await Assert.ThrowsAsync<ConnectionFailedException>(() =>
+            _cluster.ConnectAsync(o => o with { ConnectTimeout = TimeSpan.FromMilliseconds(200) }, "localhost:2379")
+        );
         Assert.Contains("no answer from localhost:2379", e.Message);
         Assert.Contains("connection refused", e.Message);
         Assert.True(_cluster.IsDisposed);
@@ -420,17 +498,29 @@ public class RawApiFailureTests
     [Fact]
     public async Task A_cluster_that_waits_for_stores_is_not_ready()
     {
-        _cluster.OnPd = (_, request, _) => Task.FromResult<IPdResponse?>(request is not ScanRegionsRequest ? null : new ScanRegionsResponse
-        {
-            Header = new ResponseHeader
-            {
-                ClusterId = FakeCluster.Id,
-                Error = new Protocol.Pdpb.Error { Type = ErrorType.NotBootstrapped, Message = "1 of 3 initial stores have registered" },
-            },
-        });
+        _cluster.OnPd = (_, request, _) =>
+            Task.FromResult<IPdResponse?>(
+                request is not ScanRegionsRequest
+                    ? null
+                    : new ScanRegionsResponse
+                    {
+                        Header = new ResponseHeader
+                        {
+                            ClusterId = FakeCluster.Id,
+                            Error = new Protocol.Pdpb.Error
+                            {
+                                Type = ErrorType.NotBootstrapped,
+                                Message = "1 of 3 initial stores have registered",
+                            },
+                        },
+                    }
+            );
         await using var tikv = await _cluster.ConnectAsync(callTimeout: Soon);
         var client = tikv.Raw;
-        Assert.Contains("1 of 3", (await Assert.ThrowsAsync<ClusterNotReadyException>(() => client.GetAsync(K))).Message);
+        Assert.Contains(
+            "1 of 3",
+            (await Assert.ThrowsAsync<ClusterNotReadyException>(() => client.GetAsync(K))).Message
+        );
     }
 
     [Fact]
@@ -438,10 +528,16 @@ public class RawApiFailureTests
     {
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Raw;
-        _cluster.OnPd = (_, _, _) => Task.FromResult<IPdResponse?>(new ScanRegionsResponse
-        {
-            Header = new ResponseHeader { Error = new Protocol.Pdpb.Error { Type = ErrorType.Unknown, Message = "mismatch cluster id" } },
-        });
+        _cluster.OnPd = (_, _, _) =>
+            Task.FromResult<IPdResponse?>(
+                new ScanRegionsResponse
+                {
+                    Header = new ResponseHeader
+                    {
+                        Error = new Protocol.Pdpb.Error { Type = ErrorType.Unknown, Message = "mismatch cluster id" },
+                    },
+                }
+            );
         var refusal = await Assert.ThrowsAsync<ServerErrorException>(() => client.GetAsync(K));
         Assert.Contains("mismatch cluster id. The endpoints now belong to another cluster", refusal.Message);
     }
@@ -465,9 +561,12 @@ public class RawApiFailureTests
         await client.PutAsync(K, "v".B());
         _cluster.OnPd = (address, _, _) => throw new NodeUnreachableException(address, "gone");
         var elections = 4;
-        _cluster.OnKv = (address, request, _, _) => address == "n1:1"
-            ? throw new NodeUnreachableException(address, "gone")
-            : Task.FromResult(elections-- > 0 ? FakeCluster.Failed(request, RegionErrors.NotLeader(1, null)) : null);
+        _cluster.OnKv = (address, request, _, _) =>
+            address == "n1:1"
+                ? throw new NodeUnreachableException(address, "gone")
+                : Task.FromResult(
+                    elections-- > 0 ? FakeCluster.Failed(request, RegionErrors.NotLeader(1, null)) : null
+                );
         _cluster.Lead(0, 3);
         Assert.Equal("v", (await client.GetAsync(K)).S());
     }
@@ -478,9 +577,10 @@ public class RawApiFailureTests
         await using var tikv = await _cluster.ConnectAsync(Impatient);
         var client = tikv.Raw;
         await client.PutAsync(K, "v".B());
-        _cluster.OnKv = (address, _, _, _) => address == "n1:1"
-            ? throw new NodeUnreachableException(address, "gone")
-            : Task.FromResult<IRegionResponse?>(null);
+        _cluster.OnKv = (address, _, _, _) =>
+            address == "n1:1"
+                ? throw new NodeUnreachableException(address, "gone")
+                : Task.FromResult<IRegionResponse?>(null);
         _cluster.Addresses = ["moved:9", "n2:2", "n3:3"];
         Assert.Equal("v", (await client.GetAsync(K)).S());
         Assert.Equal("moved:9", _cluster.KvRequests.Last().Address);
@@ -522,7 +622,11 @@ public class RawApiFailureTests
     public async Task Request_carries_the_timeout_of_its_attempt()
     {
         static TikvClientOptions Timeouts(TikvClientOptions o) =>
-            o with { AttemptTimeout = TimeSpan.FromSeconds(3), SlowAttemptTimeout = TimeSpan.FromSeconds(7) };
+            o with
+            {
+                AttemptTimeout = TimeSpan.FromSeconds(3),
+                SlowAttemptTimeout = TimeSpan.FromSeconds(7),
+            };
         await using var tikv = await _cluster.ConnectAsync(Timeouts, callTimeout: TimeSpan.FromSeconds(60));
         var client = tikv.Raw;
         await client.PutAsync(K, K);

@@ -18,14 +18,22 @@ public class RawApiScanTests
     [InlineData("", "", true, 4, "jihg")]
     [InlineData("d", "d", false, null, "")]
     [InlineData("d", "d", true, null, "")]
-    public async Task Scans_both_ways_across_regions(string start, string end, bool reverse, int? limit, string expected)
+    public async Task Scans_both_ways_across_regions(
+        string start,
+        string end,
+        bool reverse,
+        int? limit,
+        string expected
+    )
     {
         var cluster = new FakeCluster();
         await using var tikv = await FilledAsync(cluster);
         cluster.Split("d");
-        cluster.Split("dd");        // an empty region
+        cluster.Split("dd"); // an empty region
         cluster.Split("f");
-        var pairs = await tikv.Raw.ScanAsync(start.B(), end.B(), new ScanOptions { Reverse = reverse, Limit = limit }).ToListAsync();
+        var pairs = await tikv
+            .Raw.ScanAsync(start.B(), end.B(), new ScanOptions { Reverse = reverse, Limit = limit })
+            .ToListAsync();
         Assert.Equal(expected, string.Concat(pairs.Select(p => p.Key.S())));
         Assert.All(pairs, p => Assert.Equal("v" + p.Key.S(), p.Value.S()));
     }
@@ -34,14 +42,16 @@ public class RawApiScanTests
     public async Task Scan_result_does_not_depend_on_regions_or_page_sizes()
     {
         var splits = Gen.Elements(Alphabet.ToCharArray()).ListOf().Select(list => list.Distinct().ToList());
-        var cases = splits.SelectMany(_ => Gen.Choose(1, 4), (split, page) => (split, page))
-            .SelectMany(_ => Gen.Choose(1, 4), (c, cut) => (c.split, c.page, cut)).ToArbitrary();
+        var cases = splits
+            .SelectMany(_ => Gen.Choose(1, 4), (split, page) => (split, page))
+            .SelectMany(_ => Gen.Choose(1, 4), (c, cut) => (c.split, c.page, cut))
+            .ToArbitrary();
         var found = new List<(List<char> Splits, int Page, int Cut)>();
         Check.One(Config.QuickThrowOnFailure.WithMaxTest(60), Prop.ForAll(cases, c =>
-        {
-            found.Add(c);
-            return true;
-        }));
+            {
+                found.Add(c);
+                return true;
+            }));
         foreach (var (split, page, cut) in found)
         {
             var cluster = new FakeCluster { MaxPairs = cut };
@@ -50,7 +60,9 @@ public class RawApiScanTests
                 cluster.Split(key.ToString());
             foreach (var reverse in new[] { false, true })
             {
-                var keys = await tikv.Raw.ScanAsync("b".B(), "i".B(), new ScanOptions { Reverse = reverse }).Select(p => p.Key.S())
+                var keys = await tikv
+                    .Raw.ScanAsync("b".B(), "i".B(), new ScanOptions { Reverse = reverse })
+                    .Select(p => p.Key.S())
                     .ToListAsync();
                 Assert.Equal(reverse ? "hgfedcb" : "bcdefgh", string.Concat(keys));
             }
@@ -72,7 +84,10 @@ public class RawApiScanTests
         Assert.Equal(Alphabet, keys);
     }
 
-    private static async Task<TikvClient> FilledAsync(FakeCluster cluster, Func<TikvClientOptions, TikvClientOptions>? change = null)
+    private static async Task<TikvClient> FilledAsync(
+        FakeCluster cluster,
+        Func<TikvClientOptions, TikvClientOptions>? change = null
+    )
     {
         var client = await cluster.ConnectAsync(change);
         await client.Raw.BatchPutAsync([.. Alphabet.Select(c => new RawKeyValue(c.ToString().B(), ("v" + c).B()))]);

@@ -42,8 +42,10 @@ public class RawApiTests
         var client = tikv.Raw;
         await client.PutAsync("k".B(), "v".B(), TimeSpan.FromMilliseconds(1001));
         Assert.Equal(2ul, Assert.IsType<RawPutRequest>(Assert.Single(cluster.KvRequests).Request).Ttl);
-        cluster.OnKv = (_, request, _, _) => Task.FromResult<IRegionResponse?>(
-            request is RawGetKeyTTLRequest ? new RawGetKeyTTLResponse { Ttl = 7 } : null);
+        cluster.OnKv = (_, request, _, _) =>
+            Task.FromResult<IRegionResponse?>(
+                request is RawGetKeyTTLRequest ? new RawGetKeyTTLResponse { Ttl = 7 } : null
+            );
         Assert.Equal(new RawTtl(TimeSpan.FromSeconds(7)), await client.GetTtlAsync("k".B()));
         cluster.OnKv = null;
         Assert.Equal(new RawTtl(null), await client.GetTtlAsync("k".B()));
@@ -76,9 +78,19 @@ public class RawApiTests
         await client.BatchPutAsync(pairs[1..], TimeSpan.FromSeconds(9));
         await client.BatchPutAsync(pairs[1..]);
         Assert.Equal(
-            [[2, 0], [2, 9], [9], []],
-            cluster.KvRequests.Select(r => Assert.IsType<RawBatchPutRequest>(r.Request).Ttls.ToArray()).ToArray<ulong[]>());
-        await Assert.ThrowsAsync<InvalidRequestException>(() => client.BatchPutAsync([new("a".B(), "1".B(), TimeSpan.Zero)]));
+            [
+                [2, 0],
+                [2, 9],
+                [9],
+                [],
+            ],
+            cluster
+                .KvRequests.Select(r => Assert.IsType<RawBatchPutRequest>(r.Request).Ttls.ToArray())
+                .ToArray<ulong[]>()
+        );
+        await Assert.ThrowsAsync<InvalidRequestException>(() =>
+            client.BatchPutAsync([new("a".B(), "1".B(), TimeSpan.Zero)])
+        );
     }
 
     [Fact]
@@ -107,7 +119,9 @@ public class RawApiTests
         await client.BatchPutAsync([.. Enumerable.Range(0, 25).Select(i => new RawKeyValue($"k{i:00}".B(), "v".B()))]);
         Assert.Equal([5, 10, 10], cluster.KvRequests.Select(r => ((RawBatchPutRequest)r.Request).Pairs.Count).Order());
         cluster.KvRequests.Clear();
-        await client.BatchPutAsync([.. Enumerable.Range(0, 3).Select(i => new RawKeyValue($"k{i:00}".B(), new byte[600]))]);
+        await client.BatchPutAsync([
+            .. Enumerable.Range(0, 3).Select(i => new RawKeyValue($"k{i:00}".B(), new byte[600])),
+        ]);
         Assert.Equal(3, cluster.KvRequests.Count);
     }
 
@@ -145,7 +159,10 @@ public class RawApiTests
         cluster.Split("f");
         Assert.Equal(whole, await client.ChecksumAsync(default, default));
         await client.DeleteRangeAsync("c".B(), "g".B());
-        Assert.Equal(["a", "b", "g", "h"], await client.ScanAsync(default, default).Select(p => p.Key.S()).ToListAsync());
+        Assert.Equal(
+            ["a", "b", "g", "h"],
+            await client.ScanAsync(default, default).Select(p => p.Key.S()).ToListAsync()
+        );
         await client.DeleteRangeAsync("g".B(), "g".B());
         await client.DeleteRangeAsync("b".B(), default);
         Assert.Equal(["a"], await client.ScanAsync(default, default).Select(p => p.Key.S()).ToListAsync());
@@ -160,7 +177,10 @@ public class RawApiTests
         await client.BatchPutAsync([.. "abcdefgh".Select(c => new RawKeyValue(c.ToString().B(), "v".B()))]);
         cluster.Split("d");
         var results = await client.BatchScanAsync(
-            [new("a".B(), "f".B()), new("c".B(), default), new("x".B(), default)], 4, new ScanOptions { KeysOnly = true });
+            [new("a".B(), "f".B()), new("c".B(), default), new("x".B(), default)],
+            4,
+            new ScanOptions { KeysOnly = true }
+        );
         Assert.Equal(["abcd", "cdef", ""], results.Select(pairs => string.Concat(pairs.Select(p => p.Key.S()))));
         Assert.All(results.SelectMany(r => r), p => Assert.Empty(p.Value));
     }
@@ -189,8 +209,12 @@ public class RawApiTests
         await Refused("8193", () => client.GetTtlAsync(longKey));
         await Refused("start \"b\" is greater than end \"a\"", () => client.DeleteRangeAsync("b".B(), "a".B()));
         await Refused("start \"b\" is greater than end \"a\"", () => client.ChecksumAsync("b".B(), "a".B()));
-        await Refused("start \"b\" is greater than end \"a\"", async () => await client.ScanAsync("b".B(), "a".B()).ToListAsync());
-        await Refused("scan limit 0", async () => await client.ScanAsync(default, default, new ScanOptions { Limit = 0 }).ToListAsync());
+        await Refused("start \"b\" is greater than end \"a\"", async () =>
+            await client.ScanAsync("b".B(), "a".B()).ToListAsync()
+        );
+        await Refused("scan limit 0", async () =>
+            await client.ScanAsync(default, default, new ScanOptions { Limit = 0 }).ToListAsync()
+        );
         await Refused("scan limit -1", () => client.BatchScanAsync([new(default, default)], -1));
         Assert.Empty(cluster.KvRequests);
 

@@ -21,8 +21,12 @@ public sealed class ServicesTests
             ApiVersion = TikvApiVersion.V2,
             Tls = new TikvTlsOptions { AuthorityFile = "ca.pem" },
         };
-        Assert.Equal(expected, TikvClientOptions.Parse(
-            "pd1:2379, [::1]:2380, KEYSPACE=shop, callTimeout=1.5s, lockTtl=00:01:00, apiVersion=v2, tls.authorityFile=ca.pem"));
+        Assert.Equal(
+            expected,
+            TikvClientOptions.Parse(
+                "pd1:2379, [::1]:2380, KEYSPACE=shop, callTimeout=1.5s, lockTtl=00:01:00, apiVersion=v2, tls.authorityFile=ca.pem"
+            )
+        );
         Assert.NotNull(TikvClientOptions.Parse("pd1,tls=true").Tls);
     }
 
@@ -82,10 +86,13 @@ public sealed class ServicesTests
         var options = new TikvClientOptions();
         StrictSettings.Bind(options, Json("""{ "Keyspace": null, "CallTimeout": null }"""));
         Assert.Equal(new TikvClientOptions(), options);
-        var refusal = Assert.Throws<InvalidRequestException>(() => StrictSettings.Bind(options, Json($$"""{ "Tls": {{empty}} }""")));
+        var refusal = Assert.Throws<InvalidRequestException>(() =>
+            StrictSettings.Bind(options, Json($$"""{ "Tls": {{empty}} }"""))
+        );
         Assert.StartsWith("Tls is empty", refusal.Message, StringComparison.Ordinal);
 
-        static IConfiguration Json(string text) => new ConfigurationBuilder().AddJsonStream(new MemoryStream(text.B())).Build();
+        static IConfiguration Json(string text) =>
+            new ConfigurationBuilder().AddJsonStream(new MemoryStream(text.B())).Build();
     }
 
     [Fact]
@@ -101,7 +108,10 @@ public sealed class ServicesTests
         Assert.NotSame(client, host.Services.GetRequiredKeyedService<ITikvClient>("down"));
 
         var health = (await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync()).Entries;
-        Assert.Equal((HealthStatus.Healthy, HealthStatus.Unhealthy), (health["tikv"].Status, health["tikv-down"].Status));
+        Assert.Equal(
+            (HealthStatus.Healthy, HealthStatus.Unhealthy),
+            (health["tikv"].Status, health["tikv-down"].Status)
+        );
 
         ((IDisposable)host.Services).Dispose();
         await Assert.ThrowsAsync<ObjectDisposedException>(() => client.Raw.GetAsync("k"));
@@ -109,7 +119,9 @@ public sealed class ServicesTests
 
     [Fact]
     public void Second_client_needs_a_name() =>
-        Assert.Throws<InvalidOperationException>(() => new ServiceCollection().AddTikvClient("pd1").AddTikvClient("pd2"));
+        Assert.Throws<InvalidOperationException>(() =>
+            new ServiceCollection().AddTikvClient("pd1").AddTikvClient("pd2")
+        );
 
     private static IConfigurationSection Section(string[] settings) =>
         new ConfigurationBuilder().AddCommandLine(settings).Build().GetSection("Tikv");

@@ -9,7 +9,13 @@ public class SitePlanTests
     [InlineData("a b c", "c", SurvivalGoal.Site, 5, "a 2 voter, b 2 follower, c 1 leader")]
     [InlineData("d c b a", "d", SurvivalGoal.Site, 3, "d 1 leader, c 1 voter, b 1 follower, a 1 learner")]
     [InlineData("a b", "b", SurvivalGoal.Node, 3, "a 1 learner, b 1 leader, b 2 voter")]
-    public void Plan_becomes_rules_from_which_it_can_be_read(string sites, string primary, SurvivalGoal goal, int voters, string expected)
+    public void Plan_becomes_rules_from_which_it_can_be_read(
+        string sites,
+        string primary,
+        SurvivalGoal goal,
+        int voters,
+        string expected
+    )
     {
         var plan = new SitePlan(sites.Split(' '), primary, goal, voters);
         var rules = plan.ToRules("", ByteString.Empty, ByteString.Empty).ToList();
@@ -26,8 +32,21 @@ public class SitePlanTests
     [InlineData("a c b", SurvivalGoal.Site, 5, "site c needs 2 stores")]
     [InlineData("a b c", SurvivalGoal.Site, 4, "a region can't have 4 voters")]
     [InlineData("a b c", SurvivalGoal.Node, 3, "site a needs 3 stores")]
-    public void Plan_that_the_stores_cannot_satisfy_is_refused(string sites, SurvivalGoal goal, int voters, string why) =>
+    public void Plan_that_the_stores_cannot_satisfy_is_refused(
+        string sites,
+        SurvivalGoal goal,
+        int voters,
+        string why
+    ) =>
         Assert.StartsWith(
-        why, new SitePlan(sites.Split(' '), "a", goal, voters)
-            .WhyImpossible(new Dictionary<string, int> { ["a"] = 2, ["b"] = 2, ["c"] = 1 }));
+            why,
+            new SitePlan(sites.Split(' '), "a", goal, voters).WhyImpossible(
+                new Dictionary<string, int>
+                {
+                    ["a"] = 2,
+                    ["b"] = 2,
+                    ["c"] = 1,
+                }
+            )
+        );
 }

@@ -17,16 +17,20 @@ public sealed class TelemetryTests : IDisposable, ILoggerFactory, ILogger
     private readonly ConcurrentQueue<string> _log = new();
     private readonly ActivityListener _listener;
 
-    public TelemetryTests() => ActivitySource.AddActivityListener(_listener = new ActivityListener
-    {
-        ShouldListenTo = source => source.Name is TikvClient.TelemetryName or "Grpc.Net.Client",
-        Sample = (ref options) => options.TraceId == _trace ? ActivitySamplingResult.AllData : ActivitySamplingResult.None,
-        ActivityStarted = span =>
-        {
-            if (span.TraceId == _trace)
-                _spans.Enqueue(span);
-        },
-    });
+    public TelemetryTests() =>
+        ActivitySource.AddActivityListener(
+            _listener = new ActivityListener
+            {
+                ShouldListenTo = source => source.Name is TikvClient.TelemetryName or "Grpc.Net.Client",
+                Sample = (ref options) =>
+                    options.TraceId == _trace ? ActivitySamplingResult.AllData : ActivitySamplingResult.None,
+                ActivityStarted = span =>
+                {
+                    if (span.TraceId == _trace)
+                        _spans.Enqueue(span);
+                },
+            }
+        );
 
     public void Dispose() => _listener.Dispose();
 
@@ -34,8 +38,10 @@ public sealed class TelemetryTests : IDisposable, ILoggerFactory, ILogger
     public async Task Span_of_a_call_has_its_region_and_retries()
     {
         var failures = 2;
-        _cluster.OnKv = (_, _, _, _) => Task.FromResult<IRegionResponse?>(
-            failures-- > 0 ? new RawGetResponse { RegionError = RegionErrors.NotLeader(1, null) } : null);
+        _cluster.OnKv = (_, _, _, _) =>
+            Task.FromResult<IRegionResponse?>(
+                failures-- > 0 ? new RawGetResponse { RegionError = RegionErrors.NotLeader(1, null) } : null
+            );
         await using var client = _cluster.NewClient(new TikvClientOptions { LoggerFactory = this });
         using var request = StartRequest();
         await client.Raw.GetAsync("secret");
@@ -48,8 +54,13 @@ public sealed class TelemetryTests : IDisposable, ILoggerFactory, ILogger
         Assert.Equal(["tikv", "raw.get", "n1", 1L, retries], names.Select(span.GetTagItem));
         Assert.Equal(retries, span.Events.Count());
         Assert.DoesNotContain("secret", string.Concat(span.TagObjects));
-        Assert.Contains(_log, line => line.StartsWith($"Information Connected to cluster {FakeCluster.Id}", StringComparison.Ordinal));
-        Assert.Equal(retries, _log.Count(line => line.StartsWith("Debug An attempt has failed", StringComparison.Ordinal)));
+        Assert.Contains(_log, line =>
+            line.StartsWith($"Information Connected to cluster {FakeCluster.Id}", StringComparison.Ordinal)
+        );
+        Assert.Equal(
+            retries,
+            _log.Count(line => line.StartsWith("Debug An attempt has failed", StringComparison.Ordinal))
+        );
     }
 
     [Fact]
@@ -57,9 +68,14 @@ public sealed class TelemetryTests : IDisposable, ILoggerFactory, ILogger
     {
         await using var client = await _cluster.ConnectAsync();
         using var request = StartRequest();
-        await client.Transactions.RunAsync(async t => await t.PutObjectAsync("n", await t.GetObjectAsync<int>("n") + 1));
+        await client.Transactions.RunAsync(async t =>
+            await t.PutObjectAsync("n", await t.GetObjectAsync<int>("n") + 1)
+        );
         var run = Assert.Single(_spans, span => span.Parent == request);
-        Assert.Equal(["txn.get", "txn.commit"], _spans.Where(s => s.Parent == run).Select(s => s.GetTagItem("db.operation.name")));
+        Assert.Equal(
+            ["txn.get", "txn.commit"],
+            _spans.Where(s => s.Parent == run).Select(s => s.GetTagItem("db.operation.name"))
+        );
     }
 
     [Fact]
@@ -72,11 +88,13 @@ public sealed class TelemetryTests : IDisposable, ILoggerFactory, ILogger
             if (instrument is { Meter.Name: TikvClient.TelemetryName, Name: "db.client.operation.duration" })
                 listener.EnableMeasurementEvents(instrument);
         };
-        meters.SetMeasurementEventCallback<double>((_, _, tags, _) =>
-        {
-            if (Activity.Current?.TraceId == _trace)
-                errors.Add(tags.ToArray().FirstOrDefault(tag => tag.Key == "error.type").Value);
-        });
+        meters.SetMeasurementEventCallback<double>(
+            (_, _, tags, _) =>
+            {
+                if (Activity.Current?.TraceId == _trace)
+                    errors.Add(tags.ToArray().FirstOrDefault(tag => tag.Key == "error.type").Value);
+            }
+        );
         meters.Start();
         await using var client = await _cluster.ConnectAsync();
         using var request = StartRequest();
@@ -112,5 +130,6 @@ public sealed class TelemetryTests : IDisposable, ILoggerFactory, ILogger
 
     IDisposable? ILogger.BeginScope<T>(T state) => null;
 
-    private Activity StartRequest() => new Activity("request").SetParentId(_trace, ActivitySpanId.CreateRandom()).Start();
+    private Activity StartRequest() =>
+        new Activity("request").SetParentId(_trace, ActivitySpanId.CreateRandom()).Start();
 }

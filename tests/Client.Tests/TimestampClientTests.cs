@@ -10,7 +10,8 @@ public class TimestampClientTests
     private readonly FakeCluster _cluster = new();
     private readonly VirtualTime _time = new();
 
-    private IEnumerable<uint> Counts => _cluster.PdRequests.Select(r => r.Request).OfType<TsoRequest>().Select(r => r.Count);
+    private IEnumerable<uint> Counts =>
+        _cluster.PdRequests.Select(r => r.Request).OfType<TsoRequest>().Select(r => r.Count);
 
     /// <summary>An address that the user has not listed may not be reachable from the client.</summary>
     [Theory]
@@ -70,7 +71,11 @@ public class TimestampClientTests
         var gate = new TaskCompletionSource<IPdResponse?>();
         _cluster.OnPd = (_, _, _) => gate.Task;
         var one = admin.GetTimestampAsync();
-        var (three, another, most) = (admin.GetTimestampsAsync(3), admin.GetTimestampAsync(), admin.GetTimestampsAsync(1 << 18));
+        var (three, another, most) = (
+            admin.GetTimestampsAsync(3),
+            admin.GetTimestampAsync(),
+            admin.GetTimestampsAsync(1 << 18)
+        );
         _cluster.OnPd = null;
         gate.SetResult(null);
         var firsts = await Task.WhenAll(one, three, another, most);
@@ -105,10 +110,16 @@ public class TimestampClientTests
         var refused = admin.GetTimestampAsync();
         var served = admin.GetTimestampAsync();
         _cluster.OnPd = null;
-        gate.SetResult(new TsoResponse
-        {
-            Header = new ResponseHeader { ClusterId = FakeCluster.Id, Error = new Error { Type = ErrorType.Unknown, Message = "no" } },
-        });
+        gate.SetResult(
+            new TsoResponse
+            {
+                Header = new ResponseHeader
+                {
+                    ClusterId = FakeCluster.Id,
+                    Error = new Error { Type = ErrorType.Unknown, Message = "no" },
+                },
+            }
+        );
         Assert.Contains("no", (await Assert.ThrowsAsync<ServerErrorException>(() => refused)).Message);
         Assert.Equal(First, await served);
     }
@@ -117,12 +128,15 @@ public class TimestampClientTests
     public async Task Response_with_another_number_of_timestamps_is_refused()
     {
         var admin = await ConnectAsync();
-        _cluster.OnPd = (_, _, _) => Task.FromResult<IPdResponse?>(new TsoResponse
-        {
-            Header = new ResponseHeader { ClusterId = FakeCluster.Id },
-            Count = 2,
-            Timestamp = new Timestamp { Physical = 1 },
-        });
+        _cluster.OnPd = (_, _, _) =>
+            Task.FromResult<IPdResponse?>(
+                new TsoResponse
+                {
+                    Header = new ResponseHeader { ClusterId = FakeCluster.Id },
+                    Count = 2,
+                    Timestamp = new Timestamp { Physical = 1 },
+                }
+            );
         await Assert.ThrowsAsync<ServerErrorException>(() => admin.GetTimestampAsync());
     }
 
@@ -142,7 +156,10 @@ public class TimestampClientTests
         Assert.False(second.IsCompleted);
         await PassUntilAsync(() => second.IsCompleted);
         Assert.Equal(TimeSpan.FromSeconds(10), _time.GetElapsedTime(middle));
-        Assert.Matches("within 10 s.*away", (await Assert.ThrowsAsync<DeadlineExceededException>(() => second)).Message);
+        Assert.Matches(
+            "within 10 s.*away",
+            (await Assert.ThrowsAsync<DeadlineExceededException>(() => second)).Message
+        );
         _cluster.OnPd = null;
         Assert.Equal(First, await admin.GetTimestampAsync());
     }
@@ -174,7 +191,12 @@ public class TimestampClientTests
 
     private async Task<AdminApi> ConnectAsync()
     {
-        var options = new TikvClientOptions { TimeProvider = _time, Random = new Random(1), CallTimeout = TimeSpan.FromSeconds(10) };
+        var options = new TikvClientOptions
+        {
+            TimeProvider = _time,
+            Random = new Random(1),
+            CallTimeout = TimeSpan.FromSeconds(10),
+        };
         return (await _cluster.ConnectAsync(options)).Admin;
     }
 

@@ -18,7 +18,8 @@ namespace TiKvActors.Conformance;
 /// <summary>
 /// Tests administration over gRPC: through a node in an application, and through a member without a store, which forwards the requests.
 /// </summary>
-public sealed class AdministrationTests(AdministrationTests.Cluster cluster) : IClassFixture<AdministrationTests.Cluster>
+public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
+    : IClassFixture<AdministrationTests.Cluster>
 {
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
 
@@ -35,19 +36,28 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster) : I
             var client = new Administration.AdministrationClient(channel);
             var identity = await client.GetClusterIdentityAsync(new GetClusterIdentityRequest());
             var header = new RequestHeader { ClusterId = identity.Header.ClusterId };
-            var store = Assert.Single((await client.GetStoreStatusAsync(new GetStoreStatusRequest { Header = header })).Stores);
-            var statistics = await client.GetStoreStatisticsAsync(new StoreStatisticsRequest { StoreId = store.Store.Id });
+            var store = Assert.Single(
+                (await client.GetStoreStatusAsync(new GetStoreStatusRequest { Header = header })).Stores
+            );
+            var statistics = await client.GetStoreStatisticsAsync(
+                new StoreStatisticsRequest { StoreId = store.Store.Id }
+            );
             Assert.Equal((store.Store.Id, (ulong)Environment.ProcessId), (statistics.StoreId, statistics.ProcessId));
             var keyspace = await client.CreateKeyspaceAsync(
-                new CreateKeyspaceRequest { Header = header, Name = application == _node ? "one" : "two" });
+                new CreateKeyspaceRequest { Header = header, Name = application == _node ? "one" : "two" }
+            );
             Assert.Null(keyspace.Header.Error);
 
             var state = await client.GetClusterStateAsync(new ClusterStateRequest());
             Assert.Equal($"127.0.0.1:{_port}", state.Pd);
             Assert.Equal(2, state.Members.Count);
-            var members = await client.ChangeMembersAsync(new MetaMembersRequest { List = new MetaMembersRequest.Types.List() });
+            var members = await client.ChangeMembersAsync(
+                new MetaMembersRequest { List = new MetaMembersRequest.Types.List() }
+            );
             Assert.Equal($"127.0.0.1:{_port}", Assert.Single(members.Members).Address);
-            var change = await client.ChangeClusterAsync(new ClusterChangeRequest { Change = Change.Down, Address = "127.0.0.1:1" });
+            var change = await client.ChangeClusterAsync(
+                new ClusterChangeRequest { Change = Change.Down, Address = "127.0.0.1:1" }
+            );
             Assert.StartsWith("127.0.0.1:1 is not a member", change.Error, StringComparison.Ordinal);
         }
     }
@@ -58,7 +68,10 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster) : I
         using var channel = Connect(_member);
         var client = new Administration.AdministrationClient(channel);
         await RefusedAsync(StatusCode.FailedPrecondition, client.GetStoreStatisticsAsync(new StoreStatisticsRequest()));
-        await RefusedAsync(StatusCode.NotFound, client.GetStoreStatisticsAsync(new StoreStatisticsRequest { StoreId = 77 }));
+        await RefusedAsync(
+            StatusCode.NotFound,
+            client.GetStoreStatisticsAsync(new StoreStatisticsRequest { StoreId = 77 })
+        );
         var stranger = new GetStoreStatusRequest { Header = new RequestHeader { ClusterId = 1 } };
         await RefusedAsync(StatusCode.FailedPrecondition, client.GetStoreStatusAsync(stranger));
     }
@@ -79,8 +92,14 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster) : I
         await ServiceOf(_node).Host.Clients!.Serving.WaitAsync(_patience);
         using var channel = Connect(_node);
         var client = new PD.PDClient(channel);
-        var header = new RequestHeader { ClusterId = (await client.GetMembersAsync(new GetMembersRequest())).Header.ClusterId };
-        var keys = Enumerable.Range(0, 200).Select(i => RegionKeys.FromTxnKey(ByteString.CopyFromUtf8($"x\0\0\0{i:D4}"))).ToList();
+        var header = new RequestHeader
+        {
+            ClusterId = (await client.GetMembersAsync(new GetMembersRequest())).Header.ClusterId,
+        };
+        var keys = Enumerable
+            .Range(0, 200)
+            .Select(i => RegionKeys.FromTxnKey(ByteString.CopyFromUtf8($"x\0\0\0{i:D4}")))
+            .ToList();
         var request = new SplitRegionsRequest { Header = header, SplitKeys = { keys.Append(keys[0]) } };
         var split = await client.SplitRegionsAsync(request, deadline: DateTime.UtcNow.AddSeconds(3));
         Assert.Equal((100ul, keys.Count), (split.FinishedPercentage, split.RegionsId.Distinct().Count()));
@@ -92,14 +111,16 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster) : I
     public async Task Node_does_not_start_when_its_PD_port_is_in_use()
     {
         var port = ServiceOf(_node).Host.Clients!.PdAddress.Split(':')[1];
-        using var late = Application(new TikvNodeOptions
-        {
-            Roles = [TikvRoles.Client],
-            Port = 0,
-            // The node must not join the shared cluster, whose members another test counts.
-            Members = ["1@127.0.0.1:1"],
-            Config = ConfigurationFactory.ParseString($"tikv.grpc.pd-port = {port}"),
-        });
+        using var late = Application(
+            new TikvNodeOptions
+            {
+                Roles = [TikvRoles.Client],
+                Port = 0,
+                // The node must not join the shared cluster, whose members another test counts.
+                Members = ["1@127.0.0.1:1"],
+                Config = ConfigurationFactory.ParseString($"tikv.grpc.pd-port = {port}"),
+            }
+        );
         var refusal = await Assert.ThrowsAsync<PortInUseException>(() => late.StartAsync());
         Assert.Equal(($"{port}", "tikv.grpc.pd-port"), ($"{refusal.Port}", refusal.Setting));
     }
@@ -131,8 +152,22 @@ public sealed class AdministrationTests(AdministrationTests.Cluster cluster) : I
 
         public async Task InitializeAsync()
         {
-            Node = Application(new TikvNodeOptions { DataDirectory = _data.Path, Port = Port, ClientPortOffset = Port - 2551 });
-            Member = Application(new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = [$"1@127.0.0.1:{Port}"] });
+            Node = Application(
+                new TikvNodeOptions
+                {
+                    DataDirectory = _data.Path,
+                    Port = Port,
+                    ClientPortOffset = Port - 2551,
+                }
+            );
+            Member = Application(
+                new TikvNodeOptions
+                {
+                    Roles = [TikvRoles.Client],
+                    Port = 0,
+                    Members = [$"1@127.0.0.1:{Port}"],
+                }
+            );
             foreach (var application in new[] { Node, Member })
             {
                 await application.StartAsync();

@@ -32,31 +32,48 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
     [Fact]
     public async Task A_client_behind_port_mapping_reaches_the_cluster_by_advertised_addresses_alone()
     {
-        var mapped = Enumerable.Range(0, 2).Select(n => (Pd: Map(2379 + n), Store: Map(20160 + n), Status: Map(20180 + n))).ToList();
+        var mapped = Enumerable
+            .Range(0, 2)
+            .Select(n => (Pd: Map(2379 + n), Store: Map(20160 + n), Status: Map(20180 + n)))
+            .ToList();
         for (var n = 0; n < 2; n++)
         {
-            await StartAsync(n, n == 0 ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store], members: 1, $$"""
+            await StartAsync(
+                n,
+                n == 0 ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
+                members: 1,
+                $$"""
                 tikv.grpc {
-                  port = {{_offset + 20160 + n}}, pd-port = {{_offset + 2379 + n}}, status-port = {{_offset + 20180 + n}}
+                  port = {{_offset + 20160 + n}}, pd-port = {{_offset + 2379 + n}}, status-port = {{_offset
+                    + 20180
+                    + n}}
                   advertised-host = localhost
                   advertised-port = {{mapped[n].Store}}, advertised-pd-port = {{mapped[n].Pd}}
                   advertised-status-port = {{mapped[n].Status}}
                 }
-                """);
+                """
+            );
         }
 
         var advertised = mapped.SelectMany(m => new[] { $"localhost:{m.Pd}", $"localhost:{m.Store}" }).ToHashSet();
-        await using var client = await TikvClient.ConnectAsync($"localhost:{mapped[1].Pd}", new TikvClientOptions
-        {
-            // Nothing listens on port 1.
-            TranslateAddress = address => advertised.Contains(address) ? address : "localhost:1",
-        });
+        await using var client = await TikvClient.ConnectAsync(
+            $"localhost:{mapped[1].Pd}",
+            new TikvClientOptions
+            {
+                // Nothing listens on port 1.
+                TranslateAddress = address => advertised.Contains(address) ? address : "localhost:1",
+            }
+        );
         await client.Raw.PutAsync(_key, "value"u8.ToArray());
         Assert.Equal("value"u8.ToArray(), await client.Raw.GetAsync(_key));
-        await Eventually.TrueAsync(async () => (await client.Admin.ListStoresAsync()).Count == 2, "both stores are registered");
+        await Eventually.TrueAsync(
+            async () => (await client.Admin.ListStoresAsync()).Count == 2,
+            "both stores are registered"
+        );
         Assert.Equal(
             mapped.Select(m => ($"localhost:{m.Store}", $"localhost:{m.Status}")).Order(),
-            (await client.Admin.ListStoresAsync()).Select(s => (s.Address, s.StatusAddress)).Order());
+            (await client.Admin.ListStoresAsync()).Select(s => (s.Address, s.StatusAddress)).Order()
+        );
         using var channel = GrpcChannel.ForAddress($"http://localhost:{mapped[1].Pd}");
         var members = await new PD.PDClient(channel).GetMembersAsync(new GetMembersRequest());
         Assert.Equal($"http://localhost:{mapped[0].Pd}", Assert.Single(members.Leader.ClientUrls));
@@ -70,7 +87,8 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
         await Task.WhenAll(
             StartAsync(0, [TikvRoles.Pd], members: 3, Ports(pd: 2381, store: 0, status: 0)),
             StartAsync(1, [TikvRoles.Pd, TikvRoles.Store], members: 3, Ports(pd: 20161, store: 2379, status: 20182)),
-            StartAsync(2, [TikvRoles.Pd, TikvRoles.Store], members: 3, Ports(pd: 2380, store: 20180, status: 20160)));
+            StartAsync(2, [TikvRoles.Pd, TikvRoles.Store], members: 3, Ports(pd: 2380, store: 20180, status: 20160))
+        );
         await TellAsync([2381, 20161, 2380], [2379, 20180]);
         await using var client = await TikvClient.ConnectAsync(At(2381));
         await client.Raw.PutAsync(_key, "first"u8.ToArray());
@@ -101,7 +119,10 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
         var members = await new PD.PDClient(channel).GetMembersAsync(new GetMembersRequest());
         Assert.Equal($"http://{At(2380)}", Assert.Single(members.Leader.ClientUrls));
         Assert.Equal(members.Leader, Assert.Single(members.Members));
-        await Eventually.TrueAsync(async () => (await client.Admin.ListStoresAsync()).Count == 2, "both stores are registered");
+        await Eventually.TrueAsync(
+            async () => (await client.Admin.ListStoresAsync()).Count == 2,
+            "both stores are registered"
+        );
         Assert.Equal([At(20161), "127.0.0.1:0"], (await client.Admin.ListStoresAsync()).Select(s => s.Address));
     }
 
@@ -119,16 +140,21 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
 
     private async Task StartAsync(int node, string[] roles, int members, string settings)
     {
-        _nodes[node] = await TikvHost.StartAsync(new TikvNodeOptions
-        {
-            Roles = roles,
-            DataDirectory = _data.File($"{node}"),
-            Port = _offset + 2551 + node,
-            Members = [.. Enumerable.Range(0, members).Select(n => $"{n + 1}@{At(2551 + n)}")],
-            InitialStores = Math.Max(1, members - 1),
-            Config = ConfigurationFactory.ParseString(settings),
-        }.ToConfig());
-        await Eventually.TrueAsync(async () => (await NodeReadiness.OfAsync(_nodes[node])).IsReady, $"node {node} is ready");
+        _nodes[node] = await TikvHost.StartAsync(
+            new TikvNodeOptions
+            {
+                Roles = roles,
+                DataDirectory = _data.File($"{node}"),
+                Port = _offset + 2551 + node,
+                Members = [.. Enumerable.Range(0, members).Select(n => $"{n + 1}@{At(2551 + n)}")],
+                InitialStores = Math.Max(1, members - 1),
+                Config = ConfigurationFactory.ParseString(settings),
+            }.ToConfig()
+        );
+        await Eventually.TrueAsync(
+            async () => (await NodeReadiness.OfAsync(_nodes[node])).IsReady,
+            $"node {node} is ready"
+        );
         if (_nodes[node].Clients is { } clients)
             await clients.Serving.WaitAsync(_patience);
     }
@@ -145,12 +171,16 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
             await Eventually.TrueAsync(
                 async () =>
                 {
-                    var members = (await pd.GetMembersAsync(new GetMembersRequest())).Members.Select(m => string.Join(',', m.ClientUrls));
+                    var members = (await pd.GetMembersAsync(new GetMembersRequest())).Members.Select(m =>
+                        string.Join(',', m.ClientUrls)
+                    );
                     var addresses = (await client.Admin.ListStoresAsync()).Select(s => s.Address);
                     told = string.Join(' ', members.Concat(addresses.Order()));
-                    return told == string.Join(' ', pds.Select(p => $"http://{At(p)}").Concat(stores.Select(At).Order()));
+                    return told
+                        == string.Join(' ', pds.Select(p => $"http://{At(p)}").Concat(stores.Select(At).Order()));
                 },
-                () => $"{At(port)} tells {told}");
+                () => $"{At(port)} tells {told}"
+            );
         }
     }
 }

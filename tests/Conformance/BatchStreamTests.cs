@@ -28,7 +28,11 @@ public sealed class BatchStreamTests : IAsyncLifetime
     public async Task Unread_answers_are_bounded_in_bytes_and_none_is_lost()
     {
         const int Gets = 300;
-        var stream = new BatchStream(_system, _system.ActorOf(Props.Create(() => new Store())), new MemoryAccount(_memory));
+        var stream = new BatchStream(
+            _system,
+            _system.ActorOf(Props.Create(() => new Store())),
+            new MemoryAccount(_memory)
+        );
         await stream.SubmitAsync(Batch(0, Gets, new RawGetRequest()), CancellationToken.None);
         await stream.SubmitAsync(Batch(Gets, Gets, new RawPutRequest()), CancellationToken.None);
         await Eventually.TrueAsync(() => stream.IsAnswered, "everything is answered");
@@ -45,14 +49,17 @@ public sealed class BatchStreamTests : IAsyncLifetime
                 bytes += batch.CalculateSize();
                 return Task.CompletedTask;
             },
-            CancellationToken.None);
+            CancellationToken.None
+        );
         await more;
         stream.End();
         await taking;
         Assert.Equal(0, _memory.Bytes);
         Assert.Equal(Enumerable.Range(0, (2 * Gets) + 1).Select(i => (ulong)i), taken.Keys.Order());
         Assert.InRange(bytes, ResponseBacklog.MaxBytes - (2 * ValueBytes), ResponseBacklog.MaxBytes + ValueBytes);
-        Assert.All(taken.Values.Where(r => r.RawGet is { Value.IsEmpty: true }), r => Assert.NotNull(r.RawGet.RegionError.ServerIsBusy));
+        Assert.All(taken.Values.Where(r => r.RawGet is { Value.IsEmpty: true }), r =>
+            Assert.NotNull(r.RawGet.RegionError.ServerIsBusy)
+        );
         Assert.All(taken.Values.Where(r => r.RawPut is not null), r => Assert.Null(r.RawPut.RegionError));
     }
 
@@ -70,7 +77,8 @@ public sealed class BatchStreamTests : IAsyncLifetime
                 taken.SetResult();
                 return Task.CompletedTask;
             },
-            CancellationToken.None);
+            CancellationToken.None
+        );
         await stream.SubmitAsync(Batch(0, 1, new RawPutRequest()), CancellationToken.None);
         await taken.Task;
         if (withItsSystem)
@@ -90,11 +98,12 @@ public sealed class BatchStreamTests : IAsyncLifetime
         Assert.Equal(StatusCode.Unavailable, refusal.StatusCode);
     }
 
-    private static BatchCommandsRequest Batch(int first, int count, IMessage request) => new()
-    {
-        RequestIds = { Enumerable.Range(first, count).Select(i => (ulong)i) },
-        Requests = { Enumerable.Repeat(BatchCommandsCases.ToRequest(request), count) },
-    };
+    private static BatchCommandsRequest Batch(int first, int count, IMessage request) =>
+        new()
+        {
+            RequestIds = { Enumerable.Range(first, count).Select(i => (ulong)i) },
+            Requests = { Enumerable.Repeat(BatchCommandsCases.ToRequest(request), count) },
+        };
 
     /// <summary>A store that answers reads with large values, and sends a separate response to each request.</summary>
     private sealed class Store : UntypedActor
@@ -113,7 +122,12 @@ public sealed class BatchStreamTests : IAsyncLifetime
                     RequestIds = { batch.RequestIds[i] },
                     Responses = { BatchCommandsCases.ToResponse(response) },
                 };
-                Sender.Tell(new MeteredResponses(answer, response is RawGetResponse && memory.TryTake(ValueBytes) ? ValueBytes : 0));
+                Sender.Tell(
+                    new MeteredResponses(
+                        answer,
+                        response is RawGetResponse && memory.TryTake(ValueBytes) ? ValueBytes : 0
+                    )
+                );
             }
         }
     }

@@ -9,7 +9,9 @@ internal sealed record ClusterPorts(string[] Pds, string[] Stores, string[] Stat
     private const int FirstStore = 20160;
     private const int FirstStatus = 20180;
 
-    public static ClusterPorts At(int offset) => new(All(FirstPd, offset), All(FirstStore, offset), All(FirstStatus, offset));
+    public static ClusterPorts At(int offset) =>
+        new(All(FirstPd, offset), All(FirstStore, offset), All(FirstStatus, offset));
 
-    private static string[] All(int first, int offset) => [.. Enumerable.Range(0, 3).Select(n => $"127.0.0.1:{first + offset + n}")];
+    private static string[] All(int first, int offset) =>
+        [.. Enumerable.Range(0, 3).Select(n => $"127.0.0.1:{first + offset + n}")];
 }

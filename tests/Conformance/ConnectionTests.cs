@@ -51,8 +51,9 @@ public sealed class ConnectionTests : IAsyncLifetime
     [InlineData("127.0.0.1", 70_160, "port 70160 is not between 0 and 65535")]
     public async Task Invalid_host_or_port_is_named(string host, int port, string expected)
     {
-        var refusal = await Assert.ThrowsAsync<ConfigurationException>(
-            () => TestServer.StartAsync(settings => settings with { Host = host, Port = port }));
+        var refusal = await Assert.ThrowsAsync<ConfigurationException>(() =>
+            TestServer.StartAsync(settings => settings with { Host = host, Port = port })
+        );
         Assert.Contains(expected, refusal.Message, StringComparison.Ordinal);
     }
 
@@ -82,7 +83,9 @@ public sealed class ConnectionTests : IAsyncLifetime
         using (var garbage = await ConnectAsync())
         {
             // Send the beginning of a TLS handshake to a port without TLS.
-            await garbage.SendAsync(new byte[] { 0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03, 0x0d, 0x0a });
+            await garbage.SendAsync(
+                new byte[] { 0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03, 0x0d, 0x0a }
+            );
             Assert.StartsWith("HTTP/1.1 400", Encoding.ASCII.GetString(await ReceiveAsync(garbage, 12)));
         }
 
@@ -97,7 +100,10 @@ public sealed class ConnectionTests : IAsyncLifetime
         (await ConnectAsync()).Dispose();
         using (var part = await ConnectAsync())
             await part.SendAsync(_preface.AsMemory(0, 10));
-        await Eventually.TrueAsync(() => _server.Connections == 0, () => $"{_server.Connections} connections are left over");
+        await Eventually.TrueAsync(
+            () => _server.Connections == 0,
+            () => $"{_server.Connections} connections are left over"
+        );
     }
 
     [Fact]
@@ -111,7 +117,10 @@ public sealed class ConnectionTests : IAsyncLifetime
                 calls.Add(client.SendAsync(Http2Client.Request(method, Waiting())));
         }
 
-        await Eventually.TrueAsync(() => _server.Echo.Begun == calls.Count, () => $"{_server.Echo.Begun} calls have begun");
+        await Eventually.TrueAsync(
+            () => _server.Echo.Begun == calls.Count,
+            () => $"{_server.Echo.Begun} calls have begun"
+        );
         client.Vanish();
         foreach (var call in calls)
             await Assert.ThrowsAnyAsync<HttpRequestException>(() => call);
@@ -129,13 +138,23 @@ public sealed class ConnectionTests : IAsyncLifetime
         using var client = new Http2Client(_server.Port);
         using var cancellation = new CancellationTokenSource();
         var waits = Http2Client.Frame(new EchoRequest { Waits = true });
-        var calls = Enumerable.Range(0, Calls)
-            .Select(_ => client.SendAsync(Http2Client.Request("Bidirectional", new OpenContent(waits)), cancellation.Token)).ToList();
-        await Eventually.TrueAsync(() => _server.Echo.Running == Calls, () => $"{_server.Echo.Running} calls are under way");
+        var calls = Enumerable
+            .Range(0, Calls)
+            .Select(_ =>
+                client.SendAsync(Http2Client.Request("Bidirectional", new OpenContent(waits)), cancellation.Token)
+            )
+            .ToList();
+        await Eventually.TrueAsync(
+            () => _server.Echo.Running == Calls,
+            () => $"{_server.Echo.Running} calls are under way"
+        );
         await cancellation.CancelAsync();
         foreach (var call in calls)
             await Assert.ThrowsAnyAsync<OperationCanceledException>(() => call);
-        await Eventually.TrueAsync(() => _server.Echo.Running == 0, () => $"{_server.Echo.Running} calls are left over");
+        await Eventually.TrueAsync(
+            () => _server.Echo.Running == 0,
+            () => $"{_server.Echo.Running} calls are left over"
+        );
         Assert.Equal((0, ""), await client.CallAsync("Unary", Http2Client.Frame(new EchoRequest())));
         Assert.Empty(_server.Reports);
     }
@@ -176,9 +195,16 @@ public sealed class ConnectionTests : IAsyncLifetime
     {
         using var client = new Http2Client(_server.Port);
         var endless = new EchoRequest { Payload = ByteString.CopyFrom(new byte[100_000]), Answers = -1 };
-        using (var response = await client.SendAsync(Http2Client.Request("ServerStream", new ByteArrayContent(Http2Client.Frame(endless)))))
+        using (
+            var response = await client.SendAsync(
+                Http2Client.Request("ServerStream", new ByteArrayContent(Http2Client.Frame(endless)))
+            )
+        )
         {
-            await Eventually.TrueAsync(() => _server.Echo.Waiting > TimeSpan.FromSeconds(1), "the stream does not stop");
+            await Eventually.TrueAsync(
+                () => _server.Echo.Waiting > TimeSpan.FromSeconds(1),
+                "the stream does not stop"
+            );
             var written = _server.Echo.Written;
             // The client's flow-control windows and the buffers between both sides limit what the server can write.
             Assert.InRange(written, 0, 32 << 20);
@@ -203,7 +229,11 @@ public sealed class ConnectionTests : IAsyncLifetime
         using var idle = NewHttp("1.1");
         await idle.GetStringAsync("/page");
         using var silent = await ConnectAsync();
-        var call = client.CallAsync("Unary", Http2Client.Frame(new EchoRequest { Waits = true }), ("grpc-timeout", "1S"));
+        var call = client.CallAsync(
+            "Unary",
+            Http2Client.Frame(new EchoRequest { Waits = true }),
+            ("grpc-timeout", "1S")
+        );
         await Eventually.TrueAsync(() => _server.Echo.Running == 2, "the calls have not begun");
         var stopped = _server.DisposeAsync().AsTask();
         await stream.Content.ReadAsByteArrayAsync();
@@ -225,16 +255,23 @@ public sealed class ConnectionTests : IAsyncLifetime
 
     private async Task NothingIsLeftAsync()
     {
-        await Eventually.TrueAsync(() => _server.Echo.Running == 0, () => $"{_server.Echo.Running} calls are left over");
-        await Eventually.TrueAsync(() => _server.Connections == 0, () => $"{_server.Connections} connections are left over");
+        await Eventually.TrueAsync(
+            () => _server.Echo.Running == 0,
+            () => $"{_server.Echo.Running} calls are left over"
+        );
+        await Eventually.TrueAsync(
+            () => _server.Connections == 0,
+            () => $"{_server.Connections} connections are left over"
+        );
     }
 
-    private HttpClient NewHttp(string version) => new()
-    {
-        BaseAddress = new Uri($"http://127.0.0.1:{_server.Port}"),
-        DefaultRequestVersion = new Version(version),
-        DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
-    };
+    private HttpClient NewHttp(string version) =>
+        new()
+        {
+            BaseAddress = new Uri($"http://127.0.0.1:{_server.Port}"),
+            DefaultRequestVersion = new Version(version),
+            DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact,
+        };
 
     private async Task<Socket> ConnectAsync()
     {
@@ -246,7 +283,7 @@ public sealed class ConnectionTests : IAsyncLifetime
     private static async Task<byte[]> ReceiveAsync(Socket socket, int bytes)
     {
         var buffer = new byte[bytes];
-        for (var received = 0; received < bytes;)
+        for (var received = 0; received < bytes; )
         {
             var more = await socket.ReceiveAsync(buffer.AsMemory(received));
             Assert.NotEqual(0, more);

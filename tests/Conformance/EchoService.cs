@@ -27,15 +27,19 @@ internal sealed class EchoService : Echo.EchoBase
     public long Written => Interlocked.Read(ref _written);
 
     /// <summary>For how long a server stream has been waiting for its client.</summary>
-    public TimeSpan Waiting => Interlocked.Read(ref _waitsSince) is var since and not 0 ? Stopwatch.GetElapsedTime(since) : TimeSpan.Zero;
+    public TimeSpan Waiting =>
+        Interlocked.Read(ref _waitsSince) is var since and not 0 ? Stopwatch.GetElapsedTime(since) : TimeSpan.Zero;
 
     public GrpcService ToService() => new(Echo.Descriptor, binder => Echo.BindService(binder, this));
 
     public override Task<EchoResponse> Unary(EchoRequest request, ServerCallContext context) =>
         RunAsync(context, () => EchoAsync(request, context));
 
-    public override Task ServerStream(EchoRequest request, IServerStreamWriter<EchoResponse> responseStream, ServerCallContext context) =>
-        RunAsync(context, async () =>
+    public override Task ServerStream(
+        EchoRequest request,
+        IServerStreamWriter<EchoResponse> responseStream,
+        ServerCallContext context
+    ) => RunAsync(context, async () =>
         {
             for (var i = 0; request.Answers < 0 || i < request.Answers; i++)
             {
@@ -49,8 +53,10 @@ internal sealed class EchoService : Echo.EchoBase
             return await EchoAsync(request, context);
         });
 
-    public override Task<EchoResponse> ClientStream(IAsyncStreamReader<EchoRequest> requestStream, ServerCallContext context) =>
-        RunAsync(context, async () =>
+    public override Task<EchoResponse> ClientStream(
+        IAsyncStreamReader<EchoRequest> requestStream,
+        ServerCallContext context
+    ) => RunAsync(context, async () =>
         {
             var response = new EchoResponse();
             while (await requestStream.MoveNext(context.CancellationToken))
@@ -63,8 +69,10 @@ internal sealed class EchoService : Echo.EchoBase
         });
 
     public override Task Bidirectional(
-        IAsyncStreamReader<EchoRequest> requestStream, IServerStreamWriter<EchoResponse> responseStream, ServerCallContext context) =>
-        RunAsync(context, async () =>
+        IAsyncStreamReader<EchoRequest> requestStream,
+        IServerStreamWriter<EchoResponse> responseStream,
+        ServerCallContext context
+    ) => RunAsync(context, async () =>
         {
             for (var i = 0; await requestStream.MoveNext(context.CancellationToken); i++)
             {
@@ -89,7 +97,8 @@ internal sealed class EchoService : Echo.EchoBase
                 context.ResponseTrailers.Add(
                     entry.IsBinary
                         ? new Metadata.Entry("after-" + entry.Key, entry.ValueBytes)
-                        : new Metadata.Entry("after-" + entry.Key, entry.Value));
+                        : new Metadata.Entry("after-" + entry.Key, entry.Value)
+                );
             }
 
             if (before.Count > 0)
@@ -110,6 +119,10 @@ internal sealed class EchoService : Echo.EchoBase
             throw new InvalidOperationException("it was told to fail");
         if (request.Status != 0)
             throw new RpcException(new Status((StatusCode)request.Status, request.Message));
-        return new EchoResponse { Payload = request.Payload, TimeLeft = (long?)CallTime.Of(context).Left?.TotalMilliseconds ?? 0 };
+        return new EchoResponse
+        {
+            Payload = request.Payload,
+            TimeLeft = (long?)CallTime.Of(context).Left?.TotalMilliseconds ?? 0,
+        };
     }
 }

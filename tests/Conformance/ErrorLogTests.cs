@@ -15,7 +15,10 @@ public class ErrorLogTests
         response.Complete();
         Log(Assert.Throws<InvalidOperationException>(() => response.GetMemory()));
         Log(new InvalidOperationException("Invalid ordering of calling StartAsync or CompleteAsync and Advance."));
-        Log(new InvalidOperationException("Headers are read-only, response has already started."), "DeadlineCancellationError");
+        Log(
+            new InvalidOperationException("Headers are read-only, response has already started."),
+            "DeadlineCancellationError"
+        );
         Log(new IOException("the client has closed the connection"));
         Assert.Empty(_reports);
 

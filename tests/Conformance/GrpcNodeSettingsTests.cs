@@ -13,7 +13,10 @@ public sealed class GrpcNodeSettingsTests
     [InlineData("tikv.grpc.host = 10.0.0.7", "10.0.0.7:2380 10.0.0.7:20161 10.0.0.7:20181")]
     [InlineData("akka.remote.dot-netty.tcp.public-hostname = outside", "outside:2380 outside:20161 outside:20181")]
     [InlineData("tikv.grpc { advertised-host = db, advertised-port = 30160 }", "db:2380 db:30161 db:20181")]
-    [InlineData("tikv.grpc { pd-port = 1000, advertised-pd-port = 2000, advertised-status-port = 3000 }", "node:2001 node:20161 node:3001")]
+    [InlineData(
+        "tikv.grpc { pd-port = 1000, advertised-pd-port = 2000, advertised-status-port = 3000 }",
+        "node:2001 node:20161 node:3001"
+    )]
     public void Advertised_addresses_default_to_those_that_the_ports_listen_on(string settings, string told)
     {
         var node = new TikvNodeOptions
@@ -37,8 +40,9 @@ public sealed class GrpcNodeSettingsTests
     [Fact]
     public void Invalid_advertised_port_is_refused()
     {
-        var refusal = Assert.Throws<ConfigurationException>(
-            () => GrpcNodeSettings.From(ConfigurationFactory.ParseString("tikv.grpc.advertised-pd-port = 65536")));
+        var refusal = Assert.Throws<ConfigurationException>(() =>
+            GrpcNodeSettings.From(ConfigurationFactory.ParseString("tikv.grpc.advertised-pd-port = 65536"))
+        );
         Assert.Contains("tikv.grpc.advertised-pd-port = 65536", refusal.Message, StringComparison.Ordinal);
     }
 }

@@ -17,23 +17,53 @@ public sealed class GrpcurlTests
         var (pds, stores, _) = ClusterPorts.At(offset);
 
         var services = (await RunAsync(pds[0], "list")).Split('\n');
-        Assert.Superset(new HashSet<string> { "pdpb.PD", "etcdserverpb.KV", "tikvactors.Administration", "grpc.health.v1.Health" },
-            services.ToHashSet());
+        Assert.Superset(
+            new HashSet<string> { "pdpb.PD", "etcdserverpb.KV", "tikvactors.Administration", "grpc.health.v1.Health" },
+            services.ToHashSet()
+        );
         Assert.Contains("SERVING", await RunAsync(stores[0], "grpc.health.v1.Health/Check"), StringComparison.Ordinal);
 
         using var members = JsonDocument.Parse(await RunAsync(pds[1], "pdpb.PD/GetMembers"));
         Assert.Equal(3, members.RootElement.GetProperty("members").GetArrayLength());
-        var header = new { cluster_id = members.RootElement.GetProperty("header").GetProperty("cluster_id").GetString() };
+        var header = new
+        {
+            cluster_id = members.RootElement.GetProperty("header").GetProperty("cluster_id").GetString(),
+        };
 
-        using var found = JsonDocument.Parse(await RunAsync(pds[2], "pdpb.PD/GetRegion", new { header, region_key = "a2V5" }));
+        using var found = JsonDocument.Parse(
+            await RunAsync(pds[2], "pdpb.PD/GetRegion", new { header, region_key = "a2V5" })
+        );
         var (region, leader) = (found.RootElement.GetProperty("region"), found.RootElement.GetProperty("leader"));
         using var store = JsonDocument.Parse(
-            await RunAsync(pds[0], "pdpb.PD/GetStore", new { header, store_id = leader.GetProperty("store_id").GetString() }));
+            await RunAsync(
+                pds[0],
+                "pdpb.PD/GetStore",
+                new { header, store_id = leader.GetProperty("store_id").GetString() }
+            )
+        );
         var address = store.RootElement.GetProperty("store").GetProperty("address").GetString()!;
-        var context =
-            new { region_id = region.GetProperty("id").GetString(), region_epoch = region.GetProperty("region_epoch"), peer = leader };
-        Assert.Equal("{}", await RunAsync(address, "tikvpb.Tikv/RawPut", new { context, key = "a2V5", value = "dmFsdWU=" }));
-        using var got = JsonDocument.Parse(await RunAsync(address, "tikvpb.Tikv/RawGet", new { context, key = "a2V5" }));
+        var context = new
+        {
+            region_id = region.GetProperty("id").GetString(),
+            region_epoch = region.GetProperty("region_epoch"),
+            peer = leader,
+        };
+        Assert.Equal(
+            "{}",
+            await RunAsync(
+                address,
+                "tikvpb.Tikv/RawPut",
+                new
+                {
+                    context,
+                    key = "a2V5",
+                    value = "dmFsdWU=",
+                }
+            )
+        );
+        using var got = JsonDocument.Parse(
+            await RunAsync(address, "tikvpb.Tikv/RawGet", new { context, key = "a2V5" })
+        );
         Assert.Equal("dmFsdWU=", got.RootElement.GetProperty("value").GetString());
     }
 
@@ -42,7 +72,10 @@ public sealed class GrpcurlTests
     {
         string[] data = request is null ? [] : ["-d", JsonSerializer.Serialize(request)];
         var (exitCode, output, errors) = await ProgramRun.RunAsync(
-            ".", GrpcurlFactAttribute.Program, ["-plaintext", .. data, address, what]);
+            ".",
+            GrpcurlFactAttribute.Program,
+            ["-plaintext", .. data, address, what]
+        );
         Assert.True(exitCode == 0, $"grpcurl {what}: exit status {exitCode}: {errors}");
         return output.TrimEnd();
     }
@@ -57,7 +90,8 @@ public sealed class GrpcurlTests
         {
             var folders = Environment.GetEnvironmentVariable("PATH")?.Split(Path.PathSeparator) ?? [];
             if (!folders.Any(f => File.Exists(Path.Combine(f, Program))))
-                Skip = "grpcurl is not on the PATH: install it from conda-forge or https://github.com/fullstorydev/grpcurl";
+                Skip =
+                    "grpcurl is not on the PATH: install it from conda-forge or https://github.com/fullstorydev/grpcurl";
         }
     }
 }

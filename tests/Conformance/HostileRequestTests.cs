@@ -12,7 +12,9 @@ public sealed class HostileRequestTests : IAsyncLifetime
 {
     private const int MaxReceiveBytes = 1 << 20;
 
-    private static readonly byte[] _hello = Http2Client.Frame(new EchoRequest { Payload = ByteString.CopyFromUtf8("hello") });
+    private static readonly byte[] _hello = Http2Client.Frame(
+        new EchoRequest { Payload = ByteString.CopyFromUtf8("hello") }
+    );
 
     private TestServer _server = null!;
     private Http2Client _client = null!;
@@ -37,8 +39,9 @@ public sealed class HostileRequestTests : IAsyncLifetime
         var before = GC.GetTotalAllocatedBytes(precise: true);
         using var content = new OpenContent(Http2Client.Frame(0, (uint)Array.MaxLength, new byte[1000]));
         using var patience = new CancellationTokenSource(TimeSpan.FromMilliseconds(300));
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(
-            () => client.SendAsync(Http2Client.Request("Unary", content), patience.Token));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
+            client.SendAsync(Http2Client.Request("Unary", content), patience.Token)
+        );
         Assert.InRange(GC.GetTotalAllocatedBytes(precise: true) - before, 0, 64 << 20);
         using var refused = new OpenContent(Http2Client.Frame(0, int.MaxValue, []));
         Assert.Equal(8, (await client.CallAsync("Unary", refused)).Status);
@@ -55,7 +58,11 @@ public sealed class HostileRequestTests : IAsyncLifetime
         Assert.Empty(_server.Reports);
 
         Task<(int Status, string Message)> SendAsync(byte[] bytes) =>
-            _client.CallAsync("ClientStream", Http2Client.Frame(1, (uint)bytes.Length, bytes), ("grpc-encoding", "gzip"));
+            _client.CallAsync(
+                "ClientStream",
+                Http2Client.Frame(1, (uint)bytes.Length, bytes),
+                ("grpc-encoding", "gzip")
+            );
     }
 
     [Fact]
@@ -68,7 +75,13 @@ public sealed class HostileRequestTests : IAsyncLifetime
             random.NextBytes(body);
             // Most requests get a valid header, so that the server also parses the message.
             if (body.Length > 5 && random.Next(4) > 0)
-                (body[0], body[1], body[2], body[3], body[4]) = ((byte)random.Next(2), 0, 0, 0, (byte)random.Next(body.Length));
+                (body[0], body[1], body[2], body[3], body[4]) = (
+                    (byte)random.Next(2),
+                    0,
+                    0,
+                    0,
+                    (byte)random.Next(body.Length)
+                );
             var method = random.GetItems(["Unary", "ServerStream", "ClientStream", "Bidirectional"], 1)[0];
             // The request has a timeout, because a random message may ask the service to wait forever.
             await _client.CallAsync(method, body, ("grpc-encoding", "gzip"), ("grpc-timeout", "1S"));

@@ -49,7 +49,11 @@ internal sealed class Http2Client : IDisposable
         return Frame(0, (uint)bytes.Length, bytes);
     }
 
-    public static HttpRequestMessage Request(string method, HttpContent content, params (string Name, string Value)[] headers)
+    public static HttpRequestMessage Request(
+        string method,
+        HttpContent content,
+        params (string Name, string Value)[] headers
+    )
     {
         var request = new HttpRequestMessage(HttpMethod.Post, $"/conformance.Echo/{method}")
         {
@@ -70,7 +74,10 @@ internal sealed class Http2Client : IDisposable
 
     /// <returns>The gRPC status of the call, and its message as it was sent.</returns>
     public async Task<(int Status, string Message)> CallAsync(
-        string method, HttpContent content, params (string Name, string Value)[] headers)
+        string method,
+        HttpContent content,
+        params (string Name, string Value)[] headers
+    )
     {
         using var response = await SendAsync(Request(method, content, headers));
         Assert.Equal(HttpStatusCode.OK, response.StatusCode);
@@ -78,8 +85,11 @@ internal sealed class Http2Client : IDisposable
         return StatusOf(response);
     }
 
-    public Task<(int Status, string Message)> CallAsync(string method, byte[] body, params (string Name, string Value)[] headers) =>
-        CallAsync(method, new ByteArrayContent(body), headers);
+    public Task<(int Status, string Message)> CallAsync(
+        string method,
+        byte[] body,
+        params (string Name, string Value)[] headers
+    ) => CallAsync(method, new ByteArrayContent(body), headers);
 
     /// <summary>Returns the gRPC status. It is in the headers if the response has no message, otherwise in the trailers.</summary>
     public static (int Status, string Message) StatusOf(HttpResponseMessage response)
@@ -87,7 +97,8 @@ internal sealed class Http2Client : IDisposable
         var headers = response.Headers.Contains("grpc-status") ? response.Headers : response.TrailingHeaders;
         return (
             int.Parse(headers.GetValues("grpc-status").Single()),
-            headers.TryGetValues("grpc-message", out var messages) ? messages.Single() : "");
+            headers.TryGetValues("grpc-message", out var messages) ? messages.Single() : ""
+        );
     }
 
     /// <summary>Resets the connections as if the process had been killed, without ending HTTP/2 properly.</summary>
@@ -113,7 +124,11 @@ internal sealed class OpenContent(byte[] begin) : HttpContent
 
     public void End() => _end.TrySetResult();
 
-    protected override async Task SerializeToStreamAsync(Stream stream, TransportContext? context, CancellationToken cancellationToken)
+    protected override async Task SerializeToStreamAsync(
+        Stream stream,
+        TransportContext? context,
+        CancellationToken cancellationToken
+    )
     {
         await stream.WriteAsync(begin, cancellationToken);
         await stream.FlushAsync(cancellationToken);

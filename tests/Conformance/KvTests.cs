@@ -26,9 +26,26 @@ public sealed class KvTests
         var (pds, stores, _) = ClusterPorts.At(offset);
         string[] playground =
         [
-            "dotnet", TkvProcess.Program, "playground", "--ephemeral", "--processes", "--api", "v1", "--port-offset", $"{offset}",
-            "--config", config,
+            "dotnet",
+            TkvProcess.Program,
+            "playground",
+            "--ephemeral",
+            "--processes",
+            "--api",
+            "v1",
+            "--port-offset",
+            $"{offset}",
+            "--config",
+            config,
         ];
-        return await ProgramRun.OfAsync("kv.js", new { pds, stores, playground });
+        return await ProgramRun.OfAsync(
+            "kv.js",
+            new
+            {
+                pds,
+                stores,
+                playground,
+            }
+        );
     }
 }

@@ -12,19 +12,28 @@ internal static class NodePackages
 
     private static string? Install()
     {
-        var (wanted, installed) = (File.ReadAllText(Path.Combine(Directory, "package-lock.json")), Path.Combine(Directory, "installed"));
+        var (wanted, installed) = (
+            File.ReadAllText(Path.Combine(Directory, "package-lock.json")),
+            Path.Combine(Directory, "installed")
+        );
         if (File.Exists(installed) && File.ReadAllText(installed) == wanted)
             return null;
         try
         {
             // Blocks, because test discovery is synchronous.
 #pragma warning disable VSTHRD002
-            if (Task.Run(() => ProgramRun.RunAsync(Directory, "node", "--version")).GetAwaiter().GetResult() is not (0, var version, _)
-                || !IsRecent(version))
+            if (
+                Task.Run(() => ProgramRun.RunAsync(Directory, "node", "--version")).GetAwaiter().GetResult()
+                    is not
+                    (0, var version, _)
+                || !IsRecent(version)
+            )
                 return "the foreign client of gRPC needs Node.js 20 or later";
-            var (exitCode, _, errors) =
-                Task.Run(() => ProgramRun.RunAsync(Directory, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund"))
-                    .GetAwaiter().GetResult();
+            var (exitCode, _, errors) = Task.Run(() =>
+                    ProgramRun.RunAsync(Directory, "npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund")
+                )
+                .GetAwaiter()
+                .GetResult();
 #pragma warning restore VSTHRD002
             if (exitCode != 0)
                 return $"npm could not install the foreign client of gRPC: {errors.Trim()}";
@@ -38,7 +47,8 @@ internal static class NodePackages
         return null;
     }
 
-    private static bool IsRecent(string version) => int.TryParse(version.TrimStart('v').Split('.')[0], out var major) && major >= 20;
+    private static bool IsRecent(string version) =>
+        int.TryParse(version.TrimStart('v').Split('.')[0], out var major) && major >= 20;
 }
 
 /// <summary>A test that needs Node.js and its packages.</summary>

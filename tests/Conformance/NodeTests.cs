@@ -23,19 +23,27 @@ public sealed class NodeTests
         using var directory = new TemporaryDirectory();
         var tls = Tls(directory);
         await using var plain = await TestServer.StartAsync();
-        await using var limited = await TestServer.StartAsync(
-            s => s with { MaxReceiveBytes = MaxReceiveBytes, CompressesResponses = true });
+        await using var limited = await TestServer.StartAsync(s =>
+            s with
+            {
+                MaxReceiveBytes = MaxReceiveBytes,
+                CompressesResponses = true,
+            }
+        );
         await using var secure = await TestServer.StartAsync(s => s with { Tls = tls });
-        return await ProgramRun.OfAsync("grpc.js", new
-        {
-            plain = plain.Port,
-            limited = limited.Port,
-            secure = secure.Port,
-            maxReceiveBytes = MaxReceiveBytes,
-            authority = directory.File("authority.pem"),
-            certificate = tls.CertificateFile,
-            key = tls.KeyFile,
-        });
+        return await ProgramRun.OfAsync(
+            "grpc.js",
+            new
+            {
+                plain = plain.Port,
+                limited = limited.Port,
+                secure = secure.Port,
+                maxReceiveBytes = MaxReceiveBytes,
+                authority = directory.File("authority.pem"),
+                certificate = tls.CertificateFile,
+                key = tls.KeyFile,
+            }
+        );
     }
 
     private static TlsSettings Tls(TemporaryDirectory directory)

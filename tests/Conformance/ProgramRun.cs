@@ -17,7 +17,11 @@ internal sealed partial class ProgramRun
 
     /// <summary>Returns the names of a program's cases.</summary>
     public static TheoryData<string> CasesOf(string program) =>
-        [.. CaseName().Matches(File.ReadAllText(Path.Combine(InterpreterOf(program).Directory, program))).Select(m => m.Groups[1].Value)];
+        [
+            .. CaseName()
+                .Matches(File.ReadAllText(Path.Combine(InterpreterOf(program).Directory, program)))
+                .Select(m => m.Groups[1].Value),
+        ];
 
     /// <summary>Returns whether the program's interpreter and packages are installed.</summary>
     public static bool IsPossible(string program) =>
@@ -26,12 +30,20 @@ internal sealed partial class ProgramRun
     public static async Task<ProgramRun> OfAsync(string program, object settings)
     {
         var (directory, interpreter) = InterpreterOf(program);
-        var (exitCode, output, errors) = await RunAsync(directory, interpreter, program, JsonSerializer.Serialize(settings));
+        var (exitCode, output, errors) = await RunAsync(
+            directory,
+            interpreter,
+            program,
+            JsonSerializer.Serialize(settings)
+        );
         var run = new ProgramRun { _output = output + errors };
         foreach (var line in output.Split('\n').Where(l => l.StartsWith('{')))
         {
             using var outcome = JsonDocument.Parse(line);
-            run._outcomes.Add(outcome.RootElement.GetProperty("name").GetString()!, outcome.RootElement.GetProperty("failure").GetString());
+            run._outcomes.Add(
+                outcome.RootElement.GetProperty("name").GetString()!,
+                outcome.RootElement.GetProperty("failure").GetString()
+            );
         }
 
         Assert.True(exitCode == 0, $"{program} did not end by itself: exit status {exitCode}: {run._output}");
@@ -45,15 +57,20 @@ internal sealed partial class ProgramRun
     }
 
     public static async Task<(int ExitCode, string Output, string Errors)> RunAsync(
-        string directory, string program, params string[] arguments)
+        string directory,
+        string program,
+        params string[] arguments
+    )
     {
-        using var process = Process.Start(new ProcessStartInfo(program, arguments)
-        {
-            WorkingDirectory = directory,
-            RedirectStandardOutput = true,
-            RedirectStandardError = true,
-            RedirectStandardInput = true,
-        })!;
+        using var process = Process.Start(
+            new ProcessStartInfo(program, arguments)
+            {
+                WorkingDirectory = directory,
+                RedirectStandardOutput = true,
+                RedirectStandardError = true,
+                RedirectStandardInput = true,
+            }
+        )!;
         process.StandardInput.Close();
         var (output, errors) = (process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
         using var patience = new CancellationTokenSource(_patience);
@@ -70,9 +87,8 @@ internal sealed partial class ProgramRun
         return (process.ExitCode, await output, await errors);
     }
 
-    private static (string Directory, string Interpreter) InterpreterOf(string program) => IsPython(program)
-        ? (PythonPackages.Directory, PythonPackages.Interpreter)
-        : (NodePackages.Directory, "node");
+    private static (string Directory, string Interpreter) InterpreterOf(string program) =>
+        IsPython(program) ? (PythonPackages.Directory, PythonPackages.Interpreter) : (NodePackages.Directory, "node");
 
     private static bool IsPython(string program) => program.EndsWith(".py", StringComparison.Ordinal);
 

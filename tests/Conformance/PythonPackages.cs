@@ -22,8 +22,11 @@ internal static class PythonPackages
         {
             // Blocks, because test discovery is synchronous.
 #pragma warning disable VSTHRD002
-            var (exitCode, _, _) = Task.Run(() => ProgramRun.RunAsync(Directory, Interpreter, "-c", "import grpc, google.protobuf"))
-                .GetAwaiter().GetResult();
+            var (exitCode, _, _) = Task.Run(() =>
+                    ProgramRun.RunAsync(Directory, Interpreter, "-c", "import grpc, google.protobuf")
+                )
+                .GetAwaiter()
+                .GetResult();
 #pragma warning restore VSTHRD002
             if (exitCode == 0)
                 return null;

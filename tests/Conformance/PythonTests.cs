@@ -26,7 +26,8 @@ public sealed class PythonTests
         var run = await ProgramRun.OfAsync("core.py", new { port = server.Port, echo });
         await Eventually.TrueAsync(
             () => server.Echo.Running == 0 && server.Connections == 0,
-            () => $"{server.Echo.Running} calls and {server.Connections} connections are left over");
+            () => $"{server.Echo.Running} calls and {server.Connections} connections are left over"
+        );
         return (run, [.. server.Reports]);
     }
 }

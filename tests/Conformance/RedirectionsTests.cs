@@ -10,7 +10,10 @@ namespace TiKvActors.Conformance;
 /// </summary>
 public sealed class RedirectionsTests
 {
-    private static readonly RawGetResponse _elsewhere = new() { RegionError = RegionErrors.NotLeader(1, new() { Id = 2, StoreId = 2 }) };
+    private static readonly RawGetResponse _elsewhere = new()
+    {
+        RegionError = RegionErrors.NotLeader(1, new() { Id = 2, StoreId = 2 }),
+    };
 
     private readonly VirtualTime _time = new();
     private readonly Redirections _redirections;

@@ -27,7 +27,12 @@ public sealed class ServicesTests
         var offset = PlaygroundProcess.FreePortOffset();
         await using var playground = await QuietPlayground.StartAsync("v1", offset);
         var (pds, stores, statuses) = ClusterPorts.At(offset);
-        var settings = new { pds, stores, statuses };
+        var settings = new
+        {
+            pds,
+            stores,
+            statuses,
+        };
         var runs = (await ProgramRun.OfAsync("services.js", settings), await ProgramRun.OfAsync("pd.js", settings));
         Assert.Equal(0, await playground.TerminateAsync());
         return runs;

@@ -57,16 +57,33 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
         {
             // The node's only contact is an address where no node listens.
             _host = await TikvHost.StartAsync(
-                new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = ["1@127.0.0.1:1"] }.ToConfig());
+                new TikvNodeOptions
+                {
+                    Roles = [TikvRoles.Client],
+                    Port = 0,
+                    Members = ["1@127.0.0.1:1"],
+                }.ToConfig()
+            );
             var actors = new NodeActors(() => _host.System);
             _server = await GrpcServer.StartAsync(
                 new GrpcSettings("127.0.0.1", 0),
                 [
                     new GrpcService(Tikv.Descriptor, binder =>
-                        Tikv.BindService(binder, new KvService(actors, new StoreCallRules(0, new Redirections(TimeProvider.System))))),
-                    new GrpcService(PD.Descriptor, binder => PD.BindService(binder, new PdService(actors, new PdMembers(actors)))),
+                        Tikv.BindService(
+                            binder,
+                            new KvService(actors, new StoreCallRules(0, new Redirections(TimeProvider.System)))
+                        )
+                    ),
+                    new GrpcService(PD.Descriptor, binder =>
+                        PD.BindService(binder, new PdService(actors, new PdMembers(actors)))
+                    ),
                 ],
-                _ => Task.FromResult(true), pages: null, (_, _) => { }, "test.host", "test.port");
+                _ => Task.FromResult(true),
+                pages: null,
+                (_, _) => { },
+                "test.host",
+                "test.port"
+            );
         }
 
         public async Task DisposeAsync()

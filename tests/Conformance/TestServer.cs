@@ -21,8 +21,11 @@ internal sealed class TestServer : IAsyncDisposable
     public int Port => _server.Port;
 
     /// <summary>The number of connections that the server has not closed.</summary>
-    public int Connections => IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpConnections()
-        .Count(c => c.LocalEndPoint.Port == Port && c.State is TcpState.Established or TcpState.CloseWait);
+    public int Connections =>
+        IPGlobalProperties
+            .GetIPGlobalProperties()
+            .GetActiveTcpConnections()
+            .Count(c => c.LocalEndPoint.Port == Port && c.State is TcpState.Established or TcpState.CloseWait);
 
     public static async Task<TestServer> StartAsync(Func<GrpcSettings, GrpcSettings>? change = null)
     {
@@ -37,7 +40,8 @@ internal sealed class TestServer : IAsyncDisposable
             routes => routes.MapGet("/page", (HttpRequest request) => Results.Text($"page by {request.Protocol}\n")),
             (what, e) => reports.Enqueue($"{what}: {e?.Message}"),
             "test.host",
-            "test.port");
+            "test.port"
+        );
         return new TestServer(server, echo, reports);
     }
 

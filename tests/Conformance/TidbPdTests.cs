@@ -20,21 +20,44 @@ public sealed class TidbPdTests
         await using var playground = await QuietPlayground.StartAsync("v1", PlaygroundProcess.FreePortOffset());
         using var http = new HttpClient { BaseAddress = new Uri($"http://{playground.Endpoint}/pd/api/v1/") };
         Assert.True((long)(await PageAsync("GET", "status"))["start_timestamp"]! > 0);
-        await PageAsync("POST", "operators", $$"""
-            {"name":"split-region","region_id":{{(await PageAsync("GET", "region/key/t"))["id"]}},"policy":"usekey","keys":["740001"]}
-            """);
-        await Eventually.TrueAsync(async () => (int)(await PageAsync("GET", "stats/region?start_key=t%00"))["count"]! == 2, "a split");
+        await PageAsync(
+            "POST",
+            "operators",
+            $$"""
+            {"name":"split-region","region_id":{{(await PageAsync("GET", "region/key/t"))[
+                "id"
+            ]}},"policy":"usekey","keys":["740001"]}
+            """
+        );
+        await Eventually.TrueAsync(
+            async () => (int)(await PageAsync("GET", "stats/region?start_key=t%00"))["count"]! == 2,
+            "a split"
+        );
         Assert.Equal("740001", (string?)(await PageAsync("GET", "region/key/t%00%00%FF"))["end_key"]);
         Assert.Equal("740001", (string?)(await PageAsync("GET", "region/key/t%00%01"))["start_key"]);
         Assert.Equal("REPLICATED", (string?)await PageAsync("GET", "regions/replicated?startKey=74&endKey=75"));
 
-        const string Bundles = "config/placement-rule?partial=true", Labels = "config/region-label/rules";
+        const string Bundles = "config/placement-rule?partial=true",
+            Labels = "config/region-label/rules";
         Assert.Empty((await PageAsync("GET", $"{Labels}/ids", """["schema/test/t"]""")).AsArray());
         await PageAsync("PATCH", Labels, """{"sets":[],"deletes":["schema/test/t"]}""");
-        await PageAsync("POST", Bundles, """[{"group_id":"TiDB_DDL_9","group_index":0,"group_override":false,"rules":null}]""");
-        await PageAsync("POST", "config/rules/batch", """[{"group_id":"tiflash","id":"table-9-r","index":120,"action":"del"}]""");
+        await PageAsync(
+            "POST",
+            Bundles,
+            """[{"group_id":"TiDB_DDL_9","group_index":0,"group_override":false,"rules":null}]"""
+        );
+        await PageAsync(
+            "POST",
+            "config/rules/batch",
+            """[{"group_id":"tiflash","id":"table-9-r","index":120,"action":"del"}]"""
+        );
         await PageAsync("PATCH", Labels, """{"sets":[{"id":"schema/test/t"}]}""", HttpStatusCode.BadRequest);
-        await PageAsync("POST", Bundles, """[{"group_id":"TiDB_DDL_9","rules":[{"count":5}]}]""", HttpStatusCode.BadRequest);
+        await PageAsync(
+            "POST",
+            Bundles,
+            """[{"group_id":"TiDB_DDL_9","rules":[{"count":5}]}]""",
+            HttpStatusCode.BadRequest
+        );
 
         using var channel = GrpcChannel.ForAddress($"http://{playground.Endpoint}");
         Assert.Equal(0ul, (await new PD.PDClient(channel).GetExternalTimestampAsync(new())).Timestamp);
@@ -43,13 +66,25 @@ public sealed class TidbPdTests
         Assert.Equal(group, (await groups.GetResourceGroupAsync(new() { ResourceGroupName = "default" })).Group);
         Assert.NotNull((await groups.AddResourceGroupAsync(new() { Group = new() { Name = "batch" } })).Error);
         using var tokens = groups.AcquireTokenBuckets();
-        await tokens.RequestStream.WriteAsync(new() { Requests = { new TokenBucketRequest { ResourceGroupName = "default" } } });
+        await tokens.RequestStream.WriteAsync(
+            new() { Requests = { new TokenBucketRequest { ResourceGroupName = "default" } } }
+        );
         Assert.True(await tokens.ResponseStream.MoveNext());
-        Assert.Equal(-1, tokens.ResponseStream.Current.Responses[0].GrantedRUTokens[0].GrantedTokens.Settings.BurstLimit);
+        Assert.Equal(
+            -1,
+            tokens.ResponseStream.Current.Responses[0].GrantedRUTokens[0].GrantedTokens.Settings.BurstLimit
+        );
 
-        async Task<JsonNode> PageAsync(string method, string path, string body = "", HttpStatusCode status = HttpStatusCode.OK)
+        async Task<JsonNode> PageAsync(
+            string method,
+            string path,
+            string body = "",
+            HttpStatusCode status = HttpStatusCode.OK
+        )
         {
-            using var response = await http.SendAsync(new(new HttpMethod(method), path) { Content = new StringContent(body) });
+            using var response = await http.SendAsync(
+                new(new HttpMethod(method), path) { Content = new StringContent(body) }
+            );
             var text = await response.Content.ReadAsStringAsync();
             Assert.True(response.StatusCode == status, $"{method} {path}: {response.StatusCode} {text}");
             return JsonNode.Parse(text)!;
@@ -66,8 +101,19 @@ public sealed class TidbPdTests
         var header = new RequestHeader { ClusterId = (await kv.PutAsync(new() { Key = key })).Header.ClusterId };
 
         Assert.Equal(0ul, (await pd.GetGCStateAsync(new() { Header = header })).LifeTimeMillis);
-        await pd.SetGCBarrierAsync(new() { Header = header, BarrierId = "backup", BarrierTs = 500, TtlSeconds = 600 });
-        Assert.Equal(500ul, (await pd.UpdateGCSafePointAsync(new() { Header = header, SafePoint = 1000 })).NewSafePoint);
+        await pd.SetGCBarrierAsync(
+            new()
+            {
+                Header = header,
+                BarrierId = "backup",
+                BarrierTs = 500,
+                TtlSeconds = 600,
+            }
+        );
+        Assert.Equal(
+            500ul,
+            (await pd.UpdateGCSafePointAsync(new() { Header = header, SafePoint = 1000 })).NewSafePoint
+        );
 
         await kv.DeleteRangeAsync(new() { Key = key });
         Assert.Equal(600_000ul, (await pd.GetGCStateAsync(new() { Header = header })).LifeTimeMillis);

@@ -8,7 +8,11 @@ internal static class TlsFilesWriter
 {
     /// <returns>The settings of a server that uses this certificate.</returns>
     public static TlsSettings WritePem(
-        this CertificateAuthority authority, X509Certificate2 certificate, string path, string? clientAuthorityFile)
+        this CertificateAuthority authority,
+        X509Certificate2 certificate,
+        string path,
+        string? clientAuthorityFile
+    )
     {
         File.WriteAllText(path + ".pem", certificate.ExportCertificatePem() + "\n" + authority.Pem);
         File.WriteAllText(path + ".key", certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem());

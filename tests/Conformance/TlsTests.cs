@@ -45,13 +45,20 @@ public sealed class TlsTests : IDisposable
         // The server reports a certificate that it can't use, and keeps using the former one.
         File.WriteAllText(file, "no certificate");
         await Eventually.TrueAsync(
-            async () => await PageAsync(server, _authority, first) == "page by HTTP/2\n" && !server.Reports.IsEmpty, "nothing is reported");
-        Assert.EndsWith("the former certificates stay in use: the authority file contains no certificate", Assert.Single(server.Reports));
+            async () => await PageAsync(server, _authority, first) == "page by HTTP/2\n" && !server.Reports.IsEmpty,
+            "nothing is reported"
+        );
+        Assert.EndsWith(
+            "the former certificates stay in use: the authority file contains no certificate",
+            Assert.Single(server.Reports)
+        );
 
         second.WritePem(second.Certificate("server", ["127.0.0.1"]), _directory.File("server"), null);
         File.WriteAllText(file, second.Pem);
         await Eventually.TrueAsync(
-            async () => await TryPageAsync(server, second, client) is not null, "the new certificates are not taken");
+            async () => await TryPageAsync(server, second, client) is not null,
+            "the new certificates are not taken"
+        );
         await RefusedAsync(server, first);
     }
 
@@ -73,7 +80,11 @@ public sealed class TlsTests : IDisposable
     private async Task RefusedAsync(TestServer server, X509Certificate2? certificate) =>
         await Assert.ThrowsAsync<HttpRequestException>(() => PageAsync(server, null, certificate));
 
-    private static async Task<string?> TryPageAsync(TestServer server, CertificateAuthority authority, X509Certificate2 client)
+    private static async Task<string?> TryPageAsync(
+        TestServer server,
+        CertificateAuthority authority,
+        X509Certificate2 client
+    )
     {
         try
         {
@@ -87,7 +98,11 @@ public sealed class TlsTests : IDisposable
 
     /// <param name="authority">The issuer that the server's certificate must have; null accepts any.</param>
     private static async Task<string> PageAsync(
-        TestServer server, CertificateAuthority? authority, X509Certificate2? client, string version = "2.0")
+        TestServer server,
+        CertificateAuthority? authority,
+        X509Certificate2? client,
+        string version = "2.0"
+    )
     {
         var handler = new SocketsHttpHandler();
         if (client is not null)
@@ -122,9 +137,14 @@ public sealed class TlsTests : IDisposable
     }
 
     private TlsSettings Settings(string? clientAuthorityFile) =>
-        _authority.WritePem(_authority.Certificate("server", ["127.0.0.1"]), _directory.File("server"), clientAuthorityFile);
+        _authority.WritePem(
+            _authority.Certificate("server", ["127.0.0.1"]),
+            _directory.File("server"),
+            clientAuthorityFile
+        );
 
     private Task<TestServer> StartAsync(string? clientAuthorityFile) => StartAsync(Settings(clientAuthorityFile));
 
-    private static Task<TestServer> StartAsync(TlsSettings settings) => TestServer.StartAsync(s => s with { Tls = settings });
+    private static Task<TestServer> StartAsync(TlsSettings settings) =>
+        TestServer.StartAsync(s => s with { Tls = settings });
 }

@@ -11,8 +11,9 @@ namespace TiKvActors.Conformance;
 /// </summary>
 public sealed class TxnTests
 {
-    private static readonly Lazy<Task<Dictionary<string, ProgramRun>>> _v2 =
-        new(() => RunAsync("v2", "txn.js", "txn.py", "calls.js", "gc.js"));
+    private static readonly Lazy<Task<Dictionary<string, ProgramRun>>> _v2 = new(() =>
+        RunAsync("v2", "txn.js", "txn.py", "calls.js", "gc.js")
+    );
 
     private static readonly Lazy<Task<Dictionary<string, ProgramRun>>> _v1 = new(() => RunAsync("v1", "txnv1.js"));
 
@@ -28,15 +29,18 @@ public sealed class TxnTests
 
     [NodeTheory]
     [MemberData(nameof(Cases))]
-    public async Task Node_js_client_can_run_transactions(string sees) => (await _v2.Value)["txn.js"].AssertPassed(sees);
+    public async Task Node_js_client_can_run_transactions(string sees) =>
+        (await _v2.Value)["txn.js"].AssertPassed(sees);
 
     [NodeTheory]
     [MemberData(nameof(CallCases))]
-    public async Task Transactional_calls_return_what_clients_rely_on(string sees) => (await _v2.Value)["calls.js"].AssertPassed(sees);
+    public async Task Transactional_calls_return_what_clients_rely_on(string sees) =>
+        (await _v2.Value)["calls.js"].AssertPassed(sees);
 
     [NodeTheory]
     [MemberData(nameof(GcCases))]
-    public async Task GC_safe_points_have_the_effect_that_clients_expect(string sees) => (await _v2.Value)["gc.js"].AssertPassed(sees);
+    public async Task GC_safe_points_have_the_effect_that_clients_expect(string sees) =>
+        (await _v2.Value)["gc.js"].AssertPassed(sees);
 
     [PythonTheory]
     [MemberData(nameof(PythonCases))]
@@ -52,11 +56,26 @@ public sealed class TxnTests
     {
         var offset = PlaygroundProcess.FreePortOffset();
         // Some cases make other calls while a lock request waits. That wait must last until they end it, not for the default of a second.
-        await using var playground = await QuietPlayground.StartAsync(api, offset, "--set tikv.region.max-lock-wait=20s");
+        await using var playground = await QuietPlayground.StartAsync(
+            api,
+            offset,
+            "--set tikv.region.max-lock-wait=20s"
+        );
         var (pds, stores, _) = ClusterPorts.At(offset);
         var runs = new Dictionary<string, ProgramRun>();
         foreach (var program in programs.Where(ProgramRun.IsPossible))
-            runs.Add(program, await ProgramRun.OfAsync(program, new { pds, stores, files = Files() }));
+            runs.Add(
+                program,
+                await ProgramRun.OfAsync(
+                    program,
+                    new
+                    {
+                        pds,
+                        stores,
+                        files = Files(),
+                    }
+                )
+            );
         Assert.Equal(0, await playground.TerminateAsync());
         return runs;
     }

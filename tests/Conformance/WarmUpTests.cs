@@ -20,16 +20,29 @@ public sealed class WarmUpTests
         var (pd, store) = (new Placement(seen), new Store(seen));
         GrpcService[] services =
         [
-            new(PD.Descriptor, binder => PD.BindService(binder, pd)), new(Tikv.Descriptor, binder => Tikv.BindService(binder, store)),
+            new(PD.Descriptor, binder => PD.BindService(binder, pd)),
+            new(Tikv.Descriptor, binder => Tikv.BindService(binder, store)),
         ];
-        await WarmUp.RunAsync(services, APIVersion.V1, (what, e) => reports.Enqueue($"{what}: {e}"), TimeSpan.FromMinutes(1));
+        await WarmUp.RunAsync(
+            services,
+            APIVersion.V1,
+            (what, e) => reports.Enqueue($"{what}: {e}"),
+            TimeSpan.FromMinutes(1)
+        );
         Assert.Empty(reports);
         Assert.Equal(
             [
-                "GetMembers", "Tso 5", "QueryRegion 5", "GetRegion", "GetStore 9", "RawGet tkv", $"RawPut {ulong.MaxValue}",
+                "GetMembers",
+                "Tso 5",
+                "QueryRegion 5",
+                "GetRegion",
+                "GetStore 9",
+                "RawGet tkv",
+                $"RawPut {ulong.MaxValue}",
                 $"BatchCommands RawGet {ulong.MaxValue}",
             ],
-            seen.AsEnumerable());
+            seen.AsEnumerable()
+        );
     }
 
     private sealed class Placement(ConcurrentQueue<string> seen) : PD.PDBase
@@ -38,23 +51,38 @@ public sealed class WarmUpTests
             Seen("GetMembers", new GetMembersResponse { Header = new ResponseHeader { ClusterId = 5 } });
 
         public override async Task Tso(
-            IAsyncStreamReader<TsoRequest> requestStream, IServerStreamWriter<TsoResponse> responseStream, ServerCallContext context)
+            IAsyncStreamReader<TsoRequest> requestStream,
+            IServerStreamWriter<TsoResponse> responseStream,
+            ServerCallContext context
+        )
         {
             Assert.True(await requestStream.MoveNext());
-            await responseStream.WriteAsync(await Seen($"Tso {requestStream.Current.Header.ClusterId}", new TsoResponse()));
+            await responseStream.WriteAsync(
+                await Seen($"Tso {requestStream.Current.Header.ClusterId}", new TsoResponse())
+            );
         }
 
         public override async Task QueryRegion(
-            IAsyncStreamReader<QueryRegionRequest> requestStream, IServerStreamWriter<QueryRegionResponse> responseStream,
-            ServerCallContext context)
+            IAsyncStreamReader<QueryRegionRequest> requestStream,
+            IServerStreamWriter<QueryRegionResponse> responseStream,
+            ServerCallContext context
+        )
         {
             Assert.True(await requestStream.MoveNext());
-            await responseStream.WriteAsync(await Seen($"QueryRegion {requestStream.Current.Header.ClusterId}", new QueryRegionResponse()));
+            await responseStream.WriteAsync(
+                await Seen($"QueryRegion {requestStream.Current.Header.ClusterId}", new QueryRegionResponse())
+            );
         }
 
-        public override Task<GetRegionResponse> GetRegion(GetRegionRequest request, ServerCallContext context) => Seen(
-            "GetRegion",
-            new GetRegionResponse { Region = new Protocol.Metapb.Region { Id = 7 }, Leader = new Peer { Id = 8, StoreId = 9 } });
+        public override Task<GetRegionResponse> GetRegion(GetRegionRequest request, ServerCallContext context) =>
+            Seen(
+                "GetRegion",
+                new GetRegionResponse
+                {
+                    Region = new Protocol.Metapb.Region { Id = 7 },
+                    Leader = new Peer { Id = 8, StoreId = 9 },
+                }
+            );
 
         public override Task<GetStoreResponse> GetStore(GetStoreRequest request, ServerCallContext context) =>
             Seen($"GetStore {request.StoreId}", new GetStoreResponse());
@@ -81,8 +109,10 @@ public sealed class WarmUpTests
         }
 
         public override async Task BatchCommands(
-            IAsyncStreamReader<BatchCommandsRequest> requestStream, IServerStreamWriter<BatchCommandsResponse> responseStream,
-            ServerCallContext context)
+            IAsyncStreamReader<BatchCommandsRequest> requestStream,
+            IServerStreamWriter<BatchCommandsResponse> responseStream,
+            ServerCallContext context
+        )
         {
             Assert.True(await requestStream.MoveNext());
             var requests = requestStream.Current.Requests;

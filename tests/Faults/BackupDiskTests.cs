@@ -10,11 +10,16 @@ public sealed class BackupDiskTests
     [GccFact]
     public async Task Backup_and_restore_fail_on_a_full_disk_and_resume_when_there_is_room()
     {
-        using FaultFs stores = new(), backups = new();
+        using FaultFs stores = new(),
+            backups = new();
         using var folder = new TemporaryDirectory();
         using var location = BackupLocation.Open(backups.Root);
         await using var playground = await DiskTests.StartAsync(
-            stores.Root, folder, "tikv.disk { reserve = 512 MiB, check-interval = 100ms }", stores.Environment);
+            stores.Root,
+            folder,
+            "tikv.disk { reserve = 512 MiB, check-interval = 100ms }",
+            stores.Environment
+        );
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
         var value = new byte[4 << 10];
         for (var i = 0; i < 64; i++)
@@ -38,7 +43,9 @@ public sealed class BackupDiskTests
 
         var slow = RunAsync($"restore \"{location}\" --rate 4KiB --timeout 8", succeeds: false);
         await Eventually.TrueAsync(
-            async () => slow.IsCompleted || await client.Imports.ListAsync() is [{ State: "writing" }], "the restore writes");
+            async () => slow.IsCompleted || await client.Imports.ListAsync() is [{ State: "writing" }],
+            "the restore writes"
+        );
         stores.Set($"quota write . {400 << 20}");
         Assert.True((await slow).Contains("tikv.disk.reserve", StringComparison.Ordinal), await slow);
         await Assert.ThrowsAsync<ServerErrorException>(() => client.Raw.GetAsync("k0"));
@@ -50,7 +57,10 @@ public sealed class BackupDiskTests
 
         async Task<string> RunAsync(string arguments, bool succeeds)
         {
-            await using var command = new TkvProcess($"{arguments} --endpoint {playground.Endpoint}", backups.Environment);
+            await using var command = new TkvProcess(
+                $"{arguments} --endpoint {playground.Endpoint}",
+                backups.Environment
+            );
             Assert.True(await command.ExitAsync() == 0 == succeeds, command.Output);
             return command.Output;
         }

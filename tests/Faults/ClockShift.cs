@@ -3,7 +3,9 @@ namespace TiKvActors.Faults;
 /// <summary>Shifts the wall clock of one process while it runs, see clockshift.c.</summary>
 internal sealed class ClockShift(string file)
 {
-    private static readonly Lazy<string> _library = new(() => Gcc.Compile("clockshift.c", "clockshift.so", "-shared", "-fPIC"));
+    private static readonly Lazy<string> _library = new(() =>
+        Gcc.Compile("clockshift.c", "clockshift.so", "-shared", "-fPIC")
+    );
 
     /// <summary>Returns the environment variables for the process. Its clock is right until <see cref="Set"/> is called.</summary>
     public IReadOnlyDictionary<string, string> Start()
@@ -16,7 +18,13 @@ internal sealed class ClockShift(string file)
     public void Set(TimeSpan ahead)
     {
         // Write in place, because the process has mapped the file into its memory.
-        using var stream = new FileStream(file, FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite, bufferSize: 0);
+        using var stream = new FileStream(
+            file,
+            FileMode.OpenOrCreate,
+            FileAccess.Write,
+            FileShare.ReadWrite,
+            bufferSize: 0
+        );
         stream.Write(BitConverter.GetBytes((long)ahead.TotalSeconds));
     }
 }

@@ -71,14 +71,20 @@ internal sealed class CrashRun : IDisposable
             {
                 await RoundAsync();
             }
-            catch (Exception e) when (e is LostWriteException or InvalidOperationException or TimeoutException or TikvException)
+            catch (Exception e)
+                when (e is LostWriteException or InvalidOperationException or TimeoutException or TikvException)
             {
-                throw new LostWriteException($"round {round} of seed {_options.Seed}: {e.Message}\nthe power loss before it:\n{_lastLoss}");
+                throw new LostWriteException(
+                    $"round {round} of seed {_options.Seed}: {e.Message}\nthe power loss before it:\n{_lastLoss}"
+                );
             }
 
-            await _output.WriteLineAsync(string.Create(
-                CultureInfo.InvariantCulture,
-                $"round {round}: {_load.Acknowledged:N0} writes acknowledged so far, {clock.Elapsed.TotalSeconds:0} s"));
+            await _output.WriteLineAsync(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"round {round}: {_load.Acknowledged:N0} writes acknowledged so far, {clock.Elapsed.TotalSeconds:0} s"
+                )
+            );
         }
 
         await EndAsync();
@@ -88,7 +94,8 @@ internal sealed class CrashRun : IDisposable
             $"{_options.Rounds} kills ({_killedAtStart} of them while starting){(_options.PowerLoss ? " with loss of power" : "")} "
                 + $"in {clock.Elapsed.TotalSeconds:0} s; {losses}{_load.Acknowledged:N0} acknowledged writes are there; "
                 + $"of {_load.UnknownThatHappened + _load.UnknownThatDidNot} unanswered ones {_load.UnknownThatHappened} are wholly there "
-                + $"and {_load.UnknownThatDidNot} wholly absent; replicas are equal");
+                + $"and {_load.UnknownThatDidNot} wholly absent; replicas are equal"
+        );
     }
 
     public void Dispose()
@@ -118,7 +125,9 @@ internal sealed class CrashRun : IDisposable
             _fs?.Set([.. _options.Rules]);
             var load = _load.RunAsync(client, stop.Token);
             await Eventually.TrueAsync(
-                () => _load.Acknowledged > before || load.IsCompleted, () => $"the first write: {playground.Output}");
+                () => _load.Acknowledged > before || load.IsCompleted,
+                () => $"the first write: {playground.Output}"
+            );
             await Task.WhenAny(load, Task.Delay(_random.Next(1_500), stop.Token));
             await playground.KillAsync();
             await stop.CancelAsync();
@@ -154,9 +163,13 @@ internal sealed class CrashRun : IDisposable
         try
         {
             await Eventually.TrueAsync(
-                () => playground.Ready.IsCompleted || HasErrors(playground), () => $"the playground to serve:\n{playground.Output}");
+                () => playground.Ready.IsCompleted || HasErrors(playground),
+                () => $"the playground to serve:\n{playground.Output}"
+            );
             if (!playground.Ready.IsCompletedSuccessfully || HasErrors(playground))
-                throw new InvalidOperationException($"the playground does not start as it should:\n{playground.Output}");
+                throw new InvalidOperationException(
+                    $"the playground does not start as it should:\n{playground.Output}"
+                );
             return playground;
         }
         catch
@@ -166,7 +179,8 @@ internal sealed class CrashRun : IDisposable
         }
     }
 
-    private static bool HasErrors(PlaygroundProcess playground) => playground.Output.Contains("[ERROR]", StringComparison.Ordinal);
+    private static bool HasErrors(PlaygroundProcess playground) =>
+        playground.Output.Contains("[ERROR]", StringComparison.Ordinal);
 
     private static Task<TikvClient> ConnectAsync(PlaygroundProcess playground) =>
         TikvClient.ConnectAsync(playground.Endpoint, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(30) });

@@ -14,7 +14,15 @@ public sealed class CrashTests
     [GccFact]
     public async Task Nothing_acknowledged_is_lost_by_losses_of_power()
     {
-        using var run = new CrashRun(new CrashOptions { Rounds = Tier.Count(2, full: 6), Seed = 12, PowerLoss = true }, TextWriter.Null);
+        using var run = new CrashRun(
+            new CrashOptions
+            {
+                Rounds = Tier.Count(2, full: 6),
+                Seed = 12,
+                PowerLoss = true,
+            },
+            TextWriter.Null
+        );
         await run.RunAsync();
     }
 
@@ -26,7 +34,16 @@ public sealed class CrashTests
     public async Task A_log_that_is_not_synced_is_noticed(string rule)
     {
         using var run = new CrashRun(
-            new CrashOptions { Rounds = 20, Seed = 13, PowerLoss = true, Tails = "lost", Rules = [rule] }, TextWriter.Null);
+            new CrashOptions
+            {
+                Rounds = 20,
+                Seed = 13,
+                PowerLoss = true,
+                Tails = "lost",
+                Rules = [rule],
+            },
+            TextWriter.Null
+        );
         await Assert.ThrowsAsync<LostWriteException>(run.RunAsync);
     }
 }

@@ -30,12 +30,17 @@ public sealed class DamageTests
         await FillAsync(data.Path, folder, null);
         (string Engine, string Name, string What)[] damages =
         [
-            ("raft", "MANIFEST-*", "offset "), ("data", "CURRENT", "MANIFEST"), ("data", "MANIFEST-*", "offset "),
+            ("raft", "MANIFEST-*", "offset "),
+            ("data", "CURRENT", "MANIFEST"),
+            ("data", "MANIFEST-*", "offset "),
             ("raft", "*.log", "offset "),
         ];
         foreach (var (engine, name, what) in damages)
         {
-            var file = Directory.GetFiles(Path.Combine(data.Path, "store-3", engine), name).OrderBy(f => new FileInfo(f).Length).Last();
+            var file = Directory
+                .GetFiles(Path.Combine(data.Path, "store-3", engine), name)
+                .OrderBy(f => new FileInfo(f).Length)
+                .Last();
             var whole = await File.ReadAllBytesAsync(file);
             await File.WriteAllBytesAsync(file, Flipped(whole, name == "CURRENT" ? 0 : whole.Length / 2));
             await using var playground = await StartAsync(data.Path, folder, Hocon, null);
@@ -121,7 +126,9 @@ public sealed class DamageTests
             await RowsAreThereAsync(client);
             await ProgressAsync(load, writing, 200, playground);
             Assert.NotEmpty(fs.Events);
-            Assert.All(fs.Events, e => Assert.StartsWith($"eio read store-{sick}/{engine}/", e, StringComparison.Ordinal));
+            Assert.All(fs.Events, e =>
+                Assert.StartsWith($"eio read store-{sick}/{engine}/", e, StringComparison.Ordinal)
+            );
             fs.Set();
             var other = sick == 3 ? 2 : 3;
             await playground.TypeAsync($"stop {other}");
@@ -152,7 +159,11 @@ public sealed class DamageTests
         await ReplicasAreEqualAsync(fs.Root, folder);
     }
 
-    private static async Task FillAsync(string root, TemporaryDirectory folder, IReadOnlyDictionary<string, string>? environment)
+    private static async Task FillAsync(
+        string root,
+        TemporaryDirectory folder,
+        IReadOnlyDictionary<string, string>? environment
+    )
     {
         await using var playground = await StartAsync(root, folder, Hocon, environment);
         await using var tikv = await ConnectAsync(playground);
@@ -193,7 +204,10 @@ public sealed class DamageTests
 
     private static async Task ServesWithoutAsync(int store, string root)
     {
-        await using var processes = PlaygroundProcess.Launch($"--data \"{root}\" --processes", PlaygroundProcess.FreePortOffset());
+        await using var processes = PlaygroundProcess.Launch(
+            $"--data \"{root}\" --processes",
+            PlaygroundProcess.FreePortOffset()
+        );
         await Eventually.TrueAsync(() => processes.Ready.IsCompleted, () => processes.Output);
         var file = Path.Combine(root, $"store-{store}", "raft", "CURRENT");
         Assert.Contains($"node {store} is down: corruption in {file}: ", processes.Output, StringComparison.Ordinal);
@@ -211,7 +225,11 @@ public sealed class DamageTests
         foreach (var store in stores)
         {
             var directory = Path.Combine(root, $"store-{store}");
-            Assert.Contains($"node {store} cannot start: corruption in {directory}", playground.Output, StringComparison.Ordinal);
+            Assert.Contains(
+                $"node {store} cannot start: corruption in {directory}",
+                playground.Output,
+                StringComparison.Ordinal
+            );
         }
     }
 }

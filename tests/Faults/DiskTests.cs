@@ -43,7 +43,8 @@ public sealed class DiskTests
             fs.Set();
             await Eventually.TrueAsync(
                 () => Count(playground, Opened, $"store-{leader}") > Count(playground, SteppedDown, $"store-{leader}"),
-                () => $"store {leader} is open again:\n{playground.Output}");
+                () => $"store {leader} is open again:\n{playground.Output}"
+            );
             // From now on there is no majority without this store.
             await playground.TypeAsync($"stop {(leader == 3 ? 2 : 3)}");
             await ProgressAsync(load, writing, 200, playground);
@@ -83,11 +84,17 @@ public sealed class DiskTests
         using var folder = new TemporaryDirectory();
         File.WriteAllText(
             folder.File("disk.conf"),
-            "akka.loglevel = INFO\ntikv.disk { reserve = 768 MiB, check-interval = 100ms, reclaim-interval = 2s }");
+            "akka.loglevel = INFO\ntikv.disk { reserve = 768 MiB, check-interval = 100ms, reclaim-interval = 2s }"
+        );
         await using var playground = await PlaygroundProcess.StartAsync(
-            $"--data \"{disk.Path}\" --config \"{folder.File("disk.conf")}\"", PlaygroundProcess.FreePortOffset(), null);
+            $"--data \"{disk.Path}\" --config \"{folder.File("disk.conf")}\"",
+            PlaygroundProcess.FreePortOffset(),
+            null
+        );
         await using var tikv = await TikvClient.ConnectAsync(
-            playground.Endpoint, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(10) });
+            playground.Endpoint,
+            new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(10) }
+        );
         var value = new byte[256 << 10];
         new Random(1).NextBytes(value);
         var written = 0;
@@ -98,10 +105,16 @@ public sealed class DiskTests
         var drive = new DriveInfo(disk.Path);
         await Eventually.TrueAsync(
             () => drive.TotalSize - drive.AvailableFreeSpace < 160 << 20,
-            () => $"only the logs' reserved space is used; {drive.AvailableFreeSpace >> 20} MiB are free:\n{playground.Output}");
+            () =>
+                $"only the logs' reserved space is used; {drive.AvailableFreeSpace >> 20} MiB are free:\n{playground.Output}"
+        );
         await tikv.Raw.PutAsync(Key(written), value);
         foreach (var store in await tikv.Admin.ListStoresAsync())
-            Assert.InRange((await tikv.Admin.CompactStoreAsync(store.Id)).BytesAfter, 2ul * (ulong)value.Length, 4ul << 20);
+            Assert.InRange(
+                (await tikv.Admin.CompactStoreAsync(store.Id)).BytesAfter,
+                2ul * (ulong)value.Length,
+                4ul << 20
+            );
         Assert.Equal(value, await tikv.Raw.GetAsync(Key(0)));
         Assert.True(Count(playground, SteppedDown, "") == 0, $"a store ran out of space:\n{playground.Output}");
         Assert.Equal(0, await playground.TerminateAsync());
@@ -140,15 +153,26 @@ public sealed class DiskTests
     private static async Task FillAsync(string root, IReadOnlyDictionary<string, string>? environment, Action makeRoom)
     {
         using var folder = new TemporaryDirectory();
-        await using var playground = await StartAsync(root, folder, "tikv.disk { reserve = 48 MiB, check-interval = 100ms }", environment);
+        await using var playground = await StartAsync(
+            root,
+            folder,
+            "tikv.disk { reserve = 48 MiB, check-interval = 100ms }",
+            environment
+        );
         await using var tikv = await TikvClient.ConnectAsync(
-            playground.Endpoint, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(5) });
+            playground.Endpoint,
+            new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(5) }
+        );
         var client = tikv.Raw;
         var value = new byte[64 << 10];
         new Random(1).NextBytes(value);
         var written = 0;
         var refused = await RefusalAsync(() => client.PutAsync(Key(written), value), () => written++);
-        Assert.Contains("MiB free, less than the 48 MiB of tikv.disk.reserve", refused.Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "MiB free, less than the 48 MiB of tikv.disk.reserve",
+            refused.Message,
+            StringComparison.Ordinal
+        );
         Assert.True(written > 100, $"{written} writes fitted");
         for (var i = 0; i < written; i++)
             Assert.Equal(value, await client.GetAsync(Key(i)));
@@ -156,11 +180,16 @@ public sealed class DiskTests
         Assert.Null(await client.GetAsync(Key(0)));
         // RocksDB may have freed some space by merging files, so the first swaps can still succeed.
         var swapped = 0;
-        await RefusalAsync(() => client.CompareAndSwapAsync(Encoding.UTF8.GetBytes($"swap{swapped}"), null, value), () => swapped++);
+        await RefusalAsync(
+            () => client.CompareAndSwapAsync(Encoding.UTF8.GetBytes($"swap{swapped}"), null, value),
+            () => swapped++
+        );
 
         makeRoom();
         await Eventually.TrueAsync(
-            () => Count(playground, "TKA113", "") >= Count(playground, "TKA112", ""), () => $"room on every disk:\n{playground.Output}");
+            () => Count(playground, "TKA113", "") >= Count(playground, "TKA112", ""),
+            () => $"room on every disk:\n{playground.Output}"
+        );
         await client.PutAsync(Key(written), value);
         Assert.Equal(value, await client.GetAsync(Key(written)));
         Assert.Equal(0, Count(playground, SteppedDown, ""));
@@ -179,17 +208,27 @@ public sealed class DiskTests
         });
 
     internal static Task<PlaygroundProcess> StartAsync(
-        string root, TemporaryDirectory folder, string config, IReadOnlyDictionary<string, string>? environment)
+        string root,
+        TemporaryDirectory folder,
+        string config,
+        IReadOnlyDictionary<string, string>? environment
+    )
     {
-        File.WriteAllText(folder.File("disk.conf"), $$"""
+        File.WriteAllText(
+            folder.File("disk.conf"),
+            $$"""
             akka.loglevel = INFO
             tikv.region { log-compaction-threshold = 256 KiB, log-limit = 1 MiB }
             tikv.storage.data { write-buffer-size = 1 MiB, max-wal-size = 2 MiB, write-timeout = 5s }
             tikv.storage.raft { write-buffer-size = 1 MiB, max-wal-size = 2 MiB }
             {{config}}
-            """);
+            """
+        );
         return PlaygroundProcess.StartAsync(
-            $"--data \"{root}\" --config \"{folder.File("disk.conf")}\"", PlaygroundProcess.FreePortOffset(), environment);
+            $"--data \"{root}\" --config \"{folder.File("disk.conf")}\"",
+            PlaygroundProcess.FreePortOffset(),
+            environment
+        );
     }
 
     internal static Task<TikvClient> ConnectAsync(PlaygroundProcess playground) =>
@@ -202,7 +241,9 @@ public sealed class DiskTests
         var admin = tikv.Admin;
         var leader = (await admin.GetRegionOfKeyAsync("a"u8.ToArray()))!.Leader!.StoreId;
         var port = int.Parse(
-            (await admin.ListStoresAsync()).Single(s => s.Id == leader).Address.Split(':')[1], CultureInfo.InvariantCulture);
+            (await admin.ListStoresAsync()).Single(s => s.Id == leader).Address.Split(':')[1],
+            CultureInfo.InvariantCulture
+        );
         return port - playground.FirstStorePort + 1;
     }
 
@@ -211,22 +252,28 @@ public sealed class DiskTests
         var goal = load.Acknowledged + writes;
         await Eventually.TrueAsync(
             () => writing.IsCompleted || load.Acknowledged >= goal,
-            () => $"{goal} writes, {load.Acknowledged} so far:\n{playground.Output}");
+            () => $"{goal} writes, {load.Acknowledged} so far:\n{playground.Output}"
+        );
         if (writing.IsCompleted)
             await writing;
     }
 
     internal static Task SaidAsync(PlaygroundProcess playground, string what, string where, int times) =>
         Eventually.TrueAsync(
-            () => Count(playground, what, where) >= times, () => $"{what} {where} for the {times}th time:\n{playground.Output}");
+            () => Count(playground, what, where) >= times,
+            () => $"{what} {where} for the {times}th time:\n{playground.Output}"
+        );
 
     internal static int Count(PlaygroundProcess playground, string what, string where) =>
-        playground.Output.Split('\n').Count(l => l.Contains(what, StringComparison.Ordinal) && l.Contains(where, StringComparison.Ordinal));
+        playground
+            .Output.Split('\n')
+            .Count(l => l.Contains(what, StringComparison.Ordinal) && l.Contains(where, StringComparison.Ordinal));
 
     internal static Task ReplicasAreEqualAsync(string root, TemporaryDirectory folder) =>
         Replicas.CheckAsync(root, () => StartAsync(root, folder, "", null));
 
-    internal static byte[] Key(int number) => Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"key{number:D6}"));
+    internal static byte[] Key(int number) =>
+        Encoding.UTF8.GetBytes(string.Create(CultureInfo.InvariantCulture, $"key{number:D6}"));
 }
 
 /// <summary>A small disk of a given size. Needs Linux and root.</summary>
@@ -238,7 +285,8 @@ internal sealed class Tmpfs : IDisposable
 
     public string Path => _folder.Path;
 
-    public static string? Unavailable { get; } = TryMount() ? null : "a small disk can only be mounted by root on Linux";
+    public static string? Unavailable { get; } =
+        TryMount() ? null : "a small disk can only be mounted by root on Linux";
 
     public void Resize(string size) => Run("mount", "-o", $"remount,size={size}", Path);
 

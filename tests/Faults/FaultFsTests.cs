@@ -14,8 +14,23 @@ public sealed class FaultFsTests
         using var fs = new FaultFs();
         await ProbeAsync(
             fs,
-            ["file", "kept", "synced", "append", "kept", " and more", "file", "deleted", "x", "file", "moved", "y", "names"],
-            ["append", "kept", " and yet more", "delete", "deleted", "rename", "moved", "new", "file", "unnamed", "z"]);
+            [
+                "file",
+                "kept",
+                "synced",
+                "append",
+                "kept",
+                " and more",
+                "file",
+                "deleted",
+                "x",
+                "file",
+                "moved",
+                "y",
+                "names",
+            ],
+            ["append", "kept", " and yet more", "delete", "deleted", "rename", "moved", "new", "file", "unnamed", "z"]
+        );
         fs.LosePower(keepNames: false, "lost", 1);
         Assert.Equal(["deleted", "kept", "moved"], Names(fs));
         Assert.Equal("synced", Read(fs, "kept"));
@@ -25,7 +40,11 @@ public sealed class FaultFsTests
     public async Task File_names_may_survive_a_power_loss_without_the_content_of_the_files()
     {
         using var fs = new FaultFs();
-        await ProbeAsync(fs, ["file", "old", "x", "append", "unsynced", "y", "names"], ["rename", "unsynced", "old", "append", "new", "z"]);
+        await ProbeAsync(
+            fs,
+            ["file", "old", "x", "append", "unsynced", "y", "names"],
+            ["rename", "unsynced", "old", "append", "new", "z"]
+        );
         fs.LosePower(keepNames: true, "lost", 1);
         Assert.Equal(["new", "old"], Names(fs));
         Assert.Equal("", Read(fs, "old"));
@@ -51,7 +70,10 @@ public sealed class FaultFsTests
         if (tails is "prefix" or "torn")
             Assert.StartsWith(left, whole, StringComparison.Ordinal);
         else
-            Assert.Equal(tails == "garbage", left.Any(c => c is not ('\0' or 'u') && !"synced".Contains(c, StringComparison.Ordinal)));
+            Assert.Equal(
+                tails == "garbage",
+                left.Any(c => c is not ('\0' or 'u') && !"synced".Contains(c, StringComparison.Ordinal))
+            );
     }
 
     [GccFact]
@@ -98,7 +120,11 @@ public sealed class FaultFsTests
         using var fs = new FaultFs();
         fs.Set("eio write written", "enospc create created", "eio sync synced.tmp");
         foreach (var step in new[] { "file written", "file created", "durable-file synced" })
-            Assert.Contains("Exception", await FailingProbeAsync(fs, [.. step.Split(' '), "x"]), StringComparison.Ordinal);
+            Assert.Contains(
+                "Exception",
+                await FailingProbeAsync(fs, [.. step.Split(' '), "x"]),
+                StringComparison.Ordinal
+            );
         await ProbeAsync(fs, ["durable-file", "other", "x"]);
         Assert.Equal(["eio write written", "enospc create created", "eio sync synced.tmp"], fs.Events);
     }
@@ -122,7 +148,11 @@ public sealed class FaultFsTests
         using var fs = new FaultFs();
         fs.Set("quota write . 20000");
         await ProbeAsync(fs, ["file", "log", new string('x', 10_000)]);
-        Assert.Contains("No space left", await FailingProbeAsync(fs, ["append", "log", new string('x', 20_000)]), StringComparison.Ordinal);
+        Assert.Contains(
+            "No space left",
+            await FailingProbeAsync(fs, ["append", "log", new string('x', 20_000)]),
+            StringComparison.Ordinal
+        );
         fs.Set("quota write . 100000");
         await ProbeAsync(fs, ["append", "log", new string('x', 20_000)]);
     }
@@ -147,7 +177,8 @@ public sealed class FaultFsTests
             var errors = await probe.StandardError.ReadToEndAsync();
             Assert.True(
                 errors == "" && ulong.TryParse(said, out var found) && found >= synced,
-                $"round {round}: index {synced} was synced, index {said} was found. {errors}\nthe power loss before it:\n{loss}");
+                $"round {round}: index {synced} was synced, index {said} was found. {errors}\nthe power loss before it:\n{loss}"
+            );
             // The kill may have cut the last line short.
             synced = $"{said}\n{await probe.StandardOutput.ReadToEndAsync()}".Split('\n').SkipLast(1).Max(ulong.Parse);
             loss = fs.LosePower(keepNames: random.Next(2) == 0, "random", (ulong)random.Next());
@@ -157,7 +188,8 @@ public sealed class FaultFsTests
     private static IEnumerable<string> Names(FaultFs fs) =>
         Directory.GetFileSystemEntries(fs.Root).Select(p => Path.GetFileName(p)).Order(StringComparer.Ordinal);
 
-    private static string Read(FaultFs fs, string name) => Encoding.Latin1.GetString(File.ReadAllBytes(Path.Combine(fs.Root, name)));
+    private static string Read(FaultFs fs, string name) =>
+        Encoding.Latin1.GetString(File.ReadAllBytes(Path.Combine(fs.Root, name)));
 
     /// <summary>Runs the steps, then kills the process.</summary>
     private static async Task ProbeAsync(FaultFs fs, params string[][] steps)
@@ -183,7 +215,7 @@ public sealed class FaultFsTests
         var start = new ProcessStartInfo("dotnet", [typeof(Probe).Assembly.Location, "probe", fs.Root, .. steps])
         {
             RedirectStandardOutput = true,
-            RedirectStandardError = true
+            RedirectStandardError = true,
         };
         foreach (var (name, value) in fs.Environment)
             start.Environment[name] = value;

@@ -24,14 +24,16 @@ internal sealed class Load(int writers, int seed)
     public int UnknownThatDidNot { get; private set; }
 
     /// <summary>Every writer writes until its first failure, or until it is stopped.</summary>
-    public Task RunAsync(IRawClient client, CancellationToken stop) => Task.WhenAll(_writers.Select(w => w.RunAsync(client, stop)));
+    public Task RunAsync(IRawClient client, CancellationToken stop) =>
+        Task.WhenAll(_writers.Select(w => w.RunAsync(client, stop)));
 
     /// <summary>
     /// Every writer writes until it is stopped. After a failure it reads its keys to find out whether the write has taken effect, checks
     /// that this is what the failure said, and continues.
     /// </summary>
     /// <exception cref="LostWriteException"/>
-    public Task GoOnAsync(IRawClient client, CancellationToken stop) => Task.WhenAll(_writers.Select(w => w.GoOnAsync(client, stop)));
+    public Task GoOnAsync(IRawClient client, CancellationToken stop) =>
+        Task.WhenAll(_writers.Select(w => w.GoOnAsync(client, stop)));
 
     /// <summary>The number of writes that failed without effect, and said so.</summary>
     public int Failed => _writers.Sum(w => Volatile.Read(ref w.Failures));
@@ -42,7 +44,9 @@ internal sealed class Load(int writers, int seed)
     {
         var keys = _writers.SelectMany(w => w.Keys).ToList();
         var values = await client.BatchGetAsync(keys.Select(k => (TikvBytes)Encoding.UTF8.GetBytes(k)).ToList());
-        var stored = keys.Zip(values, (key, value) => (key, value: value is null ? null : Encoding.UTF8.GetString(value)))
+        var stored = keys.Zip(values, (key, value) =>
+                (key, value: value is null ? null : Encoding.UTF8.GetString(value))
+            )
             .ToDictionary(p => p.key, p => p.value);
         foreach (var writer in _writers)
         {
@@ -81,8 +85,10 @@ internal sealed class Load(int writers, int seed)
         {
             _kind = index % 3;
             _random = new Random(HashCode.Combine(seed, index));
-            Keys = Enumerable.Range(0, _kind == 1 ? KeysOfABatch : 1)
-                .Select(k => string.Create(CultureInfo.InvariantCulture, $"key/{k}/{index}")).ToArray();
+            Keys = Enumerable
+                .Range(0, _kind == 1 ? KeysOfABatch : 1)
+                .Select(k => string.Create(CultureInfo.InvariantCulture, $"key/{k}/{index}"))
+                .ToArray();
         }
 
         public string[] Keys { get; }
@@ -104,7 +110,10 @@ internal sealed class Load(int writers, int seed)
             try
             {
                 var values = await client.BatchGetAsync(Keys.Select(k => (TikvBytes)Bytes(k)).ToList(), stop);
-                Settle(Keys.Zip(values).ToDictionary(p => p.First, p => p.Second is { } value ? Encoding.UTF8.GetString(value) : null));
+                Settle(
+                    Keys.Zip(values)
+                        .ToDictionary(p => p.First, p => p.Second is { } value ? Encoding.UTF8.GetString(value) : null)
+                );
                 return true;
             }
             catch (Exception e) when (e is TikvException or OperationCanceledException)
@@ -117,8 +126,13 @@ internal sealed class Load(int writers, int seed)
         {
             while (!stop.IsCancellationRequested && !_isUnknown)
             {
-                _attempted = _random.Next(5) == 0 && _kind == 0
-                    ? null : string.Create(CultureInfo.InvariantCulture, $"{++_number}{new string('.', _random.Next(400))}");
+                _attempted =
+                    _random.Next(5) == 0 && _kind == 0
+                        ? null
+                        : string.Create(
+                            CultureInfo.InvariantCulture,
+                            $"{++_number}{new string('.', _random.Next(400))}"
+                        );
                 _isUnknown = true;
                 try
                 {
@@ -158,13 +172,15 @@ internal sealed class Load(int writers, int seed)
             var found = stored[Keys[0]];
             if (Keys.Any(k => stored[k] != found))
                 throw new LostWriteException(
-                    $"a batch is there in parts: {string.Join(", ", Keys.Select(k => $"{k} = {Brief(stored[k])}"))}");
+                    $"a batch is there in parts: {string.Join(", ", Keys.Select(k => $"{k} = {Brief(stored[k])}"))}"
+                );
             var wasUnknown = _isUnknown;
             var happened = wasUnknown && found == _attempted;
             if (!happened && found != _acknowledged && !_mayStillHappen.Contains(Name(found)))
                 throw new LostWriteException(
                     $"{Keys[0]} is {Brief(found)}, "
-                        + $"acknowledged was {Brief(_acknowledged)}{(wasUnknown ? $", then attempted {Brief(_attempted)}" : "")}");
+                        + $"acknowledged was {Brief(_acknowledged)}{(wasUnknown ? $", then attempted {Brief(_attempted)}" : "")}"
+                );
             _acknowledged = found;
             _isUnknown = false;
             if (wasUnknown)
@@ -183,11 +199,20 @@ internal sealed class Load(int writers, int seed)
                     await client.PutAsync(Bytes(Keys[0]), Bytes(_attempted), null, stop);
                     break;
                 case 1:
-                    await client.BatchPutAsync(Keys.Select(k => new RawKeyValue(Bytes(k), Bytes(_attempted!))).ToList(), null, stop);
+                    await client.BatchPutAsync(
+                        Keys.Select(k => new RawKeyValue(Bytes(k), Bytes(_attempted!))).ToList(),
+                        null,
+                        stop
+                    );
                     break;
                 default:
                     var result = await client.CompareAndSwapAsync(
-                        Bytes(Keys[0]), _acknowledged is { } expected ? Bytes(expected) : null, Bytes(_attempted!), null, stop);
+                        Bytes(Keys[0]),
+                        _acknowledged is { } expected ? Bytes(expected) : null,
+                        Bytes(_attempted!),
+                        null,
+                        stop
+                    );
                     if (result.Swapped)
                         break;
                     var found = result.Previous is { } bytes ? Encoding.UTF8.GetString(bytes) : null;
@@ -195,7 +220,8 @@ internal sealed class Load(int writers, int seed)
                         throw new SwapLateException(found);
                     throw new LostWriteException(
                         $"{Keys[0]} is {Brief(found)}, acknowledged was {Brief(_acknowledged)}, to be {Brief(_attempted)}; "
-                            + $"before: {string.Join(", ", _outcomes)}");
+                            + $"before: {string.Join(", ", _outcomes)}"
+                    );
             }
         }
 

@@ -14,7 +14,13 @@ internal sealed class LoneNode : IAsyncDisposable
     {
         Clock = new ClockShift(_folder.File("clock"));
         var environment = Clock.Start();
-        Cluster = new ServerCluster(1, print) { Members = 1, Root = Data, Settings = "--api v2", Environment = _ => environment };
+        Cluster = new ServerCluster(1, print)
+        {
+            Members = 1,
+            Root = Data,
+            Settings = "--api v2",
+            Environment = _ => environment,
+        };
     }
 
     public ClockShift Clock { get; }
@@ -63,8 +69,10 @@ internal sealed class LoneNode : IAsyncDisposable
         await using var client = await ConnectAsync();
         var now = await client.Admin.GetTimestampAsync();
         await Eventually.TrueAsync(
-            async () => await client.Feeds.GetAsync("log") is { State: FeedState.Running } feed && feed.Checkpoint >= now,
-            "the log catches up");
+            async () =>
+                await client.Feeds.GetAsync("log") is { State: FeedState.Running } feed && feed.Checkpoint >= now,
+            "the log catches up"
+        );
     }
 
     /// <summary>Restores into a new keyspace, and returns its transactional values with slashes between them.</summary>
@@ -72,7 +80,10 @@ internal sealed class LoneNode : IAsyncDisposable
     {
         var keyspace = $"restored{++_restores}";
         await Cluster.RunAsync(["restore", Backups, .. arguments, "--keyspace", "DEFAULT", "--into", keyspace]);
-        await using var client = await TikvClient.ConnectAsync(Cluster.Endpoints, new TikvClientOptions { Keyspace = keyspace });
+        await using var client = await TikvClient.ConnectAsync(
+            Cluster.Endpoints,
+            new TikvClientOptions { Keyspace = keyspace }
+        );
         using var snapshot = await client.Transactions.SnapshotAsync();
         return string.Join('/', await snapshot.ScanAsync("", "").Select(pair => pair.ValueString).ToListAsync());
     }

@@ -56,7 +56,9 @@ internal static class Probe
                     RowWriter.Run(root);
                     break;
                 default:
-                    throw new ArgumentException(string.Create(CultureInfo.InvariantCulture, $"unknown step {steps[i]}"));
+                    throw new ArgumentException(
+                        string.Create(CultureInfo.InvariantCulture, $"unknown step {steps[i]}")
+                    );
             }
         }
 

@@ -23,7 +23,9 @@ internal static class Replicas
         for (var runs = 0; !AreEqual(root); runs++)
         {
             if (runs == maxRuns)
-                throw new LostWriteException($"replicas have different applied indexes although all regions hibernated, in {maxRuns} runs");
+                throw new LostWriteException(
+                    $"replicas have different applied indexes although all regions hibernated, in {maxRuns} runs"
+                );
             await using var playground = await start();
             await AllHibernateAsync(playground);
             if (await playground.TerminateAsync() is not 0 and var status)
@@ -39,14 +41,21 @@ internal static class Replicas
         using var http = new HttpClient();
         var hibernating = 0;
         await Eventually.TrueAsync(
-            async () => (hibernating = CountHibernating(await http.GetStringAsync($"{playground.Management}/metrics"))) >= peers,
-            () => $"all {peers} peers to hibernate, but only {hibernating} do:\n{playground.Output}");
+            async () =>
+                (hibernating = CountHibernating(await http.GetStringAsync($"{playground.Management}/metrics")))
+                >= peers,
+            () => $"all {peers} peers to hibernate, but only {hibernating} do:\n{playground.Output}"
+        );
     }
 
-    private static int CountHibernating(string metrics) => metrics.Split('\n')
-        .Where(line => line.StartsWith("tikv_raftstore_hibernated_peer_state{", StringComparison.Ordinal)
-            && line.Contains("state=\"hibernated\"", StringComparison.Ordinal))
-        .Sum(line => int.Parse(line.Split(' ')[^1], CultureInfo.InvariantCulture));
+    private static int CountHibernating(string metrics) =>
+        metrics
+            .Split('\n')
+            .Where(line =>
+                line.StartsWith("tikv_raftstore_hibernated_peer_state{", StringComparison.Ordinal)
+                && line.Contains("state=\"hibernated\"", StringComparison.Ordinal)
+            )
+            .Sum(line => int.Parse(line.Split(' ')[^1], CultureInfo.InvariantCulture));
 
     /// <returns>False if the replicas of a region have not applied the same entries and so can't be compared.</returns>
     private static bool AreEqual(string root)
@@ -71,13 +80,15 @@ internal static class Replicas
     {
         using var engines = StoreEngines.Open(directory);
         using var snapshot = engines.Data.NewSnapshot();
-        return engines.Data.ReadRegionStates()
+        return engines
+            .Data.ReadRegionStates()
             .Where(s => s.State == PeerState.Normal && s.Region.Id != MetaRegion.Id)
             .Select(s => new Replica(
                 s.Region.Id,
                 Path.GetFileName(directory),
                 engines.Data.ReadApplyState(s.Region.Id)!.AppliedIndex,
-                RangeChecksum.OfRegion(snapshot, s.Region.StartKey.Span, s.Region.EndKey.Span)))
+                RangeChecksum.OfRegion(snapshot, s.Region.StartKey.Span, s.Region.EndKey.Span)
+            ))
             .ToList();
     }
 

@@ -30,7 +30,10 @@ internal static class RowWriter
         {
             Data = StorageSettings.Default.Data with { WriteBufferBytes = 64 << 10, MaxWalBytes = 256 << 10 },
         };
-        using var engines = StoreEngines.Open(Path.Combine(root, "store"), new StoreEnginesOptions { Settings = settings });
+        using var engines = StoreEngines.Open(
+            Path.Combine(root, "store"),
+            new StoreEnginesOptions { Settings = settings }
+        );
         var data = engines.Data;
         var index = data.ReadApplyState(RegionId)?.AppliedIndex ?? 0;
         Check(data, index);
@@ -79,5 +82,6 @@ internal static class RowWriter
 
     private static ColumnFamily FamilyOf(ulong index) => _families[index % (ulong)_families.Length];
 
-    private static byte[] KeyOf(ulong index) => Encoding.UTF8.GetBytes(index.ToString("D10", CultureInfo.InvariantCulture));
+    private static byte[] KeyOf(ulong index) =>
+        Encoding.UTF8.GetBytes(index.ToString("D10", CultureInfo.InvariantCulture));
 }

@@ -30,16 +30,21 @@ public sealed class ServerFaultTests(ITestOutputHelper print)
         }
 
         await Eventually.TrueAsync(
-            () => DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)order.Greatest))
+            () =>
+                DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)order.Greatest))
                 > DateTimeOffset.UtcNow.AddHours(1.5),
-            "PD believes its clock");
+            "PD believes its clock"
+        );
 
         // PD's clock is corrected, so it is now behind the issued timestamps. New timestamps must still advance,
         // because locks expire by them.
         Array.ForEach(clocks, clock => clock.Set(TimeSpan.Zero));
         await Eventually.TrueAsync(() => IsAheadByAsync(0), "PD believes the clocks");
         var reached = TimestampLayout.Physical((long)order.Greatest);
-        await Eventually.TrueAsync(() => TimestampLayout.Physical((long)order.Greatest) > reached + 5_000, "time goes on");
+        await Eventually.TrueAsync(
+            () => TimestampLayout.Physical((long)order.Greatest) > reached + 5_000,
+            "time goes on"
+        );
         Assert.Contains("TKA414", cluster[pd].Output, StringComparison.Ordinal);
         await cluster.AreMembersAsync(0, 1, 2);
 
@@ -79,7 +84,10 @@ public sealed class ServerFaultTests(ITestOutputHelper print)
 
         fs.Set();
         var watch = Stopwatch.StartNew();
-        await Eventually.TrueAsync(() => Said("TKA101") > Said("TKA103"), () => $"the store is open again:\n{cluster[pd].Output}");
+        await Eventually.TrueAsync(
+            () => Said("TKA101") > Said("TKA103"),
+            () => $"the store is open again:\n{cluster[pd].Output}"
+        );
         await cluster.AreMembersAsync(0, 1, 2);
         await load.ProgressAsync();
         print.WriteLine($"all is well {watch.Elapsed.TotalSeconds:0.0} s after there was room");
@@ -89,6 +97,7 @@ public sealed class ServerFaultTests(ITestOutputHelper print)
         await load.ProgressAsync();
         await load.EndAsync();
 
-        int Said(string id) => cluster[pd].Output.Split('\n').Count(line => line.Contains(id, StringComparison.Ordinal));
+        int Said(string id) =>
+            cluster[pd].Output.Split('\n').Count(line => line.Contains(id, StringComparison.Ordinal));
     }
 }

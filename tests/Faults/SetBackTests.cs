@@ -89,8 +89,9 @@ public sealed class SetBackTests(ITestOutputHelper print) : IAsyncLifetime
         await using var client = await _node.ConnectAsync();
         using var location = BackupLocation.Open(_node.Backups);
         using var stop = new CancellationTokenSource();
-        await Assert.ThrowsAnyAsync<OperationCanceledException>(
-            () => client.Backups.CreateAsync(location, new() { Name = name, Progress = new Interruption(stop) }, stop.Token));
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
+            client.Backups.CreateAsync(location, new() { Name = name, Progress = new Interruption(stop) }, stop.Token)
+        );
     }
 
     private sealed class Interruption(CancellationTokenSource stop) : IProgress<TransferProgress>

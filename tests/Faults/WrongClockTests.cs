@@ -15,13 +15,18 @@ public sealed class WrongClockTests(ITestOutputHelper print)
     {
         using var folder = new TemporaryDirectory();
         var clocks = Enumerable.Range(0, 3).Select(n => new ClockShift(folder.File($"clock-{n}"))).ToArray();
-        await using var cluster = new ServerCluster(3, print) { Settings = "--api v2", Environment = n => clocks[n].Start() };
+        await using var cluster = new ServerCluster(3, print)
+        {
+            Settings = "--api v2",
+            Environment = n => clocks[n].Start(),
+        };
         await cluster.StartAsync(0, 1, 2);
         await cluster.AreMembersAsync(0, 1, 2);
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         using var location = BackupLocation.Open(folder.File("backups"));
-        await client.Raw.BatchPutAsync(
-            [.. Enumerable.Range(0, 1000).Select(i => new RawKeyValue($"k{i:000}", "v", TimeSpan.FromHours(1)))]);
+        await client.Raw.BatchPutAsync([
+            .. Enumerable.Range(0, 1000).Select(i => new RawKeyValue($"k{i:000}", "v", TimeSpan.FromHours(1))),
+        ]);
         for (var i = 1; i < 10; i++)
             await cluster.RunAsync("ctl", "region", "split", $"k{i}00");
 
@@ -71,7 +76,10 @@ public sealed class WrongClockTests(ITestOutputHelper print)
         Assert.Equal("good", await cluster.RunAsync("txn", "get", "k"));
         Assert.Contains("ahead of the time of day", (await cluster.TryAsync("ctl", "diagnose")).Output);
         Assert.Contains("this machine's clock", exportWhileAhead.Error);
-        Assert.Contains("clock was changed", (await cluster.TryAsync("restore", node.Backups, "--to", whileAhead)).Error);
+        Assert.Contains(
+            "clock was changed",
+            (await cluster.TryAsync("restore", node.Backups, "--to", whileAhead)).Error
+        );
 
         // Raw keys expire by the time of day, so a backup has to keep and compare this one.
         await client.Raw.BatchPutAsync([new RawKeyValue("r", "v", TimeSpan.FromMinutes(30))]);

@@ -34,7 +34,9 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
     public async Task Application_keeps_its_own_messages_while_it_uses_a_node(string settings, bool ownComesFirst)
     {
         var own = Remote(settings);
-        var application = Start(ownComesFirst ? own.WithFallback(TikvActorProtocol.Config) : TikvActorProtocol.Config.WithFallback(own));
+        var application = Start(
+            ownComesFirst ? own.WithFallback(TikvActorProtocol.Config) : TikvActorProtocol.Config.WithFallback(own)
+        );
         var service = Start(own);
         service.ActorOf(Props.Create<Echo>(), "echo");
         var echo = application.ActorSelection($"{((ExtendedActorSystem)service).Provider.DefaultAddress}/user/echo");
@@ -43,10 +45,19 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
         await ActorClientExample.RunAsync(application, cluster.ActorAddress, console);
         Assert.Equal("fruit:pear = green\n", console.ToString());
 
-        foreach (var message in new object[] { new Order("pear", 2), new StringValue { Value = "a protobuf message of its own" } })
+        foreach (
+            var message in new object[]
+            {
+                new Order("pear", 2),
+                new StringValue { Value = "a protobuf message of its own" },
+            }
+        )
         {
             Assert.Equal(message, await echo.Ask(message, _timeout));
-            Assert.IsType(service.Serialization.FindSerializerFor(message).GetType(), application.Serialization.FindSerializerFor(message));
+            Assert.IsType(
+                service.Serialization.FindSerializerFor(message).GetType(),
+                application.Serialization.FindSerializerFor(message)
+            );
         }
     }
 
@@ -59,7 +70,11 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
         Assert.Equal(["serializers", "serialization-bindings"], Keys(config.GetConfig("akka.actor")));
         Assert.Single(Keys(config.GetConfig("akka.actor.serializers")));
         Assert.All(Keys(config.GetConfig("akka.actor.serialization-bindings")), name =>
-            Assert.True(System.Type.GetType(name) is { IsSealed: true } type && type.Assembly == typeof(RawGetRequest).Assembly, name));
+            Assert.True(
+                System.Type.GetType(name) is { IsSealed: true } type && type.Assembly == typeof(RawGetRequest).Assembly,
+                name
+            )
+        );
 
         static List<string> Keys(Config section) => [.. section.AsEnumerable().Select(entry => entry.Key)];
     }
@@ -74,10 +89,18 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
         Refuses(Remote(), "TikvActorProtocol.Config");
         Refuses(TikvActorProtocol.Config, "akka.actor.provider");
         Refuses(Remote(taken).WithFallback(TikvActorProtocol.Config), "identifier 1000");
-        Assert.Contains("host:port", Assert.Throws<ArgumentException>(() => Protocol().Raw("localhost")).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "host:port",
+            Assert.Throws<ArgumentException>(() => Protocol().Raw("localhost")).Message,
+            StringComparison.Ordinal
+        );
 
-        void Refuses(Config config, string why) => Assert.Contains(
-            why, Assert.Throws<ConfigurationException>(() => TikvActorProtocol.Get(Start(config))).Message, StringComparison.Ordinal);
+        void Refuses(Config config, string why) =>
+            Assert.Contains(
+                why,
+                Assert.Throws<ConfigurationException>(() => TikvActorProtocol.Get(Start(config))).Message,
+                StringComparison.Ordinal
+            );
     }
 
     [Fact]
@@ -92,12 +115,21 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
         Assert.True((await kv.Ask<RawGetResponse>(new RawRequests().Get(keys[0]), _timeout)).NotFound);
 
         Assert.Equal(keys, await ScanAsync(raw.ScanPrefix("by-actor:")));
-        Assert.Equal(Enumerable.Reverse(keys).Take(5), await ScanAsync(raw.ScanPrefix("by-actor:", limit: 5, reverse: true)));
+        Assert.Equal(
+            Enumerable.Reverse(keys).Take(5),
+            await ScanAsync(raw.ScanPrefix("by-actor:", limit: 5, reverse: true))
+        );
 
         Assert.False((await kv.Ask<RawCASResponse>(raw.PutIfAbsent(keys[0], "new"), _timeout)).Succeed);
-        Assert.True((await kv.Ask<RawCASResponse>(raw.CompareAndSwap(keys[0], large, "new", TimeSpan.FromHours(1)), _timeout)).Succeed);
+        Assert.True(
+            (
+                await kv.Ask<RawCASResponse>(raw.CompareAndSwap(keys[0], large, "new", TimeSpan.FromHours(1)), _timeout)
+            ).Succeed
+        );
         Assert.InRange((await kv.Ask<RawGetKeyTTLResponse>(raw.GetTtl(keys[0]), _timeout)).Ttl, 3000ul, 3601ul);
-        var found = Assert.Single((await kv.Ask<RawBatchGetResponse>(raw.BatchGet(keys[0], "missing"), _timeout)).Pairs);
+        var found = Assert.Single(
+            (await kv.Ask<RawBatchGetResponse>(raw.BatchGet(keys[0], "missing"), _timeout)).Pairs
+        );
         Assert.Equal((keys[0], "new"), (raw.KeyOf(found).ToStringUtf8(), found.Value.ToStringUtf8()));
 
         Assert.Equal(new(), await kv.Ask<RawDeleteResponse>(raw.Delete(keys[0]), _timeout));
@@ -132,7 +164,9 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
         var refused = await AskAsync(writer, writer.Lock(["held-by-actor"], wait: TimeSpan.Zero));
         Assert.Equal(TxnSessionError.Types.Kind.LockTimeout, refused.Error.Kind);
         Assert.Null((await AskAsync(holder, holder.Rollback())).Error);
-        Assert.Null((await AskAsync(writer, writer.Put(("by-actor:1", "a"), ("by-actor:2", "b"), ("by-actor:3", "c")))).Error);
+        Assert.Null(
+            (await AskAsync(writer, writer.Put(("by-actor:1", "a"), ("by-actor:2", "b"), ("by-actor:3", "c")))).Error
+        );
         Assert.Null((await AskAsync(writer, writer.Insert("by-actor:4", "d"u8))).Error);
         Assert.Null((await AskAsync(writer, writer.Delete("by-actor:2"))).Error);
         Assert.Null((await AskAsync(writer, writer.KeepAlive())).Error);
@@ -142,7 +176,10 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
         var commit = (TxnCommitResponse)await AskAsync(writer, writer.Commit());
         Assert.Null(commit.Error);
         Assert.NotEqual(0ul, commit.CommitTimestamp);
-        Assert.Equal(commit.CommitTimestamp, (await txn.Ask<TxnOutcomeResponse>(writer.Outcome(), _timeout)).CommitTimestamp);
+        Assert.Equal(
+            commit.CommitTimestamp,
+            (await txn.Ask<TxnOutcomeResponse>(writer.Outcome(), _timeout)).CommitTimestamp
+        );
 
         async Task<ITxnSessionResponse> AskAsync(TxnRequests requests, IMessage request)
         {
@@ -166,16 +203,20 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
     }
 
     /// <summary>Listens on all addresses without TLS, which a node would refuse.</summary>
-    private static Config Remote(string more = "") => ConfigurationFactory.ParseString($$"""
-        akka {
-          loglevel = ERROR
-          actor.provider = remote
-          remote.dot-netty.tcp { hostname = "0.0.0.0", public-hostname = "127.0.0.1", port = 0 }
-        }
-        {{more}}
-        """);
+    private static Config Remote(string more = "") =>
+        ConfigurationFactory.ParseString(
+            $$"""
+            akka {
+              loglevel = ERROR
+              actor.provider = remote
+              remote.dot-netty.tcp { hostname = "0.0.0.0", public-hostname = "127.0.0.1", port = 0 }
+            }
+            {{more}}
+            """
+        );
 
-    private TikvActorProtocol Protocol() => TikvActorProtocol.Get(Start(Remote().WithFallback(TikvActorProtocol.Config)));
+    private TikvActorProtocol Protocol() =>
+        TikvActorProtocol.Get(Start(Remote().WithFallback(TikvActorProtocol.Config)));
 
     private ActorSystem Start(Config config)
     {

@@ -25,7 +25,9 @@ internal sealed class ClusterLoad : IAsyncDisposable
     public static async Task<ClusterLoad> StartAsync(string endpoints, TimestampOrder? order = null)
     {
         var load = new ClusterLoad(
-            await TikvClient.ConnectAsync(endpoints), await TimestampLoad.StartAsync(endpoints, order ?? new TimestampOrder()));
+            await TikvClient.ConnectAsync(endpoints),
+            await TimestampLoad.StartAsync(endpoints, order ?? new TimestampOrder())
+        );
         await load.ProgressAsync();
         return load;
     }
@@ -40,7 +42,9 @@ internal sealed class ClusterLoad : IAsyncDisposable
     {
         var goal = Volatile.Read(ref _acknowledged) + 50;
         await Eventually.TrueAsync(
-            () => Volatile.Read(ref _acknowledged) >= goal || _running.IsFaulted, () => $"{goal} writes, so far {_acknowledged}");
+            () => Volatile.Read(ref _acknowledged) >= goal || _running.IsFaulted,
+            () => $"{goal} writes, so far {_acknowledged}"
+        );
         if (_running.IsFaulted)
             await _running;
     }
@@ -52,7 +56,10 @@ internal sealed class ClusterLoad : IAsyncDisposable
         await _stop.CancelAsync();
         await _running;
         await _timestamps.EndAsync();
-        var found = long.Parse(Encoding.UTF8.GetString((await _client.Raw.GetAsync(_key))!), CultureInfo.InvariantCulture);
+        var found = long.Parse(
+            Encoding.UTF8.GetString((await _client.Raw.GetAsync(_key))!),
+            CultureInfo.InvariantCulture
+        );
         Assert.True(found >= _acknowledged, $"{_acknowledged} was acknowledged, {found} is there");
     }
 
@@ -67,14 +74,19 @@ internal sealed class ClusterLoad : IAsyncDisposable
 
     private async Task WriteAsync()
     {
-        for (var count = 1L; !_stop.IsCancellationRequested;)
+        for (var count = 1L; !_stop.IsCancellationRequested; )
         {
             try
             {
                 await _client.Raw.PutAsync(_key, Encoding.UTF8.GetBytes(count.ToString(CultureInfo.InvariantCulture)));
                 Volatile.Write(ref _acknowledged, count);
                 Assert.Equal(
-                    count, long.Parse(Encoding.UTF8.GetString((await _client.Raw.GetAsync(_key))!), CultureInfo.InvariantCulture));
+                    count,
+                    long.Parse(
+                        Encoding.UTF8.GetString((await _client.Raw.GetAsync(_key))!),
+                        CultureInfo.InvariantCulture
+                    )
+                );
                 count++;
             }
             catch (TikvException e) when (e is UndeterminedException or DeadlineExceededException)

@@ -17,7 +17,10 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         Assert.Equal((0, "", ""), await RunAsync("raw", "put", "greeting", "hello world"));
         Assert.Equal((0, "hello world\n", ""), await RunAsync("raw", "get", "greeting"));
-        Assert.Equal((0, """{"key":"greeting","value":"hello world"}""" + "\n", ""), await RunAsync("raw", "get", "greeting", "--json"));
+        Assert.Equal(
+            (0, """{"key":"greeting","value":"hello world"}""" + "\n", ""),
+            await RunAsync("raw", "get", "greeting", "--json")
+        );
         Assert.Equal((0, "68656c6c6f20776f726c64\n", ""), await RunAsync("raw", "get", "6772656574696e67", "--hex"));
         Assert.Equal((0, "", ""), await RunAsync("raw", "delete", "greeting"));
         Assert.Equal((3, "", "tkv: no such key: greeting\n"), await RunAsync("raw", "get", "greeting"));
@@ -29,13 +32,20 @@ public class CommandLineTests(SharedPlayground cluster)
         await RunAsync("raw", "put", "compacted", "stays");
         var (exitCode, output, _) = await RunAsync("ctl", "compact", "--json");
         Assert.Equal(0, exitCode);
-        var stores = output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(s => JsonDocument.Parse(s).RootElement).ToList();
+        var stores = output
+            .Split('\n', StringSplitOptions.RemoveEmptyEntries)
+            .Select(s => JsonDocument.Parse(s).RootElement)
+            .ToList();
         Assert.Equal(
             (await JsonAsync("ctl", "store", "list")).Select(s => s.GetProperty("id").GetUInt64()),
-            stores.Select(s => s.GetProperty("store").GetUInt64()));
+            stores.Select(s => s.GetProperty("store").GetUInt64())
+        );
         Assert.All(stores, s => Assert.NotEqual(0ul, s.GetProperty("bytesAfter").GetUInt64()));
         var id = stores[0].GetProperty("store").ToString();
-        Assert.Matches($@"^store {id}: [\d.]+ \w+ before, [\d.]+ \w+ now\n$", (await RunAsync("ctl", "compact", id)).Output);
+        Assert.Matches(
+            $@"^store {id}: [\d.]+ \w+ before, [\d.]+ \w+ now\n$",
+            (await RunAsync("ctl", "compact", id)).Output
+        );
         Assert.Equal(3, (await RunAsync("ctl", "compact", id, "999999")).ExitCode);
         Assert.Equal("stays\n", (await RunAsync("raw", "get", "compacted")).Output);
     }
@@ -45,7 +55,10 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         await RunAsync("raw", "put", @"bin\x00\xFFkey", @"a\x09b\\c");
         Assert.Equal((0, @"a\x09b\\c" + "\n", ""), await RunAsync("raw", "get", @"bin\x00\xFFkey"));
-        Assert.Equal((0, @"bin\x00\xFFkey" + "\t" + @"a\x09b\\c" + "\n", ""), await RunAsync("raw", "scan", "bin", "bio"));
+        Assert.Equal(
+            (0, @"bin\x00\xFFkey" + "\t" + @"a\x09b\\c" + "\n", ""),
+            await RunAsync("raw", "scan", "bin", "bio")
+        );
     }
 
     [Fact]
@@ -60,10 +73,17 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.EndsWith("1 region verified: 1 equal\n", output, StringComparison.Ordinal);
 
         using var json = JsonDocument.Parse((await RunAsync("ctl", "region", "verify", id, "--json")).Output);
-        var hashes = json.RootElement.GetProperty("replicas").EnumerateArray().Select(r => r.GetProperty("hash").GetString()).ToList();
+        var hashes = json
+            .RootElement.GetProperty("replicas")
+            .EnumerateArray()
+            .Select(r => r.GetProperty("hash").GetString())
+            .ToList();
         Assert.Equal([hashes[0], hashes[0], hashes[0]], hashes);
         Assert.Equal((3, "", "tkv: no such region: 999999\n"), await RunAsync("ctl", "region", "verify", "999999"));
-        Assert.Contains("has no replica on store 99", (await RunAsync("ctl", "region", "replace-replica", id, "99")).Error);
+        Assert.Contains(
+            "has no replica on store 99",
+            (await RunAsync("ctl", "region", "replace-replica", id, "99")).Error
+        );
     }
 
     [Fact]
@@ -137,7 +157,10 @@ public class CommandLineTests(SharedPlayground cluster)
         await shell.TypeAsync(lines);
         shell.EndInput();
         Assert.Equal(exitCode, await shell.ExitAsync());
-        Assert.True(exitCode == 1 == shell.Output.Contains("not committed: it was rolled back", StringComparison.Ordinal), shell.Output);
+        Assert.True(
+            exitCode == 1 == shell.Output.Contains("not committed: it was rolled back", StringComparison.Ordinal),
+            shell.Output
+        );
         Assert.Equal(3, (await RunAsync("txn", "get", "forgotten")).ExitCode);
     }
 
@@ -148,7 +171,10 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         await using var reading = new TkvProcess($"txn {command} --endpoint {cluster.Endpoint}");
         await reading.TypeAsync($"{first}\nlock interrupted");
-        await Eventually.TrueAsync(() => reading.Output.Contains("interrupted is absent", StringComparison.Ordinal), () => reading.Output);
+        await Eventually.TrueAsync(
+            () => reading.Output.Contains("interrupted is absent", StringComparison.Ordinal),
+            () => reading.Output
+        );
         Assert.Equal(1, await reading.TerminateAsync());
     }
 
@@ -159,7 +185,11 @@ public class CommandLineTests(SharedPlayground cluster)
         var client = tikv.Transactions;
         var output = new StringWriter();
         await using var session = new TxnSession(
-            client, new Output(output, output, json: false), Encoding.UTF8.GetBytes, Encoding.UTF8.GetString);
+            client,
+            new Output(output, output, json: false),
+            Encoding.UTF8.GetBytes,
+            Encoding.UTF8.GetString
+        );
         foreach (var line in new[] { "put part:a 1", "begin pessimistic", "put part:b 1" })
             await DoAsync(line);
         await Assert.ThrowsAsync<KeyExistsException>(() => DoAsync("insert part:a 2"));
@@ -193,9 +223,14 @@ public class CommandLineTests(SharedPlayground cluster)
             await RunAsync("raw", "put", $"scan:{i}", $"v{i}");
         Assert.Equal("scan:2\tv2\nscan:3\tv3\n", (await RunAsync("raw", "scan", "scan:2", "scan:4")).Output);
         Assert.Equal(
-            "scan:5\nscan:4\n", (await RunAsync("raw", "scan", "scan:", "scan;", "--reverse", "--limit", "2", "--keys-only")).Output);
+            "scan:5\nscan:4\n",
+            (await RunAsync("raw", "scan", "scan:", "scan;", "--reverse", "--limit", "2", "--keys-only")).Output
+        );
         var lines = (await RunAsync("raw", "scan", "scan:", "scan;", "--json")).Output.TrimEnd('\n').Split('\n');
-        Assert.Equal(["v1", "v2", "v3", "v4", "v5"], lines.Select(l => JsonDocument.Parse(l).RootElement.GetProperty("value").GetString()));
+        Assert.Equal(
+            ["v1", "v2", "v3", "v4", "v5"],
+            lines.Select(l => JsonDocument.Parse(l).RootElement.GetProperty("value").GetString())
+        );
         Assert.Equal(0, (await RunAsync("raw", "delete-range", "scan:1", "scan:5")).ExitCode);
         Assert.Equal("scan:5\tv5\n", (await RunAsync("raw", "scan", "scan:", "scan;")).Output);
     }
@@ -205,13 +240,18 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         foreach (var i in Enumerable.Range(1, 4))
             await RunAsync("txn", "put", $"txnscan:{i}", $"v{i}");
-        Assert.Equal("txnscan:1\tv1\ntxnscan:2\tv2\n", (await RunAsync("txn", "scan", "txnscan:", "txnscan;", "--limit", "2")).Output);
+        Assert.Equal(
+            "txnscan:1\tv1\ntxnscan:2\tv2\n",
+            (await RunAsync("txn", "scan", "txnscan:", "txnscan;", "--limit", "2")).Output
+        );
         Assert.Equal(
             "txnscan:4\ntxnscan:3\n",
-            (await RunAsync("txn", "scan", "txnscan:", "txnscan;", "--reverse", "--limit", "2", "--keys-only")).Output);
+            (await RunAsync("txn", "scan", "txnscan:", "txnscan;", "--reverse", "--limit", "2", "--keys-only")).Output
+        );
         Assert.Equal(
             """{"key":"txnscan:1"}""" + "\n",
-            (await RunAsync("txn", "scan", "txnscan:", "txnscan;", "--limit", "1", "--keys-only", "--json")).Output);
+            (await RunAsync("txn", "scan", "txnscan:", "txnscan;", "--limit", "1", "--keys-only", "--json")).Output
+        );
     }
 
     [Theory]
@@ -242,11 +282,15 @@ public class CommandLineTests(SharedPlayground cluster)
     public async Task Compare_and_swap_reports_the_current_value()
     {
         Assert.Equal(0, (await RunAsync("raw", "cas", "lock", "--absent", "--value", "me")).ExitCode);
-        Assert.Equal((3, "", "tkv: not swapped: the value is me\n"), await RunAsync("raw", "cas", "lock", "--absent", "--value", "you"));
+        Assert.Equal(
+            (3, "", "tkv: not swapped: the value is me\n"),
+            await RunAsync("raw", "cas", "lock", "--absent", "--value", "you")
+        );
         Assert.Equal(0, (await RunAsync("raw", "cas", "lock", "--expect", "me", "--value", "you")).ExitCode);
         Assert.Equal(
             """{"swapped":false,"previous":"you"}""" + "\n",
-            (await RunAsync("raw", "cas", "lock", "--expect", "me", "--value", "x", "--json")).Output);
+            (await RunAsync("raw", "cas", "lock", "--expect", "me", "--value", "x", "--json")).Output
+        );
     }
 
     /// <summary>Like TiKV, a write replaces the time to live with its own, or with none.</summary>
@@ -272,7 +316,11 @@ public class CommandLineTests(SharedPlayground cluster)
     [Theory]
     [InlineData("expires:", "expires;")]
     [InlineData("657870697265733a", "657870697265733b", "--hex")]
-    public async Task An_exported_key_is_imported_with_its_time_to_live(string start, string end, params string[] notation)
+    public async Task An_exported_key_is_imported_with_its_time_to_live(
+        string start,
+        string end,
+        params string[] notation
+    )
     {
         await RunAsync("raw", "put", "expires:never", "a");
         await RunAsync("raw", "put", "expires:session", "b", "--ttl", "3600");
@@ -314,7 +362,10 @@ public class CommandLineTests(SharedPlayground cluster)
         await File.WriteAllTextAsync(file, "6865783a61\t0aff\n6865783a62\t\n");
         Assert.Equal(0, (await RunAsync("raw", "import", file, "--hex")).ExitCode);
         Assert.Equal((0, @"\x0A\xFF" + "\n", ""), await RunAsync("raw", "get", "hex:a"));
-        Assert.Equal(await File.ReadAllTextAsync(file), (await RunAsync("raw", "export", "--hex", "6865783a", "6865783b")).Output);
+        Assert.Equal(
+            await File.ReadAllTextAsync(file),
+            (await RunAsync("raw", "export", "--hex", "6865783a", "6865783b")).Output
+        );
     }
 
     [Fact]
@@ -325,7 +376,10 @@ public class CommandLineTests(SharedPlayground cluster)
         await File.WriteAllTextAsync(file, "one\t1\ntwo\t2\nthree\n");
         var (exitCode, _, error) = await RunAsync("raw", "import", file);
         Assert.Equal(1, exitCode);
-        Assert.Equal("tkv: line 3: no tab between key and value\ntkv: the first 2 lines are stored; resume with --from-line 3\n", error);
+        Assert.Equal(
+            "tkv: line 3: no tab between key and value\ntkv: the first 2 lines are stored; resume with --from-line 3\n",
+            error
+        );
         Assert.Equal("2\n", (await RunAsync("raw", "get", "two")).Output);
     }
 
@@ -338,11 +392,22 @@ public class CommandLineTests(SharedPlayground cluster)
 
         async Task<List<string?>> SplitAsync()
         {
-            var (exitCode, output, error) = await RunAsync("ctl", "region", "split", "twice-split", "twice-split", "other-split", "--json");
+            var (exitCode, output, error) = await RunAsync(
+                "ctl",
+                "region",
+                "split",
+                "twice-split",
+                "twice-split",
+                "other-split",
+                "--json"
+            );
             Assert.Equal((0, ""), (exitCode, error));
             return
             [
-                .. output.TrimEnd('\n').Split('\n').Select(line => JsonDocument.Parse(line).RootElement.GetProperty("start").GetString()),
+                .. output
+                    .TrimEnd('\n')
+                    .Split('\n')
+                    .Select(line => JsonDocument.Parse(line).RootElement.GetProperty("start").GetString()),
             ];
         }
     }
@@ -350,15 +415,21 @@ public class CommandLineTests(SharedPlayground cluster)
     [Fact]
     public async Task Regions_are_listed_shown_and_split()
     {
-        var before = (await RunAsync("ctl", "region", "list", "--json")).Output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Length;
+        var before = (await RunAsync("ctl", "region", "list", "--json"))
+            .Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
+            .Length;
         var split = await RunAsync("ctl", "region", "split", "zebra", "--json");
         Assert.Equal((0, ""), (split.ExitCode, split.Error));
         var right = JsonDocument.Parse(split.Output.TrimEnd('\n').Split('\n')[^1]).RootElement;
         Assert.Equal("zebra", right.GetProperty("start").GetString());
         await RunAsync("raw", "put", "zebra", "stripes");
         Assert.Equal("stripes\n", (await RunAsync("raw", "get", "zebra")).Output);
-        Assert.Equal(before + 1, (await RunAsync("ctl", "region", "list", "--json")).Output
-            .Split('\n', StringSplitOptions.RemoveEmptyEntries).Length);
+        Assert.Equal(
+            before + 1,
+            (await RunAsync("ctl", "region", "list", "--json"))
+                .Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
+                .Length
+        );
         var shown = await RunAsync("ctl", "region", "show", right.GetProperty("id").GetUInt64().ToString());
         Assert.Contains("zebra", shown.Output, StringComparison.Ordinal);
         Assert.Equal(3, (await RunAsync("ctl", "region", "show", "999999")).ExitCode);
@@ -369,57 +440,102 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         var region = (await JsonAsync("ctl", "region", "list")).First(r => r.TryGetProperty("leaderStore", out _));
         var id = region.GetProperty("id").ToString();
-        var other = region.GetProperty("peers").EnumerateArray().Select(p => p.GetProperty("store").GetUInt64())
-            .First(store => store != region.GetProperty("leaderStore").GetUInt64()).ToString(CultureInfo.InvariantCulture);
+        var other = region
+            .GetProperty("peers")
+            .EnumerateArray()
+            .Select(p => p.GetProperty("store").GetUInt64())
+            .First(store => store != region.GetProperty("leaderStore").GetUInt64())
+            .ToString(CultureInfo.InvariantCulture);
         // Otherwise PD would move the leader back to balance the stores.
         Assert.Equal(0, (await RunAsync("ctl", "scheduler", "pause", "balance-leader", "600")).ExitCode);
         Assert.Equal(0, (await RunAsync("ctl", "region", "transfer-leader", id, other)).ExitCode);
         await Eventually.TrueAsync(
-            async () => (await JsonAsync("ctl", "region", "show", id))[0].GetProperty("leaderStore").ToString() == other,
-            "the region has another leader");
+            async () =>
+                (await JsonAsync("ctl", "region", "show", id))[0].GetProperty("leaderStore").ToString() == other,
+            "the region has another leader"
+        );
         var done = (await JsonAsync("ctl", "operator", "list", "--region", id))[0];
         Assert.Equal("admin", done.GetProperty("kind").GetString());
         using var http = new HttpClient();
         await Eventually.TrueAsync(
-            async () => (await http.GetStringAsync($"{cluster.Management}/metrics")).Contains("type=\"admin\"", StringComparison.Ordinal),
-            "the metrics count the operator");
+            async () =>
+                (await http.GetStringAsync($"{cluster.Management}/metrics")).Contains(
+                    "type=\"admin\"",
+                    StringComparison.Ordinal
+                ),
+            "the metrics count the operator"
+        );
         Assert.Contains(
-            "balance-leader", (await JsonAsync("ctl", "region", "why", id))[0].GetProperty("findings").EnumerateArray()
-                .Select(f => f.GetProperty("kind").GetString()));
+            "balance-leader",
+            (await JsonAsync("ctl", "region", "why", id))[0]
+                .GetProperty("findings")
+                .EnumerateArray()
+                .Select(f => f.GetProperty("kind").GetString())
+        );
         Assert.Equal(0, (await RunAsync("ctl", "scheduler", "resume", "balance-leader")).ExitCode);
 
-        Assert.Contains("store 999999", (await RunAsync("ctl", "region", "transfer-leader", id, "999999")).Error, StringComparison.Ordinal);
+        Assert.Contains(
+            "store 999999",
+            (await RunAsync("ctl", "region", "transfer-leader", id, "999999")).Error,
+            StringComparison.Ordinal
+        );
         Assert.Equal((3, "", "tkv: no such region: 999999\n"), await RunAsync("ctl", "region", "why", "999999"));
         // Other tests have split regions and changed rules, and PD may still be adding replicas.
-        await Eventually.TrueAsync(async () => (await RunAsync("ctl", "region", "check")).ExitCode == 0, "PD has nothing left to repair");
+        await Eventually.TrueAsync(
+            async () => (await RunAsync("ctl", "region", "check")).ExitCode == 0,
+            "PD has nothing left to repair"
+        );
     }
 
     [Fact]
     public async Task Placement_rule_changes_the_replicas_of_a_key_range()
     {
-        Assert.Equal((0, "", ""), await RunAsync("ctl", "placement", "set", "few", "--start", "place:", "--end", "place;", "--count", "1"));
+        Assert.Equal(
+            (0, "", ""),
+            await RunAsync("ctl", "placement", "set", "few", "--start", "place:", "--end", "place;", "--count", "1")
+        );
         await Eventually.TrueAsync(async () => await ReplicasAsync() == 1, "the range has a region with one replica");
         Assert.Contains(
             "By placement rule few: 1 voter",
-            (await RunAsync("ctl", "region", "why", (await RegionAsync())!.Value.GetProperty("id").ToString())).Output);
+            (await RunAsync("ctl", "region", "why", (await RegionAsync())!.Value.GetProperty("id").ToString())).Output
+        );
         var rules = await JsonAsync("ctl", "placement", "show");
         Assert.Equal(["default", "few"], rules.Select(r => r.GetProperty("id").GetString()));
-        Assert.Equal(("place:", "place;"), (rules[1].GetProperty("start").GetString(), rules[1].GetProperty("end").GetString()));
+        Assert.Equal(
+            ("place:", "place;"),
+            (rules[1].GetProperty("start").GetString(), rules[1].GetProperty("end").GetString())
+        );
         Assert.Equal(1, rules[1].GetProperty("count").GetInt32());
         Assert.Contains("few", (await RunAsync("ctl", "placement", "show")).Output);
         using var http = new HttpClient();
         using var page = JsonDocument.Parse(
-            await http.GetStringAsync(new Uri($"http://{cluster.Endpoint.Split(',')[0]}/pd/api/v1/config/rules")));
-        Assert.Equal(["default", "few"], page.RootElement.EnumerateArray().Select(r => r.GetProperty("id").GetString()));
+            await http.GetStringAsync(new Uri($"http://{cluster.Endpoint.Split(',')[0]}/pd/api/v1/config/rules"))
+        );
+        Assert.Equal(
+            ["default", "few"],
+            page.RootElement.EnumerateArray().Select(r => r.GetProperty("id").GetString())
+        );
         // The regions of this cluster begin at encoded keys, so 61 can't be the start of a rule.
         using var plain = new StringContent(
-            """{"group_id":"pd","id":"plain","start_key":"61","role":"voter","count":3}""", Encoding.UTF8, "application/json");
+            """{"group_id":"pd","id":"plain","start_key":"61","role":"voter","count":3}""",
+            Encoding.UTF8,
+            "application/json"
+        );
         using var refusal = await http.PostAsync(new Uri($"http://{cluster.Endpoint}/pd/api/v1/config/rule"), plain);
         Assert.Contains("key 61 must be encoded", await refusal.Content.ReadAsStringAsync());
         Assert.Equal((0, "", ""), await RunAsync("ctl", "placement", "remove", "few"));
         await Eventually.TrueAsync(async () => await ReplicasAsync() == 3, "the range has three replicas again");
 
-        var (exitCode, _, error) = await RunAsync("ctl", "placement", "set", "fast", "--in", "disk=ssd,nvme", "--not-exists", "slow");
+        var (exitCode, _, error) = await RunAsync(
+            "ctl",
+            "placement",
+            "set",
+            "fast",
+            "--in",
+            "disk=ssd,nvme",
+            "--not-exists",
+            "slow"
+        );
         Assert.Equal(1, exitCode);
         Assert.Contains("3 voters on stores with disk=ssd|nvme and no label slow, but there is no such store", error);
         Assert.Equal(2, (await RunAsync("ctl", "placement", "set", "fast", "--in", "disk")).ExitCode);
@@ -428,7 +544,9 @@ public class CommandLineTests(SharedPlayground cluster)
 
         async Task<JsonElement?> RegionAsync()
         {
-            var found = (await JsonAsync("ctl", "region", "list")).Where(r => r.GetProperty("start").GetString() == "place:").ToList();
+            var found = (await JsonAsync("ctl", "region", "list"))
+                .Where(r => r.GetProperty("start").GetString() == "place:")
+                .ToList();
             return found.Count == 1 ? found[0] : null;
         }
 
@@ -438,24 +556,45 @@ public class CommandLineTests(SharedPlayground cluster)
     [Fact]
     public async Task Region_merges_into_its_neighbour_and_its_keys_stay()
     {
-        var split = (await JsonAsync("ctl", "region", "split", "merged-away")).Select(r => r.GetProperty("id").ToString()).ToList();
+        var split = (await JsonAsync("ctl", "region", "split", "merged-away"))
+            .Select(r => r.GetProperty("id").ToString())
+            .ToList();
         Assert.Equal(0, (await RunAsync("raw", "put", "merged-away", "still there")).ExitCode);
         // PD refuses until the leader of the new region has reported.
         await Eventually.TrueAsync(
-            async () => (await RunAsync("ctl", "region", "merge", split[^1], split[^2])).ExitCode == 0, "PD begins the merge");
-        await Eventually.TrueAsync(async () => (await RunAsync("ctl", "region", "show", split[^1])).ExitCode == 3, "the region is gone");
+            async () => (await RunAsync("ctl", "region", "merge", split[^1], split[^2])).ExitCode == 0,
+            "PD begins the merge"
+        );
+        await Eventually.TrueAsync(
+            async () => (await RunAsync("ctl", "region", "show", split[^1])).ExitCode == 3,
+            "the region is gone"
+        );
         Assert.Equal("still there\n", (await RunAsync("raw", "get", "merged-away")).Output);
-        Assert.Contains("no such region", (await RunAsync("ctl", "region", "show", split[^1])).Error, StringComparison.Ordinal);
+        Assert.Contains(
+            "no such region",
+            (await RunAsync("ctl", "region", "show", split[^1])).Error,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
     public async Task Setting_of_PD_changes_at_once_and_an_invalid_one_is_refused()
     {
         Assert.Equal(0, (await RunAsync("ctl", "config", "set", "region-schedule-limit", "7")).ExitCode);
-        Assert.Equal("7", (await JsonAsync("ctl", "config", "show"))[0].GetProperty("region-schedule-limit").GetString());
+        Assert.Equal(
+            "7",
+            (await JsonAsync("ctl", "config", "show"))[0].GetProperty("region-schedule-limit").GetString()
+        );
         Assert.Equal(0, (await RunAsync("ctl", "config", "set", "region-schedule-limit")).ExitCode);
-        Assert.NotEqual("7", (await JsonAsync("ctl", "config", "show"))[0].GetProperty("region-schedule-limit").GetString());
-        Assert.Contains("region-schedule-limit", (await RunAsync("ctl", "config", "set", "nonsense", "7")).Error, StringComparison.Ordinal);
+        Assert.NotEqual(
+            "7",
+            (await JsonAsync("ctl", "config", "show"))[0].GetProperty("region-schedule-limit").GetString()
+        );
+        Assert.Contains(
+            "region-schedule-limit",
+            (await RunAsync("ctl", "config", "set", "nonsense", "7")).Error,
+            StringComparison.Ordinal
+        );
         Assert.Equal(1, (await RunAsync("ctl", "config", "set", "region-schedule-limit", "many")).ExitCode);
     }
 
@@ -464,14 +603,21 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         var (exitCode, output, error) = await RunAsync([.. command, "--json"]);
         Assert.Equal((0, ""), (exitCode, error));
-        return [.. output.Split('\n', StringSplitOptions.RemoveEmptyEntries).Select(line => JsonDocument.Parse(line).RootElement)];
+        return
+        [
+            .. output
+                .Split('\n', StringSplitOptions.RemoveEmptyEntries)
+                .Select(line => JsonDocument.Parse(line).RootElement),
+        ];
     }
 
     [Fact]
     public async Task Stores_are_listed_and_shown_and_cannot_be_removed_below_the_number_of_replicas()
     {
-        var listed = (await RunAsync("ctl", "store", "list", "--json")).Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
-            .Select(line => JsonDocument.Parse(line).RootElement).ToList();
+        var listed = (await RunAsync("ctl", "store", "list", "--json"))
+            .Output.Split('\n', StringSplitOptions.RemoveEmptyEntries)
+            .Select(line => JsonDocument.Parse(line).RootElement)
+            .ToList();
         Assert.Equal(["up", "up", "up"], listed.Select(s => s.GetProperty("state").GetString()));
         var last = listed[^1];
         var id = last.GetProperty("id").GetUInt64().ToString();
@@ -491,7 +637,10 @@ public class CommandLineTests(SharedPlayground cluster)
         var impossible = await RunAsync("ctl", "store", "remove", id);
         Assert.Equal(1, impossible.ExitCode);
         Assert.Contains(
-            "3 replicas need as many stores, and only 2 would be left. Add one first", impossible.Error, StringComparison.Ordinal);
+            "3 replicas need as many stores, and only 2 would be left. Add one first",
+            impossible.Error,
+            StringComparison.Ordinal
+        );
         Assert.Equal(0, (await RunAsync("ctl", "store", "cancel-remove", id)).ExitCode);
         var shown = (await RunAsync("ctl", "store", "show", id)).Output;
         Assert.Contains("up", shown, StringComparison.Ordinal);
@@ -517,7 +666,8 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Equal(("2", "0.5", "40", """{"rack":"r1","zone":"eu-1"}"""), await ShownAsync());
         Assert.Contains(
             "weights   2 for leaders, 0.5 for regions\nlimit     40 new replicas a minute\n",
-            (await RunAsync("ctl", "store", "show", id)).Output);
+            (await RunAsync("ctl", "store", "show", id)).Output
+        );
 
         await SucceedsAsync("ctl", "store", "weight", id, "1", "1");
         await SucceedsAsync("ctl", "store", "limit", id, "");
@@ -544,7 +694,9 @@ public class CommandLineTests(SharedPlayground cluster)
         await SucceedsAsync("ctl", "scheduler", "remove", "evict-leader", "--store", store);
 
         await SucceedsAsync("ctl", "scheduler", "add", "scatter-range", "--start", "spread:", "--end", "spread;");
-        var range = (await JsonAsync("ctl", "scheduler", "list")).Single(s => s.GetProperty("name").GetString() == "scatter-range");
+        var range = (await JsonAsync("ctl", "scheduler", "list")).Single(s =>
+            s.GetProperty("name").GetString() == "scatter-range"
+        );
         var (start, end) = (range.GetProperty("start").GetString()!, range.GetProperty("end").GetString()!);
         Assert.Equal(("spread:", "spread;"), (start, end));
         Assert.Contains("scatter-range from spread: to spread;", (await RunAsync("ctl", "scheduler", "list")).Output);
@@ -553,7 +705,16 @@ public class CommandLineTests(SharedPlayground cluster)
         await FailsAsync(1, "there is no scheduler nonsense: use ", "ctl", "scheduler", "add", "nonsense");
         await FailsAsync(1, "evict-leader needs a store", "ctl", "scheduler", "add", "evict-leader");
         await FailsAsync(1, "there is no store 999999", "ctl", "scheduler", "add", "evict-leader", "--store", "999999");
-        await FailsAsync(1, "evict-leader was not added", "ctl", "scheduler", "remove", "evict-leader", "--store", store);
+        await FailsAsync(
+            1,
+            "evict-leader was not added",
+            "ctl",
+            "scheduler",
+            "remove",
+            "evict-leader",
+            "--store",
+            store
+        );
         Assert.Equal(before, await NamesAsync());
 
         async Task<List<string?>> NamesAsync() =>
@@ -566,9 +727,12 @@ public class CommandLineTests(SharedPlayground cluster)
         var id = (await JsonAsync("ctl", "region", "split", "operated"))[^1].GetProperty("id").ToString();
         var stores = await StoreIdsAsync();
         await Eventually.TrueAsync(
-            async () => (await RunAsync("ctl", "region", "scatter", id)).ExitCode == 0, "PD scatters the new region");
+            async () => (await RunAsync("ctl", "region", "scatter", id)).ExitCode == 0,
+            "PD scatters the new region"
+        );
         Assert.Contains(await JsonAsync("ctl", "operator", "list", "--region", id), o =>
-            o.GetProperty("reason").GetString() == "regions are scattered");
+            o.GetProperty("reason").GetString() == "regions are scattered"
+        );
         var begun = (await JsonAsync("ctl", "operator", "add", "scatter-region", id)).Single();
         Assert.Equal((id, 3), (begun.GetProperty("region").ToString(), begun.GetProperty("stores").GetArrayLength()));
 
@@ -582,21 +746,65 @@ public class CommandLineTests(SharedPlayground cluster)
                 await adding;
                 return cancelled.Output.Contains("\"status\":\"cancel\"", StringComparison.Ordinal);
             },
-            "an operator is cancelled");
-        Assert.Contains("an administrator has cancelled it", (await RunAsync("ctl", "operator", "list", "--region", id)).Output);
+            "an operator is cancelled"
+        );
+        Assert.Contains(
+            "an administrator has cancelled it",
+            (await RunAsync("ctl", "operator", "list", "--region", id)).Output
+        );
 
         await FailsAsync(1, "region 999999 not found", "ctl", "region", "scatter", "999999");
-        await FailsAsync(1, "region 999999 not found", "ctl", "operator", "add", "transfer-leader", "999999", stores[0]);
         await FailsAsync(
-            1, $"already has a peer on store {stores[1]}", "ctl", "operator", "add", "transfer-peer", id, stores[0], stores[1]);
-        await FailsAsync(1, "store 999999 is not up", "ctl", "operator", "add", "transfer-peer", id, stores[0], "999999");
-        await FailsAsync(1, "region 999999, which doesn't exist", "ctl", "operator", "add", "merge-region", id, "999999");
+            1,
+            "region 999999 not found",
+            "ctl",
+            "operator",
+            "add",
+            "transfer-leader",
+            "999999",
+            stores[0]
+        );
+        await FailsAsync(
+            1,
+            $"already has a peer on store {stores[1]}",
+            "ctl",
+            "operator",
+            "add",
+            "transfer-peer",
+            id,
+            stores[0],
+            stores[1]
+        );
+        await FailsAsync(
+            1,
+            "store 999999 is not up",
+            "ctl",
+            "operator",
+            "add",
+            "transfer-peer",
+            id,
+            stores[0],
+            "999999"
+        );
+        await FailsAsync(
+            1,
+            "region 999999, which doesn't exist",
+            "ctl",
+            "operator",
+            "add",
+            "merge-region",
+            id,
+            "999999"
+        );
         await FailsAsync(1, "region 999999 has no running operator", "ctl", "operator", "cancel", "999999");
     }
 
     [Fact]
     public async Task Playground_uses_a_setting_from_its_command_line() =>
-        Assert.Equal("63", (await JsonAsync("ctl", "config", "show"))[0].GetProperty("replica-schedule-limit").GetString());
+        Assert.Equal(
+            "63",
+            (await JsonAsync("ctl", "config", "show"))[0].GetProperty("replica-schedule-limit").GetString()
+        );
 
     private async Task<List<string>> StoreIdsAsync()
     {
@@ -622,7 +830,21 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         var file = Path.GetTempFileName();
         var (exitCode, output, _) = await RunAsync(
-            "bench", "ycsb", workload, "--rate", "200", "--seconds", "1", "--warmup", "0", "--keys", "200", "--histogram", file, "--json");
+            "bench",
+            "ycsb",
+            workload,
+            "--rate",
+            "200",
+            "--seconds",
+            "1",
+            "--warmup",
+            "0",
+            "--keys",
+            "200",
+            "--histogram",
+            file,
+            "--json"
+        );
         var histogram = await File.ReadAllTextAsync(file);
         File.Delete(file);
 
@@ -630,22 +852,45 @@ public class CommandLineTests(SharedPlayground cluster)
         var report = JsonDocument.Parse(output).RootElement;
         var counts = report.GetProperty("kinds").EnumerateObject().ToList();
         Assert.Equal(kinds, counts.Select(k => k.Name));
-        Assert.Equal(200 - report.GetProperty("unsent").GetInt64(), counts.Sum(k => k.Value.GetProperty("operations").GetInt64()));
+        Assert.Equal(
+            200 - report.GetProperty("unsent").GetInt64(),
+            counts.Sum(k => k.Value.GetProperty("operations").GetInt64())
+        );
         Assert.Contains("Percentile", histogram, StringComparison.Ordinal);
     }
 
     [Fact]
     public async Task A_short_benchmark_reports_throughput_syncs_and_acknowledged_writes()
     {
-        var (exitCode, output, _) =
-            await RunAsync("bench", "put", "--clients", "16", "--seconds", "1", "--warmup", "0", "--keys", "1000", "--json");
+        var (exitCode, output, _) = await RunAsync(
+            "bench",
+            "put",
+            "--clients",
+            "16",
+            "--seconds",
+            "1",
+            "--warmup",
+            "0",
+            "--keys",
+            "1000",
+            "--json"
+        );
         Assert.Equal(0, exitCode);
         var report = JsonDocument.Parse(output).RootElement;
         var servers = report.GetProperty("servers");
         Assert.InRange(report.GetProperty("operations").GetInt64(), 1, long.MaxValue);
-        Assert.InRange(servers.GetProperty("acknowledgedWrites").GetInt64(), report.GetProperty("operations").GetInt64(), long.MaxValue);
+        Assert.InRange(
+            servers.GetProperty("acknowledgedWrites").GetInt64(),
+            report.GetProperty("operations").GetInt64(),
+            long.MaxValue
+        );
         Assert.InRange(servers.GetProperty("journalSyncs").GetInt64(), 1, long.MaxValue);
-        Assert.Equal(0, (await RunAsync("bench", "get", "--clients", "4", "--seconds", "1", "--warmup", "0", "--keys", "1000")).ExitCode);
+        Assert.Equal(
+            0,
+            (
+                await RunAsync("bench", "get", "--clients", "4", "--seconds", "1", "--warmup", "0", "--keys", "1000")
+            ).ExitCode
+        );
     }
 
     [Theory]
@@ -653,11 +898,27 @@ public class CommandLineTests(SharedPlayground cluster)
     [InlineData("--increment", "--pessimistic")]
     public async Task Concurrent_increments_of_one_key_are_not_lost(params string[] mode)
     {
-        var (exitCode, output, _) =
-            await RunAsync(["bench", "txn", "--clients", "16", "--seconds", "1", "--warmup", "0", "--keys", "1", "--json", .. mode]);
+        var (exitCode, output, _) = await RunAsync([
+            "bench",
+            "txn",
+            "--clients",
+            "16",
+            "--seconds",
+            "1",
+            "--warmup",
+            "0",
+            "--keys",
+            "1",
+            "--json",
+            .. mode,
+        ]);
         Assert.Equal(0, exitCode);
         var increments = JsonDocument.Parse(output).RootElement.GetProperty("increments");
-        Assert.InRange(increments.GetProperty("acknowledged").GetInt64(), 1, increments.GetProperty("found").GetInt64());
+        Assert.InRange(
+            increments.GetProperty("acknowledged").GetInt64(),
+            1,
+            increments.GetProperty("found").GetInt64()
+        );
     }
 
     [Theory]
@@ -665,8 +926,18 @@ public class CommandLineTests(SharedPlayground cluster)
     [InlineData("get", "--snapshot")]
     public async Task Transactional_benchmarks_end_without_errors(params string[] load)
     {
-        var (exitCode, output, _) = await RunAsync(
-            ["bench", .. load, "--clients", "2", "--seconds", "1", "--warmup", "0", "--keys", "1000"]);
+        var (exitCode, output, _) = await RunAsync([
+            "bench",
+            .. load,
+            "--clients",
+            "2",
+            "--seconds",
+            "1",
+            "--warmup",
+            "0",
+            "--keys",
+            "1000",
+        ]);
         Assert.Equal(0, exitCode);
         Assert.Contains("errors       none", output, StringComparison.Ordinal);
     }
@@ -674,7 +945,18 @@ public class CommandLineTests(SharedPlayground cluster)
     [Fact]
     public async Task Scan_benchmark_reports_the_scanned_keys()
     {
-        var (exitCode, output, _) = await RunAsync("bench", "scan", "--clients", "2", "--seconds", "1", "--warmup", "0", "--keys", "3000");
+        var (exitCode, output, _) = await RunAsync(
+            "bench",
+            "scan",
+            "--clients",
+            "2",
+            "--seconds",
+            "1",
+            "--warmup",
+            "0",
+            "--keys",
+            "3000"
+        );
         Assert.Equal(0, exitCode);
         Assert.Contains("errors       none", output, StringComparison.Ordinal);
         Assert.Contains(": one core does ", output, StringComparison.Ordinal);
@@ -690,15 +972,32 @@ public class CommandLineTests(SharedPlayground cluster)
             Assert.Equal(0, exitCode);
             var taken = JsonDocument.Parse(output).RootElement;
             var timestamp = taken.GetProperty("timestamp").GetUInt64();
-            Assert.Equal(timestamp, ((ulong)taken.GetProperty("physicalMs").GetInt64() << 18) + taken.GetProperty("logical").GetUInt64());
+            Assert.Equal(
+                timestamp,
+                ((ulong)taken.GetProperty("physicalMs").GetInt64() << 18) + taken.GetProperty("logical").GetUInt64()
+            );
             Assert.True(timestamp > last);
             last = timestamp;
         }
 
         Assert.Equal(
-            (0, "timestamp  450000000000000000\ntime       2024-05-25 05:09:29.531Z (1716613769531 ms), logical 65536\n", ""),
-            await RunAsync("ctl", "tso", "450000000000000000"));
-        var (benchExit, report, _) = await RunAsync("bench", "tso", "--clients", "8", "--seconds", "1", "--warmup", "0");
+            (
+                0,
+                "timestamp  450000000000000000\ntime       2024-05-25 05:09:29.531Z (1716613769531 ms), logical 65536\n",
+                ""
+            ),
+            await RunAsync("ctl", "tso", "450000000000000000")
+        );
+        var (benchExit, report, _) = await RunAsync(
+            "bench",
+            "tso",
+            "--clients",
+            "8",
+            "--seconds",
+            "1",
+            "--warmup",
+            "0"
+        );
         Assert.Equal(0, benchExit);
         Assert.StartsWith("tso: 8 clients, 1 s after 0 s of warm-up\n", report, StringComparison.Ordinal);
         Assert.Contains("errors       none", report, StringComparison.Ordinal);
@@ -724,7 +1023,11 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.Equal((0, ""), (exitCode, error));
         // PD's own garbage collection may advance the GC safe point to the transactions' safe point at any time.
         Assert.Matches($@"GC safe point +({timestamp - 2}|{timestamp})  20\d\d-", output);
-        Assert.Contains("old versions are kept for 10 min; PD moves the safe points every 10 min", output, StringComparison.Ordinal);
+        Assert.Contains(
+            "old versions are kept for 10 min; PD moves the safe points every 10 min",
+            output,
+            StringComparison.Ordinal
+        );
         Assert.Matches("held back by +backup\n", output);
         Assert.Matches($@"transactions' safe point +{timestamp}  20\d\d-", output);
         Assert.Matches($@"backup +{timestamp} +20\d\d-\S+ \S+ +(00:5\d:\d\d|01:00:00)", output);
@@ -753,24 +1056,36 @@ public class CommandLineTests(SharedPlayground cluster)
         var (exitCode, output, error) = await RunAsync("ctl", "lock", "--limit", "1000");
         Assert.Equal((0, ""), (exitCode, error));
         Assert.Matches($@"lock:b +pessimistic +{transaction.StartTimestamp} +\d+\.\d s +\d+\.\d s +lock:a", output);
-        var held = (await RunAsync("ctl", "lock", "--limit", "1000", "--json")).Output.TrimEnd('\n').Split('\n')
-            .Select(l => JsonDocument.Parse(l).RootElement).Single(l => l.GetProperty("key").GetString() == "lock:b");
+        var held = (await RunAsync("ctl", "lock", "--limit", "1000", "--json"))
+            .Output.TrimEnd('\n')
+            .Split('\n')
+            .Select(l => JsonDocument.Parse(l).RootElement)
+            .Single(l => l.GetProperty("key").GetString() == "lock:b");
         Assert.Equal(
             (transaction.StartTimestamp, "lock:a", "pessimistic"),
-            (held.GetProperty("transaction").GetUInt64(), held.GetProperty("primary").GetString(), held.GetProperty("kind").GetString()));
+            (
+                held.GetProperty("transaction").GetUInt64(),
+                held.GetProperty("primary").GetString(),
+                held.GetProperty("kind").GetString()
+            )
+        );
         Assert.InRange(held.GetProperty("ttlMs").GetInt64(), 1, 60_000);
     }
 
     [Fact]
     public async Task Versions_of_a_key_are_shown_and_found_by_their_transaction()
     {
-        Assert.Equal((3, "", "tkv: no lock and no versions of key versioned\n"), await RunAsync("ctl", "mvcc", "get", "versioned"));
+        Assert.Equal(
+            (3, "", "tkv: no lock and no versions of key versioned\n"),
+            await RunAsync("ctl", "mvcc", "get", "versioned")
+        );
         foreach (var value in new[] { "first", "second" })
             Assert.Equal(0, (await RunAsync("txn", "put", "versioned", value)).ExitCode);
         var shown = await RunAsync("ctl", "mvcc", "get", "versioned");
         Assert.Matches(
             @"(?s)^ *key +record +start +commit +value *\n.*versioned +Put +\d+ +\d+ +second *\n.*versioned +Put +\d+ +\d+ +first *\n$",
-            shown.Output);
+            shown.Output
+        );
 
         var json = JsonDocument.Parse((await RunAsync("ctl", "mvcc", "get", "versioned", "--json")).Output).RootElement;
         var start = json.GetProperty("writes")[0].GetProperty("start").GetUInt64();
@@ -792,14 +1107,22 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         Assert.Equal(
             (0, """{"id":0,"name":"DEFAULT","keys":["raw","transactional"],"state":"enabled"}""" + "\n", ""),
-            await RunAsync("ctl", "keyspace", "list", "--json"));
+            await RunAsync("ctl", "keyspace", "list", "--json")
+        );
         var (exitCode, output, error) = await RunAsync("ctl", "keyspace", "create", "shop");
         Assert.Equal((0, ""), (exitCode, error));
-        Assert.Matches(@"^ *id +keyspace +keys +state +created *\n *1 +shop +raw, transactional +enabled +20\d\d-\S+ \S+Z", output);
+        Assert.Matches(
+            @"^ *id +keyspace +keys +state +created *\n *1 +shop +raw, transactional +enabled +20\d\d-\S+ \S+Z",
+            output
+        );
         var again = await RunAsync("ctl", "keyspace", "create", "shop");
         Assert.Equal((1, ""), (again.ExitCode, again.Output));
         Assert.EndsWith("keyspace shop exists already, with id 1\n", again.Error, StringComparison.Ordinal);
-        Assert.Contains("letters", (await RunAsync("ctl", "keyspace", "create", "a b")).Error, StringComparison.Ordinal);
+        Assert.Contains(
+            "letters",
+            (await RunAsync("ctl", "keyspace", "create", "a b")).Error,
+            StringComparison.Ordinal
+        );
         foreach (var kind in new[] { "raw", "txn" })
         {
             Assert.Equal(0, (await RunAsync(kind, "put", "only-in-shop", kind, "--keyspace", "shop")).ExitCode);
@@ -807,10 +1130,25 @@ public class CommandLineTests(SharedPlayground cluster)
             Assert.Equal(3, (await RunAsync(kind, "get", "only-in-shop")).ExitCode);
         }
 
-        Assert.Contains("keyspace absent cannot be opened", (await RunAsync("raw", "get", "k", "--keyspace", "absent")).Error);
-        Assert.Contains("disabled", (await RunAsync("ctl", "keyspace", "disable", "shop")).Output, StringComparison.Ordinal);
-        Assert.Contains("disabled", (await RunAsync("ctl", "keyspace", "show", "shop")).Output, StringComparison.Ordinal);
-        Assert.Contains("enabled", (await RunAsync("ctl", "keyspace", "enable", "shop")).Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "keyspace absent cannot be opened",
+            (await RunAsync("raw", "get", "k", "--keyspace", "absent")).Error
+        );
+        Assert.Contains(
+            "disabled",
+            (await RunAsync("ctl", "keyspace", "disable", "shop")).Output,
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "disabled",
+            (await RunAsync("ctl", "keyspace", "show", "shop")).Output,
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "enabled",
+            (await RunAsync("ctl", "keyspace", "enable", "shop")).Output,
+            StringComparison.Ordinal
+        );
         Assert.Equal((3, "", "tkv: no such keyspace: absent\n"), await RunAsync("ctl", "keyspace", "show", "absent"));
         Assert.Equal(1, (await RunAsync("ctl", "keyspace", "disable", "DEFAULT")).ExitCode);
         var table = (await RunAsync("ctl", "keyspace", "list")).Output;
@@ -856,7 +1194,9 @@ public class CommandLineTests(SharedPlayground cluster)
     [InlineData("--set nonsense: it must be of the form key=value", "playground", "--ephemeral", "--set", "nonsense")]
     public async Task Invalid_arguments_are_named_with_exit_status_2(string expected, params string[] arguments)
     {
-        var (exitCode, output, error) = await RunAsync([.. arguments.Select(a => a == "{9000}" ? new string('k', 9000) : a)]);
+        var (exitCode, output, error) = await RunAsync([
+            .. arguments.Select(a => a == "{9000}" ? new string('k', 9000) : a),
+        ]);
         Assert.Equal(2, exitCode);
         Assert.Equal("", output);
         Assert.Contains(expected.Replace("raw frobnicate", "frobnicate"), error, StringComparison.Ordinal);
@@ -873,7 +1213,13 @@ public class CommandLineTests(SharedPlayground cluster)
         var file = directory.File("node.conf");
         await File.WriteAllTextAsync(file, setting);
         var offset = $"{PlaygroundProcess.FreePortOffset()}";
-        foreach (var node in (string[][])[["playground", "--ephemeral"], ["server", "--data", directory.File("data")]])
+        foreach (
+            var node in (string[][])
+                [
+                    ["playground", "--ephemeral"],
+                    ["server", "--data", directory.File("data")],
+                ]
+        )
         {
             var (exitCode, _, error) = await RunAsync([.. node, "--config", file, "--port-offset", offset]);
             Assert.Equal(2, exitCode);
@@ -886,9 +1232,19 @@ public class CommandLineTests(SharedPlayground cluster)
     public async Task Server_does_not_start_with_a_malformed_host_name()
     {
         using var directory = new TemporaryDirectory();
-        var (exitCode, _, error) = await RunAsync("server", "--host", "localhost:2551", "--data", directory.File("data"));
+        var (exitCode, _, error) = await RunAsync(
+            "server",
+            "--host",
+            "localhost:2551",
+            "--data",
+            directory.File("data")
+        );
         Assert.Equal(2, exitCode);
-        Assert.Contains("\"localhost:2551\" is neither an IP address nor a valid name", error, StringComparison.Ordinal);
+        Assert.Contains(
+            "\"localhost:2551\" is neither an IP address nor a valid name",
+            error,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -897,8 +1253,13 @@ public class CommandLineTests(SharedPlayground cluster)
         using var directory = new TemporaryDirectory();
         await using var server = new TkvProcess($"server --host nowhere.invalid --data \"{directory.File("data")}\"");
         await Eventually.TrueAsync(
-            () => server.Output.Contains("waiting: this node's name nowhere.invalid does not resolve yet", StringComparison.Ordinal),
-            () => server.Output);
+            () =>
+                server.Output.Contains(
+                    "waiting: this node's name nowhere.invalid does not resolve yet",
+                    StringComparison.Ordinal
+                ),
+            () => server.Output
+        );
         Assert.Equal(0, await server.TerminateAsync());
     }
 
@@ -907,10 +1268,20 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         using var directory = new TemporaryDirectory();
         var (exitCode, _, error) = await RunAsync(
-            "server", "--data", directory.File("data"), "--port", "2551", "--seed", "127.1:2551,10.0.0.2:2551");
+            "server",
+            "--data",
+            directory.File("data"),
+            "--port",
+            "2551",
+            "--seed",
+            "127.1:2551,10.0.0.2:2551"
+        );
         Assert.Equal(2, exitCode);
-        Assert.Contains("--seed 127.1:2551 is this node, which calls itself 127.0.0.1:2551: start it with --host 127.1",
-            error, StringComparison.Ordinal);
+        Assert.Contains(
+            "--seed 127.1:2551 is this node, which calls itself 127.0.0.1:2551: start it with --host 127.1",
+            error,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -918,7 +1289,9 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         var io = (new StringWriter(), new StringWriter());
         var exitCode = await Tkv.RunAsync(
-            ["raw", "get", "k", "--endpoint", "127.0.0.1:1"], new InvocationConfiguration { Output = io.Item1, Error = io.Item2 });
+            ["raw", "get", "k", "--endpoint", "127.0.0.1:1"],
+            new InvocationConfiguration { Output = io.Item1, Error = io.Item2 }
+        );
         Assert.Equal(1, exitCode);
         Assert.Contains("127.0.0.1:1", io.Item2.ToString(), StringComparison.Ordinal);
     }
@@ -964,9 +1337,10 @@ public class CommandLineTests(SharedPlayground cluster)
 
     private async Task<(int ExitCode, string Output, string Error)> RunAsync(params string[] arguments)
     {
-        string[] all = arguments is ["raw" or "txn" or "ctl" or "bench", ..] && !arguments.Contains("--help")
-            ? [.. arguments, "--endpoint", cluster.Endpoint]
-            : arguments;
+        string[] all =
+            arguments is ["raw" or "txn" or "ctl" or "bench", ..] && !arguments.Contains("--help")
+                ? [.. arguments, "--endpoint", cluster.Endpoint]
+                : arguments;
         var (output, error) = (new StringWriter(), new StringWriter());
         var exitCode = await Tkv.RunAsync(all, new InvocationConfiguration { Output = output, Error = error });
         return (exitCode, output.ToString(), error.ToString());

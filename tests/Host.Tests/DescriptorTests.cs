@@ -12,7 +12,8 @@ namespace TiKvActors.Host.Tests;
 public sealed class DescriptorTests(ITestOutputHelper print)
 {
     /// <summary>With these, a few writes make both engines open new files.</summary>
-    private const string SmallBuffers = "--set tikv.storage.data.write-buffer-size=256KiB --set tikv.storage.raft.write-buffer-size=256KiB";
+    private const string SmallBuffers =
+        "--set tikv.storage.data.write-buffer-size=256KiB --set tikv.storage.raft.write-buffer-size=256KiB";
 
     private const string LowLimit = "prlimit --nofile=1024";
 
@@ -25,13 +26,24 @@ public sealed class DescriptorTests(ITestOutputHelper print)
         await server.StartAsync(SmallBuffers, within: LowLimit);
         await using var client = await server.ConnectAsync();
         await WriteAsync(client);
-        foreach (var port in new[] { server.StorePort, server.PdPort, server.StatusPort, server.ManagementPort, server.NodePort })
+        foreach (
+            var port in new[]
+            {
+                server.StorePort,
+                server.PdPort,
+                server.StatusPort,
+                server.ManagementPort,
+                server.NodePort,
+            }
+        )
         {
             using (await Flood.OpenAsync(port))
                 await WriteAsync(client);
             await Eventually.TrueAsync(
-                async () => await server.GetAsync("/ready") is (HttpStatusCode.OK, var text) && !text.Contains("descriptors"),
-                $"the node is ready after the connections to port {port} are closed");
+                async () =>
+                    await server.GetAsync("/ready") is (HttpStatusCode.OK, var text) && !text.Contains("descriptors"),
+                $"the node is ready after the connections to port {port} are closed"
+            );
         }
 
         using (await Flood.OpenAsync(server.StorePort))
@@ -53,7 +65,9 @@ public sealed class DescriptorTests(ITestOutputHelper print)
     {
         await using var server = new SingleServer(print);
         await server.StartAsync(SmallBuffers, within: LowLimit);
-        await using (var client = await server.ConnectAsync(new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(3) }))
+        await using (
+            var client = await server.ConnectAsync(new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(3) })
+        )
         {
             await client.Raw.PutAsync("kept"u8.ToArray(), _value);
             Assert.Equal(HttpStatusCode.OK, (await server.GetAsync("/ready")).Status);
@@ -65,7 +79,8 @@ public sealed class DescriptorTests(ITestOutputHelper print)
         await SetLimitAsync(server.Process, 1024);
         await Eventually.TrueAsync(
             async () => server.Process.HasExited || (await server.GetAsync("/ready")).Status == HttpStatusCode.OK,
-            "the node recovers or ends");
+            "the node recovers or ends"
+        );
         Assert.Matches("(?i)too many open files|ran out of file descriptors", server.Process.Output);
         Assert.DoesNotContain("is in use", server.Process.Output);
         if (server.Process.HasExited)

@@ -12,7 +12,8 @@ namespace TiKvActors.Host.Tests;
 public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
 {
     /// <summary>PD accepts that a store is destroyed after 3 s of silence, instead of 20 s.</summary>
-    private const string Impatient = "--set tikv.pd.store-disconnect-time=3s --set tikv.store.pd-heartbeat-interval=500ms";
+    private const string Impatient =
+        "--set tikv.pd.store-disconnect-time=3s --set tikv.store.pd-heartbeat-interval=500ms";
 
     private readonly TemporaryDirectory _root = new();
 
@@ -36,7 +37,10 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await cluster.Launch(0).ReadyAsync();
         Assert.Equal("acknowledged", await cluster.RunAsync("raw", "get", "key"));
         await SucceedsAsync(cluster, "ctl", "store", "remove", $"{stores[2]}", "--force");
-        await cluster.LaunchMemberAsync(3, $"1@{cluster.AddressOf(0)},2@{cluster.AddressOf(1)},4@{cluster.AddressOf(3)}");
+        await cluster.LaunchMemberAsync(
+            3,
+            $"1@{cluster.AddressOf(0)},2@{cluster.AddressOf(1)},4@{cluster.AddressOf(3)}"
+        );
         await cluster.RunAsync("ctl", "member", "replace", "3", "4", cluster.AddressOf(3));
         await HasReplicasAsync(cluster, 3, stores[2]);
     }
@@ -72,7 +76,14 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await cluster.StartAsync(0, 1, 2);
         var stores = await StoreIdsAsync(cluster, 3);
         await StopAsync(cluster, 2);
-        var (exitCode, _, error) = await cluster.TryAsync("ctl", "unsafe", "reset-pd", "--data", DirectoryOf(2), "--yes");
+        var (exitCode, _, error) = await cluster.TryAsync(
+            "ctl",
+            "unsafe",
+            "reset-pd",
+            "--data",
+            DirectoryOf(2),
+            "--yes"
+        );
         Assert.True(exitCode == 1 && error.Contains("so PD has a majority", StringComparison.Ordinal), error);
         // Without node 1, the survivor has to acknowledge every write.
         await cluster.StartAsync(2);
@@ -88,7 +99,17 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         {
             Assert.Equal(
                 $"member 3@{cluster.AddressOf(2)} is now the only member of PD",
-                await cluster.RunAsync("ctl", "unsafe", "reset-pd", "--data", DirectoryOf(2), "--yes", "--skip-seconds", "1"));
+                await cluster.RunAsync(
+                    "ctl",
+                    "unsafe",
+                    "reset-pd",
+                    "--data",
+                    DirectoryOf(2),
+                    "--yes",
+                    "--skip-seconds",
+                    "1"
+                )
+            );
         }
 
         cluster.Launch(2);
@@ -98,7 +119,9 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await AssertNewHistoryAsync(cluster.PdOf(2), cursor);
 
         // Together, the lost nodes have a majority of everything as they know it.
-        await Task.WhenAll(new[] { 0, 1 }.Select(node => AssertEndsAsync(cluster.Launch(node), "has been removed from cluster")));
+        await Task.WhenAll(
+            new[] { 0, 1 }.Select(node => AssertEndsAsync(cluster.Launch(node), "has been removed from cluster"))
+        );
         await AssertIntactAsync(cluster.Endpoints, before);
 
         foreach (var node in new[] { 3, 4 })
@@ -116,28 +139,54 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
     public async Task Learners_in_a_second_site_take_over_when_all_voters_are_lost()
     {
         await using var cluster = NewCluster(4);
-        await Task.WhenAll(Enumerable.Range(0, 4).Select(n => cluster.Launch(n, n switch
-        {
-            2 => "--site b",
-            3 => "--site a --role store",
-            _ => "--site a",
-        }).ReadyAsync()));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, 4)
+                .Select(n =>
+                    cluster
+                        .Launch(
+                            n,
+                            n switch
+                            {
+                                2 => "--site b",
+                                3 => "--site a --role store",
+                                _ => "--site a",
+                            }
+                        )
+                        .ReadyAsync()
+                )
+        );
         var stores = await StoreIdsAsync(cluster, 4);
         var before = await FillAsync(cluster.Endpoints);
-        Assert.Contains("could stop PD and", await cluster.RunAsync("ctl", "site", "set", "a", "b", "--survive", "node"));
+        Assert.Contains(
+            "could stop PD and",
+            await cluster.RunAsync("ctl", "site", "set", "a", "b", "--survive", "node")
+        );
         await using (var tikv = await TikvClient.ConnectAsync(cluster.Endpoints))
         {
             await Eventually.TrueAsync(
-                async () => (await tikv.Admin.CheckRegionsAsync()).Problems
-                    .All(p => p.Regions == 0 || p.Problem == Protocol.RegionProblem.EmptyRegion),
-                "the learners have caught up");
+                async () =>
+                    (await tikv.Admin.CheckRegionsAsync()).Problems.All(p =>
+                        p.Regions == 0 || p.Problem == Protocol.RegionProblem.EmptyRegion
+                    ),
+                "the learners have caught up"
+            );
         }
 
         await StopAsync(cluster, 2);
         await Task.WhenAll(cluster[0].KillAsync(), cluster[1].KillAsync(), cluster[3].KillAsync());
         await cluster.RunAsync("ctl", "unsafe", "reset-pd", "--data", DirectoryOf(2), "--yes");
         cluster.Launch(2, "--site b");
-        var told = await SucceedsAsync(cluster, "ctl", "unsafe", "recover", $"{stores[0]}", $"{stores[1]}", $"{stores[3]}", "--yes");
+        var told = await SucceedsAsync(
+            cluster,
+            "ctl",
+            "unsafe",
+            "recover",
+            $"{stores[0]}",
+            $"{stores[1]}",
+            $"{stores[3]}",
+            "--yes"
+        );
         Assert.Contains("A learner's copy takes over", told);
         Assert.Matches($@"store {stores[0]}: 20\d\d-", told);
         await AssertIntactAsync(cluster.PdOf(2), before);
@@ -158,7 +207,10 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await AssertEndsAsync(cluster.Launch(1), "PD was reset both on this node and on member 3");
         foreach (var file in new[] { "meta", "members" })
             File.Delete(Path.Combine(DirectoryOf(1), file));
-        await Task.WhenAll(cluster.Launch(1, "--role store", $"3@{cluster.AddressOf(2)}").ReadyAsync(), cluster[2].ReadyAsync());
+        await Task.WhenAll(
+            cluster.Launch(1, "--role store", $"3@{cluster.AddressOf(2)}").ReadyAsync(),
+            cluster[2].ReadyAsync()
+        );
         await AssertIntactAsync(cluster.PdOf(2), before);
     }
 
@@ -171,7 +223,9 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
             Members = 1,
             Settings = $"{Impatient} --set tikv.pd.initial-stores=3",
         };
-        await Task.WhenAll(Enumerable.Range(0, 4).Select(n => cluster.Launch(n, n == 0 ? "--role pd" : "--role store").ReadyAsync()));
+        await Task.WhenAll(
+            Enumerable.Range(0, 4).Select(n => cluster.Launch(n, n == 0 ? "--role pd" : "--role store").ReadyAsync())
+        );
         // After a change of members, the stores keep a table of the old group in their directories.
         await cluster.RunAsync("ctl", "member", "add", "9", "127.0.0.1:1", "--no-wait");
         var stores = await StoreIdsAsync(cluster, 4);
@@ -181,11 +235,20 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
 
         string[] reset = ["ctl", "unsafe", "reset-pd", "--data", DirectoryOf(1), "--yes"];
         var (exitCode, _, error) = await cluster.TryAsync(reset);
-        Assert.True(exitCode == 2 && error.Contains("give its former seeds with --seed", StringComparison.Ordinal), error);
+        Assert.True(
+            exitCode == 2 && error.Contains("give its former seeds with --seed", StringComparison.Ordinal),
+            error
+        );
         var seed = $"101@{cluster.AddressOf(1)}";
-        Assert.Equal($"member {seed} is now the only member of PD", await cluster.RunAsync([.. reset, "--seed", cluster.AddressOf(0)]));
+        Assert.Equal(
+            $"member {seed} is now the only member of PD",
+            await cluster.RunAsync([.. reset, "--seed", cluster.AddressOf(0)])
+        );
 
-        await Task.WhenAll(cluster.Launch(1, seeds: seed).ReadyAsync(), cluster.Launch(2, "--role store", seed).ReadyAsync());
+        await Task.WhenAll(
+            cluster.Launch(1, seeds: seed).ReadyAsync(),
+            cluster.Launch(2, "--role store", seed).ReadyAsync()
+        );
         await AssertIntactAsync(cluster.PdOf(1), before);
         await using (var tikv = await TikvClient.ConnectAsync(cluster.PdOf(1)))
         {
@@ -215,7 +278,9 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         var etcd = new Protocol.Etcdserverpb.KV.KVClient(channel);
         var key = ByteString.CopyFromUtf8("k");
         await etcd.PutAsync(new() { Key = key });
-        var refusal = await Assert.ThrowsAsync<RpcException>(async () => await etcd.RangeAsync(new() { Key = key, Revision = 2 }));
+        var refusal = await Assert.ThrowsAsync<RpcException>(async () =>
+            await etcd.RangeAsync(new() { Key = key, Revision = 2 })
+        );
         Assert.Contains("compacted", refusal.Message);
     }
 
@@ -224,19 +289,27 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
     private string DirectoryOf(int node) => _root.File($"node-{node}");
 
     private static async Task StopAsync(ServerCluster cluster, params int[] nodes) =>
-        Assert.All(await Task.WhenAll(nodes.Select(n => cluster[n].TerminateAsync())), status => Assert.Equal(0, status));
+        Assert.All(await Task.WhenAll(nodes.Select(n => cluster[n].TerminateAsync())), status =>
+            Assert.Equal(0, status)
+        );
 
     private static async Task AssertEndsAsync(TkvProcess node, string reason)
     {
         Assert.True(await node.ExitAsync() == 1, node.Output);
-        Assert.Contains(reason, node.Output.Split('\n').Single(line => line.StartsWith("tkv:", StringComparison.Ordinal)));
+        Assert.Contains(
+            reason,
+            node.Output.Split('\n').Single(line => line.StartsWith("tkv:", StringComparison.Ordinal))
+        );
     }
 
     /// <summary>Repeats a command that PD refuses until a store has been silent for long enough.</summary>
     private static async Task<string> SucceedsAsync(ServerCluster cluster, params string[] arguments)
     {
         var last = (ExitCode: 0, Output: "", Error: "");
-        await Eventually.TrueAsync(async () => (last = await cluster.TryAsync(arguments)).ExitCode == 0, () => last.Error);
+        await Eventually.TrueAsync(
+            async () => (last = await cluster.TryAsync(arguments)).ExitCode == 0,
+            () => last.Error
+        );
         return last.Error;
     }
 
@@ -245,16 +318,27 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
     {
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
         var stores = await tikv.Admin.ListStoresAsync();
-        return [.. Enumerable.Range(0, nodes).Select(n => stores.FirstOrDefault(s => s.Address == cluster.StoreOf(n))?.Id ?? 0)];
+        return
+        [
+            .. Enumerable
+                .Range(0, nodes)
+                .Select(n => stores.FirstOrDefault(s => s.Address == cluster.StoreOf(n))?.Id ?? 0),
+        ];
     }
 
     private static async Task HasReplicasAsync(ServerCluster cluster, int replicas, params ulong[] lostStores)
     {
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
         await Eventually.TrueAsync(
-            async () => (await tikv.Admin.ListRegionsAsync()).All(r => r.Region.Peers.Count == replicas
-                && r.Region.Peers.All(p => p.Role == Protocol.Metapb.PeerRole.Voter && !lostStores.Contains(p.StoreId))),
-            $"every region has {replicas} voters on living stores");
+            async () =>
+                (await tikv.Admin.ListRegionsAsync()).All(r =>
+                    r.Region.Peers.Count == replicas
+                    && r.Region.Peers.All(p =>
+                        p.Role == Protocol.Metapb.PeerRole.Voter && !lostStores.Contains(p.StoreId)
+                    )
+                ),
+            $"every region has {replicas} voters on living stores"
+        );
     }
 
     /// <summary>Writes a raw and a transactional key.</summary>

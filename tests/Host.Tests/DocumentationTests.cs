@@ -6,10 +6,16 @@ namespace TiKvActors.Host.Tests;
 public partial class DocumentationTests
 {
     /// <summary>The text of each page without its code blocks, by path.</summary>
-    private static readonly Dictionary<string, string> _pages = Repository.Files("", "*.md")
-        .ToDictionary(path => path, path => CodeBlock().Replace(File.ReadAllText(Path.Combine(Repository.Root, path)), ""));
+    private static readonly Dictionary<string, string> _pages = Repository
+        .Files("", "*.md")
+        .ToDictionary(
+            path => path,
+            path => CodeBlock().Replace(File.ReadAllText(Path.Combine(Repository.Root, path)), "")
+        );
 
-    private static readonly Dictionary<string, string> _sources = Repository.Files("src", "*.cs").Concat(Repository.Files("tools", "*.cs"))
+    private static readonly Dictionary<string, string> _sources = Repository
+        .Files("src", "*.cs")
+        .Concat(Repository.Files("tools", "*.cs"))
         .ToDictionary(path => path, path => File.ReadAllText(Path.Combine(Repository.Root, path)));
 
     [Fact]
@@ -21,8 +27,13 @@ public partial class DocumentationTests
             let target = link.Groups[1].Value.Split('#')
             let path = target[0].Length == 0 ? page.Key : Path.Join(Path.GetDirectoryName(page.Key), target[0])
             let file = Path.GetRelativePath(Repository.Root, Path.Combine(Repository.Root, path))
-            where !Path.Exists(Path.Combine(Repository.Root, file))
-                || (target.Length > 1 && _pages.TryGetValue(file, out var text) && !Headings(text).Select(ToAnchor).Contains(target[1]))
+            where
+                !Path.Exists(Path.Combine(Repository.Root, file))
+                || (
+                    target.Length > 1
+                    && _pages.TryGetValue(file, out var text)
+                    && !Headings(text).Select(ToAnchor).Contains(target[1])
+                )
             select $"{page.Key}: {link.Groups[1].Value}";
         Assert.Empty(broken);
     }
@@ -33,23 +44,29 @@ public partial class DocumentationTests
         var broken =
             from source in _sources
             from Match cited in CitedHeading().Matches(LineOfComment().Replace(source.Value, " "))
-            where !_pages.TryGetValue(cited.Groups[2].Value, out var page) || !Headings(page).Contains(cited.Groups[1].Value)
+            where
+                !_pages.TryGetValue(cited.Groups[2].Value, out var page)
+                || !Headings(page).Contains(cited.Groups[1].Value)
             select $"{source.Key}: {cited.Value}";
         Assert.Empty(broken);
     }
 
     [Fact]
-    public void Comment_cites_a_page_that_exists() => Assert.Empty(
-        from source in _sources
-        from Match cited in CitedPage().Matches(source.Value)
-        where !_pages.ContainsKey(cited.Value)
-        select $"{source.Key}: {cited.Value}");
+    public void Comment_cites_a_page_that_exists() =>
+        Assert.Empty(
+            from source in _sources
+            from Match cited in CitedPage().Matches(source.Value)
+            where !_pages.ContainsKey(cited.Value)
+            select $"{source.Key}: {cited.Value}"
+        );
 
     [Fact]
-    public void Summary_begins_with_no_bare_preposition() => Assert.Empty(
-        from source in _sources
-        from Match summary in BarePreposition().Matches(source.Value)
-        select $"{source.Key}: {summary.Value}");
+    public void Summary_begins_with_no_bare_preposition() =>
+        Assert.Empty(
+            from source in _sources
+            from Match summary in BarePreposition().Matches(source.Value)
+            select $"{source.Key}: {summary.Value}"
+        );
 
     /// <summary>The generated types of protocol messages need no summary, because their proto files explain them.</summary>
     [Fact]
@@ -58,7 +75,8 @@ public partial class DocumentationTests
         var types =
             from source in _sources
             from Match type in PublicType().Matches(source.Value)
-            where !source.Key.StartsWith(Path.Combine("src", "Protocol"), StringComparison.Ordinal)
+            where
+                !source.Key.StartsWith(Path.Combine("src", "Protocol"), StringComparison.Ordinal)
                 || !type.Value.Contains(" partial ", StringComparison.Ordinal)
             group type.Groups[1].Success by type.Groups[2].Value;
         Assert.Empty(types.Where(parts => !parts.Contains(true)).Select(parts => parts.Key));
@@ -66,16 +84,20 @@ public partial class DocumentationTests
 
     /// <summary>The width is <c>max_line_length</c> in .editorconfig, which the compiler doesn't enforce.</summary>
     [Fact]
-    public void Line_of_code_fits_the_width() => Assert.Empty(
-        from path in Repository.Files("", "*.cs")
-        from line in File.ReadLines(Path.Combine(Repository.Root, path)).Index()
-        where line.Item.Length > 140
-        select $"{path}:{line.Index + 1}");
+    public void Line_of_code_fits_the_width() =>
+        Assert.Empty(
+            from path in Repository.Files("", "*.cs")
+            from line in File.ReadLines(Path.Combine(Repository.Root, path)).Index()
+            where line.Item.Length > 140
+            select $"{path}:{line.Index + 1}"
+        );
 
-    private static IEnumerable<string> Headings(string page) => Heading().Matches(page).Select(m => m.Groups[1].Value.Trim());
+    private static IEnumerable<string> Headings(string page) =>
+        Heading().Matches(page).Select(m => m.Groups[1].Value.Trim());
 
     /// <summary>Returns the anchor that a heading gets on GitHub.</summary>
-    private static string ToAnchor(string heading) => NotInAnchor().Replace(heading, "").ToLowerInvariant().Replace(' ', '-');
+    private static string ToAnchor(string heading) =>
+        NotInAnchor().Replace(heading, "").ToLowerInvariant().Replace(' ', '-');
 
     [GeneratedRegex(@"^```.*?^```", RegexOptions.Multiline | RegexOptions.Singleline)]
     private static partial Regex CodeBlock();
@@ -104,6 +126,7 @@ public partial class DocumentationTests
     [GeneratedRegex(
         @"^(///.*\n)?(?:\[.*\n|#.*\n)*public (?:(?:static|sealed|abstract|partial|readonly) )*"
             + @"(?:class|record struct|record|struct|interface|enum) (\w+)",
-        RegexOptions.Multiline)]
+        RegexOptions.Multiline
+    )]
     private static partial Regex PublicType();
 }

@@ -44,7 +44,11 @@ public class ExactBytesTests(SharedPlayground cluster)
     [Fact]
     public void Replacement_character_is_refused_if_the_original_bytes_are_unknown()
     {
-        Assert.Contains("\\xEF\\xBF\\xBD", SystemText.FindEncodingError("argument", "m\uFFFD", null), StringComparison.Ordinal);
+        Assert.Contains(
+            "\\xEF\\xBF\\xBD",
+            SystemText.FindEncodingError("argument", "m\uFFFD", null),
+            StringComparison.Ordinal
+        );
         Assert.Null(SystemText.FindEncodingError("argument", "é", null));
     }
 
@@ -98,7 +102,9 @@ public class ExactBytesTests(SharedPlayground cluster)
         if (command[..3] == "raw")
             Assert.Contains("line 2", error, StringComparison.Ordinal);
         Assert.Equal(
-            (0, command[..3] == "raw" ? "refused:a\t1\n" : "", ""), await ShellAsync($"tkv {command[..3]} scan refused: 'refused;'"));
+            (0, command[..3] == "raw" ? "refused:a\t1\n" : "", ""),
+            await ShellAsync($"tkv {command[..3]} scan refused: 'refused;'")
+        );
     }
 
     [Fact]
@@ -122,7 +128,9 @@ public class ExactBytesTests(SharedPlayground cluster)
     [Fact]
     public async Task Settings_that_are_not_utf8_are_refused()
     {
-        var (exitCode, _, error) = await ShellAsync("tkv playground --ephemeral --config <(printf 'tikv.pd.api-version = \\xe8')");
+        var (exitCode, _, error) = await ShellAsync(
+            "tkv playground --ephemeral --config <(printf 'tikv.pd.api-version = \\xe8')"
+        );
         Assert.Equal(2, exitCode);
         Assert.Contains("not UTF-8", error, StringComparison.Ordinal);
     }

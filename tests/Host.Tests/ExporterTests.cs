@@ -11,13 +11,23 @@ public class ExporterTests
     public async Task Keys_are_exported_in_order_with_their_time_to_live_and_without_expired_ones()
     {
         const int Keys = 2_000;
-        var lines = await Exporter.WithTimesToLiveAsync(Pairs(Keys), async key =>
-        {
-            await Task.Yield();
-            return Number(key) % 3 == 0 ? null : new RawTtl(Number(key) % 3 == 1 ? null : TimeSpan.FromSeconds(Number(key)));
-        }, CancellationToken.None).ToListAsync();
+        var lines = await Exporter
+            .WithTimesToLiveAsync(
+                Pairs(Keys),
+                async key =>
+                {
+                    await Task.Yield();
+                    return Number(key) % 3 == 0
+                        ? null
+                        : new RawTtl(Number(key) % 3 == 1 ? null : TimeSpan.FromSeconds(Number(key)));
+                },
+                CancellationToken.None
+            )
+            .ToListAsync();
         Assert.Equal(Enumerable.Range(0, Keys).Where(i => i % 3 != 0), lines.Select(l => Number(l.Key)));
-        Assert.All(lines, l => Assert.Equal(Number(l.Key) % 3 == 1 ? null : TimeSpan.FromSeconds(Number(l.Key)), l.Ttl));
+        Assert.All(lines, l =>
+            Assert.Equal(Number(l.Key) % 3 == 1 ? null : TimeSpan.FromSeconds(Number(l.Key)), l.Ttl)
+        );
     }
 
     [Fact]
@@ -25,15 +35,19 @@ public class ExporterTests
     {
         var (underWay, most) = (0, 0);
         var full = new TaskCompletionSource();
-        var lines = Exporter.WithTimesToLiveAsync(Pairs(3 * Exporter.RequestsInFlight), async _ =>
-        {
-            most = Math.Max(most, ++underWay);
-            if (underWay == Exporter.RequestsInFlight)
-                full.SetResult();
-            await full.Task;
-            underWay--;
-            return new RawTtl(null);
-        }, CancellationToken.None);
+        var lines = Exporter.WithTimesToLiveAsync(
+            Pairs(3 * Exporter.RequestsInFlight),
+            async _ =>
+            {
+                most = Math.Max(most, ++underWay);
+                if (underWay == Exporter.RequestsInFlight)
+                    full.SetResult();
+                await full.Task;
+                underWay--;
+                return new RawTtl(null);
+            },
+            CancellationToken.None
+        );
         Assert.Equal(3 * Exporter.RequestsInFlight, await lines.CountAsync());
         Assert.Equal(Exporter.RequestsInFlight, most);
     }
@@ -42,11 +56,14 @@ public class ExporterTests
     public async Task Large_values_that_wait_for_their_time_to_live_are_bounded()
     {
         var (read, answer) = (0, new TaskCompletionSource<RawTtl?>());
-        var pairs = Enumerable.Range(0, 20).Select(i =>
-        {
-            read++;
-            return new Pair(Encoding.UTF8.GetBytes($"{i}"), new byte[Exporter.BytesInFlight / 4]);
-        }).ToAsyncEnumerable();
+        var pairs = Enumerable
+            .Range(0, 20)
+            .Select(i =>
+            {
+                read++;
+                return new Pair(Encoding.UTF8.GetBytes($"{i}"), new byte[Exporter.BytesInFlight / 4]);
+            })
+            .ToAsyncEnumerable();
         var lines = Exporter.WithTimesToLiveAsync(pairs, _ => answer.Task, CancellationToken.None).CountAsync();
         Assert.Equal(5, read);
         answer.SetResult(new RawTtl(null));

@@ -17,11 +17,16 @@ public class FailuresTests
         Assert.Equal(1, Failures.Describe(new OperationCanceledException()).ExitCode);
         Assert.Equal(2, Failures.Describe(new InvalidRequestException("key too long")).ExitCode);
         Assert.Equal(1, Failures.Describe(new ConnectionFailedException("nobody there")).ExitCode);
-        const string full = "IO error: No space left on device: While appending to file: /raft/000012.log: No space left on device";
+        const string full =
+            "IO error: No space left on device: While appending to file: /raft/000012.log: No space left on device";
         var failure = new RocksDbException(Marshal.StringToHGlobalAnsi(full));
         Assert.Equal((1, $"{full}. {DiskErrors.Remedy}"), Failures.Describe(failure));
         Assert.Equal((1, "the disk hangs"), Failures.Describe(new JournalFailedException("the disk hangs", null)));
         Assert.Equal((1, "the disk hangs"), Failures.Describe(new DataEngineFailedException("the disk hangs", null)));
-        Assert.Contains("a bug in tkv", Failures.Describe(new InvalidOperationException("oops")).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "a bug in tkv",
+            Failures.Describe(new InvalidOperationException("oops")).Message,
+            StringComparison.Ordinal
+        );
     }
 }

@@ -57,9 +57,11 @@ public class GoldenServerTests(ITestOutputHelper print)
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
         await HasTheKeysAsync(cluster, tikv);
         await Eventually.TrueAsync(
-            async () => (await tikv.Admin.GetNodesAsync()).Versions is { Version: ClusterVersions.Newest } versions
+            async () =>
+                (await tikv.Admin.GetNodesAsync()).Versions is { Version: ClusterVersions.Newest } versions
                 && versions.Nodes.Count(node => !node.IsSilent) == 3,
-            "all nodes have reported their version");
+            "all nodes have reported their version"
+        );
     }
 
     [Fact]
@@ -75,7 +77,9 @@ public class GoldenServerTests(ITestOutputHelper print)
         Assert.Contains("shop-app write shop", await cluster.RunAsync("ctl", "user", "list"));
         Assert.Matches("shop +1000 +10 GiB", await cluster.RunAsync("ctl", "keyspace", "limit"));
         await Eventually.TrueAsync(
-            async () => (await tikv.Admin.GetNodesAsync()).Versions is { Version: 1, IsHeld: true }, "the version is still held");
+            async () => (await tikv.Admin.GetNodesAsync()).Versions is { Version: 1, IsHeld: true },
+            "the version is still held"
+        );
     }
 
     /// <summary>Checks what the commands of golden/README.md have written, and that the cluster takes new writes.</summary>
@@ -85,11 +89,18 @@ public class GoldenServerTests(ITestOutputHelper print)
         Assert.Equal("ada\t70\nzoe\t130", await cluster.RunAsync("txn", "scan"));
         Assert.Equal("pear", await cluster.RunAsync("raw", "get", "cart", "--keyspace", "shop"));
         Assert.Equal("paid", await cluster.RunAsync("txn", "get", "order", "--keyspace", "shop"));
-        Assert.InRange((await tikv.Raw.GetTtlAsync("lasting"))!.Value.Remaining!.Value, TimeSpan.FromDays(365), TimeSpan.MaxValue);
+        Assert.InRange(
+            (await tikv.Raw.GetTtlAsync("lasting"))!.Value.Remaining!.Value,
+            TimeSpan.FromDays(365),
+            TimeSpan.MaxValue
+        );
         Assert.Contains(await tikv.Admin.ListRegionsAsync(), r => r.StartKey.SequenceEqual("m"u8.ToArray()));
         await cluster.RunAsync("raw", "put", "a", "new");
         await cluster.RunAsync("txn", "put", "zoe", "new");
-        Assert.Equal(("new", "new"), (await cluster.RunAsync("raw", "get", "a"), await cluster.RunAsync("txn", "get", "zoe")));
+        Assert.Equal(
+            ("new", "new"),
+            (await cluster.RunAsync("raw", "get", "a"), await cluster.RunAsync("txn", "get", "zoe"))
+        );
         await cluster.RunAsync("ctl", "region", "verify");
     }
 

@@ -22,6 +22,9 @@ public class HoconSyntaxTests
 
     [Fact]
     public void A_setting_without_a_value_is_refused() =>
-        Assert.Contains("tikv.store.appliers has no value",
-            Assert.Throws<FormatException>(() => UserSettings.Parse("tikv.store.appliers = ")).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "tikv.store.appliers has no value",
+            Assert.Throws<FormatException>(() => UserSettings.Parse("tikv.store.appliers = ")).Message,
+            StringComparison.Ordinal
+        );
 }

@@ -35,17 +35,26 @@ public class ImporterTests
     {
         var (underWay, most) = (0, 0);
         var full = new TaskCompletionSource();
-        var importer = new Importer(async (_, _) =>
-        {
-            most = Math.Max(most, ++underWay);
-            if (underWay == Importer.BatchesInFlight)
-                full.SetResult();
-            await full.Task;
-            underWay--;
-        }, (_, _) => { });
+        var importer = new Importer(
+            async (_, _) =>
+            {
+                most = Math.Max(most, ++underWay);
+                if (underWay == Importer.BatchesInFlight)
+                    full.SetResult();
+                await full.Task;
+                underWay--;
+            },
+            (_, _) => { }
+        );
         await importer.RunAsync(
-            new StringReader(string.Concat(Enumerable.Range(0, Importer.BatchKeys * Importer.BatchesInFlight).Select(i => $"k{i}\tv\n"))),
-            1, CancellationToken.None);
+            new StringReader(
+                string.Concat(
+                    Enumerable.Range(0, Importer.BatchKeys * Importer.BatchesInFlight).Select(i => $"k{i}\tv\n")
+                )
+            ),
+            1,
+            CancellationToken.None
+        );
         Assert.Equal(Importer.BatchesInFlight, most);
     }
 
@@ -54,7 +63,8 @@ public class ImporterTests
     {
         var importer = new Importer(PutAsync, (_, _) => { });
         var error = await Assert.ThrowsAsync<CommandException>(() =>
-            importer.RunAsync(new StringReader("a\t1\nb\t2\nno tab\nc\t3\n"), 1, CancellationToken.None));
+            importer.RunAsync(new StringReader("a\t1\nb\t2\nno tab\nc\t3\n"), 1, CancellationToken.None)
+        );
         Assert.Equal("line 3: no tab between key and value", error.Message);
         Assert.Equal(2, importer.ImportedLines);
         Assert.Equal(["a", "b"], _stored.Keys.Order());
@@ -64,10 +74,16 @@ public class ImporterTests
     public async Task Import_can_continue_from_the_last_acknowledged_line_after_a_failed_put()
     {
         var lines = string.Concat(Enumerable.Range(1, 5_000).Select(i => $"k{i:D5}\tv{i}\n"));
-        var importer = new Importer((batch, cancellation) => batch.Any(l => Encoding.UTF8.GetString(l.Key) == "k03000")
-            ? Task.FromException(new TimeoutException("no answer"))
-            : PutAsync(batch, cancellation), (_, _) => { });
-        await Assert.ThrowsAsync<TimeoutException>(() => importer.RunAsync(new StringReader(lines), 1, CancellationToken.None));
+        var importer = new Importer(
+            (batch, cancellation) =>
+                batch.Any(l => Encoding.UTF8.GetString(l.Key) == "k03000")
+                    ? Task.FromException(new TimeoutException("no answer"))
+                    : PutAsync(batch, cancellation),
+            (_, _) => { }
+        );
+        await Assert.ThrowsAsync<TimeoutException>(() =>
+            importer.RunAsync(new StringReader(lines), 1, CancellationToken.None)
+        );
         Assert.InRange(importer.ImportedLines, 1, 2_999);
         for (var i = 1; i <= importer.ImportedLines; i++)
             Assert.Equal($"v{i}", _stored[$"k{i:D5}"]);

@@ -15,10 +15,17 @@ public sealed class KeyspacePageTests : IDisposable
     [Fact]
     public async Task Keyspace_is_created_shown_listed_and_disabled()
     {
-        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral --stores 1", PlaygroundProcess.FreePortOffset());
+        await using var playground = await PlaygroundProcess.StartAsync(
+            "--ephemeral --stores 1",
+            PlaygroundProcess.FreePortOffset()
+        );
         _http.BaseAddress = new Uri($"http://{playground.Endpoint}/pd/api/");
-        var refusal =
-            await SendAsync(HttpMethod.Post, "v2/keyspaces", """{"name":"pdctl","config":{"a":"b"}}""", HttpStatusCode.BadRequest);
+        var refusal = await SendAsync(
+            HttpMethod.Post,
+            "v2/keyspaces",
+            """{"name":"pdctl","config":{"a":"b"}}""",
+            HttpStatusCode.BadRequest
+        );
         Assert.Equal("this page does not support config", refusal.GetString());
         await SendAsync(HttpMethod.Get, "v2/keyspaces/pdctl", null, HttpStatusCode.NotFound);
 
@@ -27,7 +34,9 @@ public sealed class KeyspacePageTests : IDisposable
         Assert.Equal("ENABLED", created.GetProperty("state").GetString());
         foreach (var path in new[] { "v2/keyspaces/pdctl?force_refresh_group_id=true", $"v2/keyspaces/id/{id}" })
             Assert.Equal(created.ToString(), (await SendAsync(HttpMethod.Get, path)).ToString());
-        Assert.NotEmpty((await SendAsync(HttpMethod.Get, $"v1/regions/keyspace/id/{id}")).GetProperty("regions").EnumerateArray());
+        Assert.NotEmpty(
+            (await SendAsync(HttpMethod.Get, $"v1/regions/keyspace/id/{id}")).GetProperty("regions").EnumerateArray()
+        );
 
         var first = await SendAsync(HttpMethod.Get, "v2/keyspaces?limit=1");
         Assert.Equal(("DEFAULT", "1"), (Names(first).Single(), first.GetProperty("next_page_token").GetString()));
@@ -42,7 +51,11 @@ public sealed class KeyspacePageTests : IDisposable
     }
 
     private async Task<JsonElement> SendAsync(
-        HttpMethod method, string path, string? body = null, HttpStatusCode status = HttpStatusCode.OK)
+        HttpMethod method,
+        string path,
+        string? body = null,
+        HttpStatusCode status = HttpStatusCode.OK
+    )
     {
         // Like pd-ctl, this sends no content type.
         using var request = new HttpRequestMessage(method, path);

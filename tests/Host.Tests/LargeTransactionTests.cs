@@ -13,13 +13,19 @@ public class LargeTransactionTests
     [Fact]
     public async Task Large_transaction_of_a_killed_client_is_never_seen_and_leaves_no_locks()
     {
-        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral", PlaygroundProcess.FreePortOffset());
+        await using var playground = await PlaygroundProcess.StartAsync(
+            "--ephemeral",
+            PlaygroundProcess.FreePortOffset()
+        );
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         var client = tikv.Transactions;
         await client.RunAsync(old => old.PutAsync(Key(Keys / 2), "old"u8.ToArray()));
         using var directory = new TemporaryDirectory();
         var script = directory.File("script.txt");
-        await File.WriteAllLinesAsync(script, Enumerable.Range(0, Keys).Select(i => $"put {Encoding.ASCII.GetString(Key(i))} new"));
+        await File.WriteAllLinesAsync(
+            script,
+            Enumerable.Range(0, Keys).Select(i => $"put {Encoding.ASCII.GetString(Key(i))} new")
+        );
         // The writer has to wait for this lock, so it can't commit before it is killed.
         await using var obstacle = await client.BeginAsync(new TransactionOptions { Pessimistic = true });
         await obstacle.LockAsync(Key(Keys - 1));
@@ -27,8 +33,10 @@ public class LargeTransactionTests
         {
             var admin = tikv.Admin;
             await Eventually.TrueAsync(
-                async () => (await admin.ListOldestLocksAsync(2)).Any(held => held.Transaction != obstacle.StartTimestamp),
-                () => $"the writer locks its keys, but said: {writer.Output}");
+                async () =>
+                    (await admin.ListOldestLocksAsync(2)).Any(held => held.Transaction != obstacle.StartTimestamp),
+                () => $"the writer locks its keys, but said: {writer.Output}"
+            );
             await writer.KillAsync();
             obstacle.RollBack();
 
@@ -39,23 +47,29 @@ public class LargeTransactionTests
             Assert.Equal(["old"], seen);
             // Reads skip the locks, and resolve them once they have expired.
             await Eventually.TrueAsync(
-                async () => await CountAsync(client) == 1 && (await admin.ListOldestLocksAsync(1)).Count == 0, "all locks are taken away");
+                async () => await CountAsync(client) == 1 && (await admin.ListOldestLocksAsync(1)).Count == 0,
+                "all locks are taken away"
+            );
         }
     }
 
     [Fact]
     public async Task Large_transaction_that_outlives_its_locks_is_seen_completely_or_not_at_all()
     {
-        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral", PlaygroundProcess.FreePortOffset());
+        await using var playground = await PlaygroundProcess.StartAsync(
+            "--ephemeral",
+            PlaygroundProcess.FreePortOffset()
+        );
         await using var tikv = await TikvClient.ConnectAsync(
-            playground.Endpoint, new TikvClientOptions { LockTtl = TimeSpan.FromSeconds(1) });
+            playground.Endpoint,
+            new TikvClientOptions { LockTtl = TimeSpan.FromSeconds(1) }
+        );
         var writer = tikv.Transactions;
         await using var tikvOfReader = await TikvClient.ConnectAsync(playground.Endpoint);
         var reader = tikvOfReader.Transactions;
         var writing = CommitsAsync(writer);
         var counts = new List<int>();
-        do
-            counts.Add(await CountAsync(reader));
+        do counts.Add(await CountAsync(reader));
         while (!writing.IsCompleted);
         var commits = await writing;
         counts.Add(await CountAsync(reader));
@@ -91,5 +105,6 @@ public class LargeTransactionTests
         return count;
     }
 
-    private static byte[] Key(int number) => Encoding.ASCII.GetBytes("large:" + number.ToString("D6", CultureInfo.InvariantCulture));
+    private static byte[] Key(int number) =>
+        Encoding.ASCII.GetBytes("large:" + number.ToString("D6", CultureInfo.InvariantCulture));
 }

@@ -41,7 +41,8 @@ public class LatencyHistogramTests
     }
 
     [Fact]
-    public void An_empty_histogram_has_no_latency() => Assert.Equal(TimeSpan.Zero, new LatencyHistogram().Percentile(0.99));
+    public void An_empty_histogram_has_no_latency() =>
+        Assert.Equal(TimeSpan.Zero, new LatencyHistogram().Percentile(0.99));
 
     [Fact]
     public void A_latency_beyond_a_day_counts_as_a_day()

@@ -95,14 +95,28 @@ public class LeaseTests
         private Story(TemporaryDirectory directory, ProcessCluster cluster, TikvClient client)
         {
             (_directory, Cluster, _client) = (directory, cluster, client);
-            _systems = [.. Enumerable.Range(0, 1 + Knockers).Select(_ => ActorSystem.Create("asker", ConfigurationFactory.ParseString("""
-                akka {
-                  loglevel = ERROR
-                  actor.provider = remote
-                  remote.retry-gate-closed-for = 100ms
-                  remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
-                }
-                """).WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference))))];
+            _systems =
+            [
+                .. Enumerable
+                    .Range(0, 1 + Knockers)
+                    .Select(_ =>
+                        ActorSystem.Create(
+                            "asker",
+                            ConfigurationFactory
+                                .ParseString(
+                                    """
+                                    akka {
+                                      loglevel = ERROR
+                                      actor.provider = remote
+                                      remote.retry-gate-closed-for = 100ms
+                                      remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
+                                    }
+                                    """
+                                )
+                                .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference))
+                        )
+                    ),
+            ];
         }
 
         public ProcessCluster Cluster { get; }
@@ -114,7 +128,11 @@ public class LeaseTests
             {
                 // The pauses are long on a busy machine. The cluster would remove the paused node, which would then restart its actor
                 // system and lose the requests that wait there.
-                Settings = ["tikv.pd.split-keyspaces=off", "akka.cluster.failure-detector.acceptable-heartbeat-pause=10m"],
+                Settings =
+                [
+                    "tikv.pd.split-keyspaces=off",
+                    "akka.cluster.failure-detector.acceptable-heartbeat-pause=10m",
+                ],
             };
             var cluster = await ProcessCluster.StartAsync(options, _ => { }, CancellationToken.None);
             var story = new Story(directory, cluster, await TikvClient.ConnectAsync(cluster.Endpoints));
@@ -129,7 +147,9 @@ public class LeaseTests
         {
             // After PD has moved to another node, it doesn't know the leader until the leader's next heartbeat.
             var leader = await Eventually.NotNullAsync(
-                async () => Assert.Single(await _client.Admin.ListRegionsAsync()).Leader, "PD knows the region's leader");
+                async () => Assert.Single(await _client.Admin.ListRegionsAsync()).Leader,
+                "PD knows the region's leader"
+            );
             var address = (await _client.Admin.ListStoresAsync()).First(s => s.Id == leader.StoreId).Address;
             return Cluster.Nodes.First(n => n.StoreAddress == address);
         }
@@ -138,25 +158,29 @@ public class LeaseTests
         /// Transfers the region's leadership to a store, and returns when this store leads. Repeats the request, because a transfer to a
         /// store that lags behind times out.
         /// </summary>
-        public Task TransferAsync(NodeProcess to) => Eventually.TrueAsync(
-            async () =>
-            {
-                var leader = await LeaderAsync();
-                if (leader == to)
-                    return true;
-                var store = _stores.First(s => s.Address == to.StoreAddress).Id;
-                try
+        public Task TransferAsync(NodeProcess to) =>
+            Eventually.TrueAsync(
+                async () =>
                 {
-                    await leader.AskAsync(string.Create(CultureInfo.InvariantCulture, $"transfer {_region.Id} {store}"));
-                }
-                catch (CommandException)
-                {
-                    // The store no longer leads, but PD doesn't know this yet.
-                }
+                    var leader = await LeaderAsync();
+                    if (leader == to)
+                        return true;
+                    var store = _stores.First(s => s.Address == to.StoreAddress).Id;
+                    try
+                    {
+                        await leader.AskAsync(
+                            string.Create(CultureInfo.InvariantCulture, $"transfer {_region.Id} {store}")
+                        );
+                    }
+                    catch (CommandException)
+                    {
+                        // The store no longer leads, but PD doesn't know this yet.
+                    }
 
-                return false;
-            },
-            $"store {to.Number} leads");
+                    return false;
+                },
+                $"store {to.Number} leads"
+            );
 
         /// <summary>Waits until this many more counts are acknowledged. Fails if any response was wrong.</summary>
         public async Task ProgressAsync(int more)
@@ -164,7 +188,8 @@ public class LeaseTests
             var goal = Volatile.Read(ref _acknowledged) + more;
             await Eventually.TrueAsync(
                 () => Volatile.Read(ref _acknowledged) >= goal || !_wrong.IsEmpty || _running.IsFaulted,
-                () => $"{goal} counts, so far {_acknowledged}");
+                () => $"{goal} counts, so far {_acknowledged}"
+            );
             if (_running.IsFaulted)
                 await _running;
             Assert.Empty(_wrong);
@@ -172,10 +197,17 @@ public class LeaseTests
 
         /// <returns>A task that completes when the store has responded through every connection, even if only with errors.</returns>
         public Task KnockAsync(NodeProcess node, int each = KnocksEach) =>
-            Task.WhenAll(Enumerable.Range(0, Knockers * each).Select(async i =>
-            {
-                Assert.True(await JudgeAsync(node, _systems[1 + i % Knockers]), $"store {node.Number} did not answer");
-            }));
+            Task.WhenAll(
+                Enumerable
+                    .Range(0, Knockers * each)
+                    .Select(async i =>
+                    {
+                        Assert.True(
+                            await JudgeAsync(node, _systems[1 + i % Knockers]),
+                            $"store {node.Number} did not answer"
+                        );
+                    })
+            );
 
         public async ValueTask DisposeAsync()
         {
@@ -192,11 +224,14 @@ public class LeaseTests
 
         private async Task CountAsync()
         {
-            for (var count = 1L; !_stop.IsCancellationRequested;)
+            for (var count = 1L; !_stop.IsCancellationRequested; )
             {
                 try
                 {
-                    await _client.Raw.PutAsync(_key, Encoding.ASCII.GetBytes(count.ToString(CultureInfo.InvariantCulture)));
+                    await _client.Raw.PutAsync(
+                        _key,
+                        Encoding.ASCII.GetBytes(count.ToString(CultureInfo.InvariantCulture))
+                    );
                     Volatile.Write(ref _acknowledged, count++);
                 }
                 catch (UndeterminedException)
@@ -240,7 +275,8 @@ public class LeaseTests
             RawGetResponse response;
             try
             {
-                response = await asker.ActorSelection($"akka.tcp://tikv@{node.Endpoint}/user/tikv/kv")
+                response = await asker
+                    .ActorSelection($"akka.tcp://tikv@{node.Endpoint}/user/tikv/kv")
                     .Ask<RawGetResponse>(request, _answerTimeout, _stop.Token);
             }
             catch (Exception e) when (e is AskTimeoutException or OperationCanceledException)
@@ -253,7 +289,9 @@ public class LeaseTests
             Assert.Equal("", response.Error);
             var found = response.NotFound ? 0 : long.Parse(response.Value.ToStringUtf8(), CultureInfo.InvariantCulture);
             if (found < acknowledged)
-                _wrong.Enqueue($"store {node.Number} answered {found}; {acknowledged} was acknowledged before it was asked");
+                _wrong.Enqueue(
+                    $"store {node.Number} answered {found}; {acknowledged} was acknowledged before it was asked"
+                );
             return true;
         }
     }

@@ -7,18 +7,24 @@ namespace TiKvActors.Host.Tests;
 /// <summary>Checks the calls, settings and commands that the messages of libraries recommend.</summary>
 public class LibraryMessageTests
 {
-    private static readonly List<(string Path, string Text)> _libraries = [..
-        from path in Repository.Files("src", "*.cs").Concat(Repository.Files("src", "*.conf"))
+    private static readonly List<(string Path, string Text)> _libraries =
+    [
+        .. from path in Repository.Files("src", "*.cs").Concat(Repository.Files("src", "*.conf"))
         where path.Split(Path.DirectorySeparatorChar)[1] != "Host"
-        select (path, File.ReadAllText(Path.Combine(Repository.Root, path)))];
+        select (path, File.ReadAllText(Path.Combine(Repository.Root, path))),
+    ];
 
     [Fact]
-    public void Library_names_only_calls_that_exist() => Assert.DoesNotContain(
-        Find(@"(?<=AdminApi\.)\w+Async"), call => typeof(AdminApi).GetMethods().All(method => method.Name != call.Text));
+    public void Library_names_only_calls_that_exist() =>
+        Assert.DoesNotContain(Find(@"(?<=AdminApi\.)\w+Async"), call =>
+            typeof(AdminApi).GetMethods().All(method => method.Name != call.Text)
+        );
 
     [Fact]
     public void Actors_of_a_node_log_through_adapters_that_follow_the_log_level() =>
-        Assert.DoesNotContain(Find(@"\bGetLogger\("), call => call.Path.Split(Path.DirectorySeparatorChar)[1] == "Actors");
+        Assert.DoesNotContain(Find(@"\bGetLogger\("), call =>
+            call.Path.Split(Path.DirectorySeparatorChar)[1] == "Actors"
+        );
 
     [Theory]
     [InlineData("AdminApi.ReplaceMemberAsync(OLD-ID, 4, \"host-4:1\")", "./tkv ctl member replace OLD-ID 4 host-4:1")]

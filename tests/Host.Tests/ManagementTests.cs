@@ -45,12 +45,27 @@ public class ManagementTests
         using var directory = new TemporaryDirectory();
         var port = 2551 + PlaygroundProcess.FreePortOffset();
         using var application = Application(
-            new TikvNodeOptions { DataDirectory = directory.File("data"), Port = port, ClientPortOffset = port - 2551 });
+            new TikvNodeOptions
+            {
+                DataDirectory = directory.File("data"),
+                Port = port,
+                ClientPortOffset = port - 2551,
+            }
+        );
         await application.StartAsync();
         var service = application.Services.GetRequiredService<TikvService>();
         await service.ReadyAsync().WaitAsync(TimeSpan.FromSeconds(60));
         await service.Client.Raw.PutAsync("key"u8.ToArray(), "value"u8.ToArray());
-        using (var member = Application(new TikvNodeOptions { Roles = [TikvRoles.Client], Port = 0, Members = [$"1@127.0.0.1:{port}"] }))
+        using (
+            var member = Application(
+                new TikvNodeOptions
+                {
+                    Roles = [TikvRoles.Client],
+                    Port = 0,
+                    Members = [$"1@127.0.0.1:{port}"],
+                }
+            )
+        )
         {
             await member.StartAsync();
             var memberService = member.Services.GetRequiredService<TikvService>();
@@ -70,8 +85,10 @@ public class ManagementTests
             Assert.Equal($"127.0.0.1:{port}", members.RootElement.GetProperty("pd").GetString());
             var metrics = await http.GetStringAsync("/metrics");
             Assert.Contains($"tikv_store_open{{node=\"127.0.0.1:{port}\"}} 1\n", metrics, StringComparison.Ordinal);
-            Assert.Superset(_metrics.ToHashSet(),
-                metrics.Split('\n').Select(line => line.Replace("# TYPE ", "", StringComparison.Ordinal)).ToHashSet());
+            Assert.Superset(
+                _metrics.ToHashSet(),
+                metrics.Split('\n').Select(line => line.Replace("# TYPE ", "", StringComparison.Ordinal)).ToHashSet()
+            );
             using var config = JsonDocument.Parse(await http.GetStringAsync("/config"));
             Assert.Equal($"{port}", config.RootElement.GetProperty("akka.remote.dot-netty.tcp.port").GetString());
             using var refused = await http.DeleteAsync(new Uri($"/cluster/members/127.0.0.1:{port}", UriKind.Relative));
@@ -124,14 +141,26 @@ public class ManagementTests
         var ready = service.ReadyAsync();
         var membership = Tikv.Get(service.Host.System).Membership!;
         await Eventually.TrueAsync(
-            () => membership.Obstacle.Contains($"127.0.0.1:{port}", StringComparison.Ordinal), "it waits for the other node");
+            () => membership.Obstacle.Contains($"127.0.0.1:{port}", StringComparison.Ordinal),
+            "it waits for the other node"
+        );
         Assert.False(membership.Refused.IsCompleted || ready.IsCompleted);
 
         using var cluster = Application(
-            new TikvNodeOptions { DataDirectory = directory.File("data"), Port = port, ClientPortOffset = offset });
+            new TikvNodeOptions
+            {
+                DataDirectory = directory.File("data"),
+                Port = port,
+                ClientPortOffset = offset,
+            }
+        );
         await cluster.StartAsync();
         var refusal = await Assert.ThrowsAsync<StorageException>(() => ready.WaitAsync(TimeSpan.FromSeconds(60)));
-        Assert.Contains($"127.0.0.1:{port}, which is listed in tikv.meta.members, belongs to", refusal.Message, StringComparison.Ordinal);
+        Assert.Contains(
+            $"127.0.0.1:{port}, which is listed in tikv.meta.members, belongs to",
+            refusal.Message,
+            StringComparison.Ordinal
+        );
         await stray.WaitForShutdownAsync().WaitAsync(TimeSpan.FromSeconds(60));
         await cluster.StopAsync();
     }

@@ -18,13 +18,15 @@ public sealed class MemberCommandTests
     public async Task Members_are_listed_added_and_removed()
     {
         using var directory = new TemporaryDirectory();
-        await using var host = await TikvHost.StartAsync(new TikvNodeOptions
-        {
-            DataDirectory = directory.File("node"),
-            Port = 2551 + _portOffset,
-            ClientPortOffset = _portOffset,
-            Members = [$"1@{Address}"],
-        }.ToConfig());
+        await using var host = await TikvHost.StartAsync(
+            new TikvNodeOptions
+            {
+                DataDirectory = directory.File("node"),
+                Port = 2551 + _portOffset,
+                ClientPortOffset = _portOffset,
+                Members = [$"1@{Address}"],
+            }.ToConfig()
+        );
         await host.Clients!.Serving;
 
         var (exitCode, output, _) = await RunAsync("list");
@@ -61,8 +63,10 @@ public sealed class MemberCommandTests
     [Fact]
     public async Task Unreachable_endpoint_is_named() =>
         Assert.Contains(
-            "no answer from 127.0.0.1:1", (await TypeAsync(["ctl", "member", "list", "--endpoint", "127.0.0.1:1"])).Error,
-            StringComparison.Ordinal);
+            "no answer from 127.0.0.1:1",
+            (await TypeAsync(["ctl", "member", "list", "--endpoint", "127.0.0.1:1"])).Error,
+            StringComparison.Ordinal
+        );
 
     private async Task FailsAsync(int exitCode, string why, params string[] arguments)
     {

@@ -13,7 +13,10 @@ public sealed class MemoryTests(ITestOutputHelper print)
 {
     private const int Readers = 40;
 
-    private static readonly ByteString[] _keys = [.. Enumerable.Range(0, 60).Select(i => ByteString.CopyFromUtf8($"key{i:D2}"))];
+    private static readonly ByteString[] _keys =
+    [
+        .. Enumerable.Range(0, 60).Select(i => ByteString.CopyFromUtf8($"key{i:D2}")),
+    ];
 
     [Fact]
     public async Task Large_reads_are_refused_as_busy_before_the_heap_is_full()
@@ -27,13 +30,17 @@ public sealed class MemoryTests(ITestOutputHelper print)
         var scan = new RawScanRequest { Context = context, Limit = 100 };
 
         await ReadAtOnceAsync(server, async store => await store.RawScanAsync(scan));
-        await ReadAtOnceAsync(server, async store => await store.RawBatchGetAsync(new() { Context = context, Keys = { _keys } }));
+        await ReadAtOnceAsync(server, async store =>
+            await store.RawBatchGetAsync(new() { Context = context, Keys = { _keys } })
+        );
         // The node routes a request without a context itself.
         await ReadAtOnceAsync(server, async store => await store.RawScanAsync(new() { Limit = 100 }));
         await ReadAtOnceAsync(server, async store =>
         {
             using var stream = store.BatchCommands();
-            await stream.RequestStream.WriteAsync(new() { RequestIds = { 1 }, Requests = { BatchCommandsCases.ToRequest(scan) } });
+            await stream.RequestStream.WriteAsync(
+                new() { RequestIds = { 1 }, Requests = { BatchCommandsCases.ToRequest(scan) } }
+            );
             Assert.True(await stream.ResponseStream.MoveNext());
             return stream.ResponseStream.Current.Responses[0].RawScan;
         });
@@ -45,7 +52,9 @@ public sealed class MemoryTests(ITestOutputHelper print)
             for (var i = 0; i < Readers; i++)
             {
                 var stream = store.BatchCommands();
-                await stream.RequestStream.WriteAsync(new() { RequestIds = { 1 }, Requests = { BatchCommandsCases.ToRequest(scan) } });
+                await stream.RequestStream.WriteAsync(
+                    new() { RequestIds = { 1 }, Requests = { BatchCommandsCases.ToRequest(scan) } }
+                );
                 await stream.ResponseHeadersAsync;
             }
 
@@ -71,12 +80,19 @@ public sealed class MemoryTests(ITestOutputHelper print)
 
         // As a stream, the method's response is read only on demand.
         var method = new Method<RawScanRequest, byte[]>(
-            MethodType.ServerStreaming, "tikvpb.Tikv", "RawScan", Marshallers.Create(r => r.ToByteArray(), RawScanRequest.Parser.ParseFrom),
-            Marshallers.Create<byte[]>(bytes => bytes, bytes => bytes));
+            MethodType.ServerStreaming,
+            "tikvpb.Tikv",
+            "RawScan",
+            Marshallers.Create(r => r.ToByteArray(), RawScanRequest.Parser.ParseFrom),
+            Marshallers.Create<byte[]>(bytes => bytes, bytes => bytes)
+        );
         using (var channel = SingleServer.ChannelTo(server.StorePort))
         {
             for (var i = 0; i < Readers; i++)
-                await channel.CreateCallInvoker().AsyncServerStreamingCall(method, null, default, scan).ResponseHeadersAsync;
+                await channel
+                    .CreateCallInvoker()
+                    .AsyncServerStreamingCall(method, null, default, scan)
+                    .ResponseHeadersAsync;
             Assert.InRange(await ResponseBytesAsync(server), 120_000_000, 192 << 20);
         }
 
@@ -91,21 +107,32 @@ public sealed class MemoryTests(ITestOutputHelper print)
         await using var server = new SingleServer(print);
         await server.StartAsync(environment: new() { ["DOTNET_GCTotalPhysicalMemory"] = "0x30000000" });
         var context = await server.ContextAsync();
-        var put = new RawPutRequest { Context = context, Key = _keys[0], Value = ByteString.CopyFrom(new byte[7 << 20]) };
+        var put = new RawPutRequest
+        {
+            Context = context,
+            Key = _keys[0],
+            Value = ByteString.CopyFrom(new byte[7 << 20]),
+        };
         using var channel = SingleServer.ChannelTo(server.StorePort);
         var store = new Tikv.TikvClient(channel);
-        var outcomes = await Task.WhenAll(Enumerable.Range(0, 120).Select(async _ =>
-        {
-            try
-            {
-                var error = (await store.RawPutAsync(put)).RegionError;
-                return error is null ? "written" : error.ServerIsBusy is null ? $"{error}" : "busy";
-            }
-            catch (RpcException e) when (e.StatusCode == StatusCode.ResourceExhausted)
-            {
-                return "busy";
-            }
-        }));
+        var outcomes = await Task.WhenAll(
+            Enumerable
+                .Range(0, 120)
+                .Select(async _ =>
+                {
+                    try
+                    {
+                        var error = (await store.RawPutAsync(put)).RegionError;
+                        return error is null ? "written"
+                            : error.ServerIsBusy is null ? $"{error}"
+                            : "busy";
+                    }
+                    catch (RpcException e) when (e.StatusCode == StatusCode.ResourceExhausted)
+                    {
+                        return "busy";
+                    }
+                })
+        );
         Assert.Equal(["busy", "written"], outcomes.Distinct().Order());
         Assert.Null((await store.RawPutAsync(put)).RegionError);
         Assert.Contains("plans with 691 MiB of memory: 86 MiB for the block cache", server.Process.Output);
@@ -128,8 +155,13 @@ public sealed class MemoryTests(ITestOutputHelper print)
         }
     }
 
-    private static async Task<long> ResponseBytesAsync(SingleServer server) => long.Parse(
-        (await server.GetAsync("/metrics")).Text.Split('\n').Single(line => line.StartsWith("tikv_gateway_response_bytes{")).Split(' ')[1]);
+    private static async Task<long> ResponseBytesAsync(SingleServer server) =>
+        long.Parse(
+            (await server.GetAsync("/metrics"))
+                .Text.Split('\n')
+                .Single(line => line.StartsWith("tikv_gateway_response_bytes{"))
+                .Split(' ')[1]
+        );
 
     private static async Task AssertUnharmedAsync(SingleServer server)
     {

@@ -12,7 +12,10 @@ public class NodeProcessTests
     {
         using var directory = new TemporaryDirectory();
         await using var cluster = await ProcessCluster.StartAsync(
-            ProcessCluster.Options(directory.Path, 1), _ => { }, CancellationToken.None);
+            ProcessCluster.Options(directory.Path, 1),
+            _ => { },
+            CancellationToken.None
+        );
         var node = cluster.Nodes[0];
         for (var i = 0; i < 2; i++)
         {
@@ -21,9 +24,15 @@ public class NodeProcessTests
             Assert.Contains("@", await node.AskAsync("checksums"));
         }
 
-        Assert.Contains("no such command", (await Assert.ThrowsAsync<CommandException>(() => node.AskAsync("dance"))).Message);
+        Assert.Contains(
+            "no such command",
+            (await Assert.ThrowsAsync<CommandException>(() => node.AskAsync("dance"))).Message
+        );
         await node.KillAsync();
-        Assert.Contains("is not running", (await Assert.ThrowsAsync<CommandException>(() => node.AskAsync("checksums"))).Message);
+        Assert.Contains(
+            "is not running",
+            (await Assert.ThrowsAsync<CommandException>(() => node.AskAsync("checksums"))).Message
+        );
         await node.StartAsync();
         Assert.Contains("@", await node.AskAsync("checksums"));
     }

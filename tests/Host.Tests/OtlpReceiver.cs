@@ -23,8 +23,13 @@ internal sealed class OtlpReceiver : IAsyncDisposable
     private OtlpReceiver(bool isGrpc)
     {
         var builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
-        builder.WebHost.UseKestrelCore().ConfigureKestrel(
-            kestrel => kestrel.Listen(IPAddress.Loopback, 0, port => port.Protocols = isGrpc ? HttpProtocols.Http2 : HttpProtocols.Http1));
+        builder
+            .WebHost.UseKestrelCore()
+            .ConfigureKestrel(kestrel =>
+                kestrel.Listen(IPAddress.Loopback, 0, port =>
+                    port.Protocols = isGrpc ? HttpProtocols.Http2 : HttpProtocols.Http1
+                )
+            );
         (_web, _path) = (builder.Build(), isGrpc ? "" : "/v1/traces");
         _web.Run(context => ReceiveAsync(context, isGrpc));
     }
@@ -65,9 +70,15 @@ internal sealed class OtlpReceiver : IAsyncDisposable
         Assert.Equal(isGrpc ? GrpcPath : _path, context.Request.Path);
         var body = await ByteString.FromStreamAsync(context.Request.Body);
         var request = isGrpc ? ByteString.CopyFrom(body.Span[GrpcHeaderBytes..]) : body;
-        foreach (var span in Field(request, 1).SelectMany(resource => Field(resource, 2)).SelectMany(scope => Field(scope, 2)))
+        foreach (
+            var span in Field(request, 1)
+                .SelectMany(resource => Field(resource, 2))
+                .SelectMany(scope => Field(scope, 2))
+        )
         {
-            var node = Field(span, 9).Where(pair => Text(pair, 1) == "tikv.node").Select(pair => Text(Field(pair, 2).Single(), 1));
+            var node = Field(span, 9)
+                .Where(pair => Text(pair, 1) == "tikv.node")
+                .Select(pair => Text(Field(pair, 2).Single(), 1));
             Spans.Enqueue(new Span(Hex(span, 1), Hex(span, 2), Hex(span, 4), Text(span, 5), node.SingleOrDefault()));
         }
 

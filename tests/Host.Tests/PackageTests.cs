@@ -15,13 +15,28 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     public void Every_package_has_a_licence_a_readme_an_icon_symbols_and_its_commit()
     {
         string[] named =
-            ["Client", "Client.Admin", "Backup", "ActorProtocol", "Hosting", "Tool", "Persistence", "Locks", "Coordination", "Caching"];
+        [
+            "Client",
+            "Client.Admin",
+            "Backup",
+            "ActorProtocol",
+            "Hosting",
+            "Tool",
+            "Persistence",
+            "Locks",
+            "Coordination",
+            "Caching",
+        ];
         var packages = Directory.GetFiles(feed.Packages, "*.nupkg");
-        Assert.Empty(named.Select(name => $"TiKvActors.{name}.{Feed.Version}.nupkg").Except(packages.Select(Path.GetFileName)));
+        Assert.Empty(
+            named.Select(name => $"TiKvActors.{name}.{Feed.Version}.nupkg").Except(packages.Select(Path.GetFileName))
+        );
         Assert.All(packages, package =>
         {
             using var zip = ZipFile.OpenRead(package);
-            using var manifest = new StreamReader(zip.Entries.Single(e => e.Name.EndsWith(".nuspec", StringComparison.Ordinal)).Open());
+            using var manifest = new StreamReader(
+                zip.Entries.Single(e => e.Name.EndsWith(".nuspec", StringComparison.Ordinal)).Open()
+            );
             Assert.Matches("(?s)Apache-2.0.*<icon>.*<readme>.*commit=\"[0-9a-f]{40}\"", manifest.ReadToEnd());
             Assert.True(File.Exists(Path.ChangeExtension(package, "snupkg")), "the symbols are missing");
         });
@@ -30,9 +45,13 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     [Fact]
     public async Task README_leads_from_a_new_web_project_to_a_stored_value_in_ten_lines()
     {
-        var program = File.ReadAllText(Path.Combine(Repository.Root, "README.md")).Split("```csharp\n")[1].Split("```")[0];
+        var program = File.ReadAllText(Path.Combine(Repository.Root, "README.md")).Split("```csharp\n")[1].Split("```")[
+            0
+        ];
         Assert.InRange(2 + program.Split('\n', StringSplitOptions.RemoveEmptyEntries).Length, 3, 10);
-        await feed.RunAsync("dotnet new web -o hello --no-restore && cd hello && dotnet add package TiKvActors.Client --prerelease");
+        await feed.RunAsync(
+            "dotnet new web -o hello --no-restore && cd hello && dotnet add package TiKvActors.Client --prerelease"
+        );
         File.WriteAllText(feed.File("hello/Program.cs"), program.Replace("127.0.0.1:2379", feed.Endpoint));
         await using var web = await feed.StartAsync("hello", "--urls http://127.0.0.1:0");
         using var http = new HttpClient { BaseAddress = await web.UrlAsync() };
@@ -46,15 +65,22 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     [Fact]
     public async Task Actor_client_needs_neither_RocksDB_nor_a_cluster()
     {
-        await feed.RunAsync("dotnet new console -o actors && cd actors && dotnet add package TiKvActors.ActorProtocol --prerelease");
-        Assert.DoesNotMatch("(?i)\"(Akka.Cluster|RocksDB)", File.ReadAllText(feed.File("actors/obj/project.assets.json")));
+        await feed.RunAsync(
+            "dotnet new console -o actors && cd actors && dotnet add package TiKvActors.ActorProtocol --prerelease"
+        );
+        Assert.DoesNotMatch(
+            "(?i)\"(Akka.Cluster|RocksDB)",
+            File.ReadAllText(feed.File("actors/obj/project.assets.json"))
+        );
     }
 
     [Fact]
     public async Task Web_sample_stores_notes_and_prints_traces()
     {
         await using var web = await feed.StartAsync(
-            feed.CopySample("WebApi"), $"--urls http://127.0.0.1:0 --ConnectionStrings:Tikv={feed.Endpoint}");
+            feed.CopySample("WebApi"),
+            $"--urls http://127.0.0.1:0 --ConnectionStrings:Tikv={feed.Endpoint}"
+        );
         using var http = new HttpClient { BaseAddress = await web.UrlAsync() };
         (await http.PutAsJsonAsync("/notes/1", new { Text = "Buy pears" })).EnsureSuccessStatusCode();
         Assert.Equal("""[{"text":"Buy pears"}]""", await http.GetStringAsync("/notes"));
@@ -74,7 +100,9 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     {
         var offset = PlaygroundProcess.FreePortOffset();
         await using var sample = await feed.StartAsync(
-            feed.CopySample("EmbeddedNode"), $"--Tikv:Port={2551 + offset} --Tikv:ClientPortOffset={offset}");
+            feed.CopySample("EmbeddedNode"),
+            $"--Tikv:Port={2551 + offset} --Tikv:ClientPortOffset={offset}"
+        );
         Assert.Contains("ada greets grace, greeting number 1", await sample.SucceedsAsync());
     }
 
@@ -92,7 +120,10 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         await using var server = feed.Start($"exec {tkv} server --data archive-data --port-offset {offset}");
         await server.PrintsAsync("ready in");
         var endpoint = $"--endpoint 127.0.0.1:{2379 + offset}";
-        Assert.Equal("world\n", await feed.RunAsync($"{tkv} raw put hello world {endpoint} && {tkv} raw get hello {endpoint}"));
+        Assert.Equal(
+            "world\n",
+            await feed.RunAsync($"{tkv} raw put hello world {endpoint} && {tkv} raw get hello {endpoint}")
+        );
         Assert.Contains("includedFrameworks", File.ReadAllText(feed.File($"{name}/tkv.runtimeconfig.json")));
     }
 
@@ -122,13 +153,16 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             // This adds to the machine's sources. The packages are unpacked here, so that no later run finds them in the machine's cache.
             var cache = Environment.GetEnvironmentVariable("NUGET_PACKAGES")
                 ?? Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".nuget", "packages");
-            System.IO.File.WriteAllText(File("nuget.config"), $"""
+            System.IO.File.WriteAllText(
+                File("nuget.config"),
+                $"""
                 <configuration>
                   <packageSources><add key="local" value="packages" /></packageSources>
                   <config><add key="globalPackagesFolder" value="cache" /></config>
                   <fallbackPackageFolders><add key="machine" value="{cache}" /></fallbackPackageFolders>
                 </configuration>
-                """);
+                """
+            );
             await RunAsync($"dotnet tool install TiKvActors.Tool --version {Version} --tool-path tools");
             _playground = Start($"exec tools/tkv playground --ephemeral --port-offset {_portOffset}");
             await _playground.PrintsAsync("ready in");
@@ -158,18 +192,32 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         /// <summary>Copies a sample into a project that references packages in place of projects.</summary>
         public string CopySample(string name)
         {
-            var (from, to) = (Path.Combine(Repository.Root, "samples", name), Directory.CreateDirectory(File(name)).FullName);
+            var (from, to) = (
+                Path.Combine(Repository.Root, "samples", name),
+                Directory.CreateDirectory(File(name)).FullName
+            );
             foreach (var source in Directory.GetFiles(from, "*.cs"))
                 System.IO.File.Copy(source, Path.Combine(to, Path.GetFileName(source)));
             var project = Regex.Replace(
-                System.IO.File.ReadAllText(Path.Combine(from, $"{name}.csproj")), @"<ProjectReference Include=""[^""]*/([^/]+)\.csproj""",
-                $"<PackageReference Include=\"TiKvActors.$1\" VersionOverride=\"{Version}\"");
-            System.IO.File.WriteAllText(Path.Combine(to, $"{name}.csproj"), project.Replace("</Project>", """
-                <PropertyGroup>
-                  <TargetFramework>net10.0</TargetFramework><ImplicitUsings>enable</ImplicitUsings><Nullable>enable</Nullable>
-                </PropertyGroup></Project>
-                """));
-            System.IO.File.Copy(Path.Combine(Repository.Root, "Directory.Packages.props"), Path.Combine(to, "Directory.Packages.props"));
+                System.IO.File.ReadAllText(Path.Combine(from, $"{name}.csproj")),
+                @"<ProjectReference Include=""[^""]*/([^/]+)\.csproj""",
+                $"<PackageReference Include=\"TiKvActors.$1\" VersionOverride=\"{Version}\""
+            );
+            System.IO.File.WriteAllText(
+                Path.Combine(to, $"{name}.csproj"),
+                project.Replace(
+                    "</Project>",
+                    """
+                    <PropertyGroup>
+                      <TargetFramework>net10.0</TargetFramework><ImplicitUsings>enable</ImplicitUsings><Nullable>enable</Nullable>
+                    </PropertyGroup></Project>
+                    """
+                )
+            );
+            System.IO.File.Copy(
+                Path.Combine(Repository.Root, "Directory.Packages.props"),
+                Path.Combine(to, "Directory.Packages.props")
+            );
             return name;
         }
 
@@ -208,7 +256,8 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             return Output;
         }
 
-        public Task PrintsAsync(string text) => Eventually.TrueAsync(() => Output.Contains(text), () => $"\"{text}\" in:\n{Output}");
+        public Task PrintsAsync(string text) =>
+            Eventually.TrueAsync(() => Output.Contains(text), () => $"\"{text}\" in:\n{Output}");
 
         public async Task<Uri> UrlAsync()
         {

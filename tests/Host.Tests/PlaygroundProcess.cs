@@ -38,8 +38,7 @@ internal sealed class PlaygroundProcess : TkvProcess
     private static int _taken = Environment.ProcessId;
 
     private PlaygroundProcess(string arguments, int portOffset, IReadOnlyDictionary<string, string>? environment)
-        : base($"playground --port-offset {portOffset} {arguments}", environment) =>
-        PortOffset = portOffset;
+        : base($"playground --port-offset {portOffset} {arguments}", environment) => PortOffset = portOffset;
 
     public int PortOffset { get; }
 
@@ -47,7 +46,8 @@ internal sealed class PlaygroundProcess : TkvProcess
     public string Endpoint => $"127.0.0.1:{FirstPdPort + PortOffset}";
 
     /// <summary>PD's addresses on all three stores' nodes.</summary>
-    public string Endpoints => string.Join(',', Enumerable.Range(0, 3).Select(i => $"127.0.0.1:{FirstPdPort + PortOffset + i}"));
+    public string Endpoints =>
+        string.Join(',', Enumerable.Range(0, 3).Select(i => $"127.0.0.1:{FirstPdPort + PortOffset + i}"));
 
     /// <summary>The URL of the first node's management pages.</summary>
     public string Management => $"http://127.0.0.1:{FirstManagementPort + PortOffset}";
@@ -88,7 +88,10 @@ internal sealed class PlaygroundProcess : TkvProcess
 
     /// <returns>The playground, once it serves clients.</returns>
     public static async Task<PlaygroundProcess> StartAsync(
-        string arguments, int portOffset, IReadOnlyDictionary<string, string>? environment = null)
+        string arguments,
+        int portOffset,
+        IReadOnlyDictionary<string, string>? environment = null
+    )
     {
         var playground = Launch(arguments, portOffset, environment);
         await playground.ReadyAsync();
@@ -98,6 +101,8 @@ internal sealed class PlaygroundProcess : TkvProcess
     /// <summary>Starts a playground, but doesn't wait until it serves clients. It may fail to start.</summary>
     /// <inheritdoc cref="StartAsync"/>
     public static PlaygroundProcess Launch(
-        string arguments, int portOffset, IReadOnlyDictionary<string, string>? environment = null) =>
-        new(arguments, portOffset, environment);
+        string arguments,
+        int portOffset,
+        IReadOnlyDictionary<string, string>? environment = null
+    ) => new(arguments, portOffset, environment);
 }

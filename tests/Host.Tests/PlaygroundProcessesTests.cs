@@ -61,8 +61,14 @@ public class PlaygroundProcessesTests
             await playground.KillAsync();
         }
 
-        await Eventually.TrueAsync(() => !processes.Exists(IsAlive), () => "the end of " + string.Join(", ", processes.Where(IsAlive)));
-        await using var inOne = await PlaygroundProcess.StartAsync($"--data \"{data.Path}\"", PlaygroundProcess.FreePortOffset());
+        await Eventually.TrueAsync(
+            () => !processes.Exists(IsAlive),
+            () => "the end of " + string.Join(", ", processes.Where(IsAlive))
+        );
+        await using var inOne = await PlaygroundProcess.StartAsync(
+            $"--data \"{data.Path}\"",
+            PlaygroundProcess.FreePortOffset()
+        );
         await using var later = await TikvClient.ConnectAsync(inOne.Endpoint);
         var reader = later.Raw;
         Assert.Equal(Bytes("v"), await reader.GetAsync(Bytes("k")));
@@ -85,11 +91,16 @@ public class PlaygroundProcessesTests
 
     private static Task Says(PlaygroundProcess playground, string text) =>
         Eventually.TrueAsync(
-            () => playground.Output.Contains(text, StringComparison.Ordinal), () => $"\"{text}\" in:\n{playground.Output}");
+            () => playground.Output.Contains(text, StringComparison.Ordinal),
+            () => $"\"{text}\" in:\n{playground.Output}"
+        );
 
     private static async Task<int> ProcessOfAsync(PlaygroundProcess playground, string pattern)
     {
-        await Eventually.TrueAsync(() => Regex.IsMatch(playground.Output, pattern), () => $"\"{pattern}\" in:\n{playground.Output}");
+        await Eventually.TrueAsync(
+            () => Regex.IsMatch(playground.Output, pattern),
+            () => $"\"{pattern}\" in:\n{playground.Output}"
+        );
         return int.Parse(Regex.Match(playground.Output, pattern).Groups[1].Value, CultureInfo.InvariantCulture);
     }
 

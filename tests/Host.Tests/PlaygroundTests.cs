@@ -22,15 +22,21 @@ public class PlaygroundTests
         {
             await using var playground = await PlaygroundProcess.StartAsync($"--data \"{data.Path}\"", offset);
             await using var tikv = await TikvClient.ConnectAsync(
-                playground.Endpoint, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(20) });
+                playground.Endpoint,
+                new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(20) }
+            );
             var client = tikv.Raw;
             await EveryAcknowledgedWriteIsThere(client, acknowledged, attempted);
             using var stop = new CancellationTokenSource();
-            var writers = Enumerable.Range(0, 32)
-                .Select(w => WriteAsync(client, $"writer{w:D2}", acknowledged, attempted, stop.Token)).ToArray();
+            var writers = Enumerable
+                .Range(0, 32)
+                .Select(w => WriteAsync(client, $"writer{w:D2}", acknowledged, attempted, stop.Token))
+                .ToArray();
             var target = acknowledged.Values.Sum() + 2_000;
             await Eventually.TrueAsync(
-                () => acknowledged.Values.Sum() >= target, () => $"{target} writes, so far {acknowledged.Values.Sum()}");
+                () => acknowledged.Values.Sum() >= target,
+                () => $"{target} writes, so far {acknowledged.Values.Sum()}"
+            );
             await playground.KillAsync();
             await stop.CancelAsync();
             await Task.WhenAll(writers);
@@ -47,27 +53,42 @@ public class PlaygroundTests
     [Trait("Tier", "Full")]
     public async Task Store_can_be_stopped_and_started_during_reads_and_writes()
     {
-        await using var playground = await PlaygroundProcess.StartAsync("--ephemeral", PlaygroundProcess.FreePortOffset());
+        await using var playground = await PlaygroundProcess.StartAsync(
+            "--ephemeral",
+            PlaygroundProcess.FreePortOffset()
+        );
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         var client = tikv.Raw;
         using var http = new HttpClient();
         var second = $"http://127.0.0.1:{8559 + playground.PortOffset}";
         await Eventually.TrueAsync(
-            () => playground.Output.Contains($"also on ports {8559 + playground.PortOffset}, ", StringComparison.Ordinal),
-            () => playground.Output);
-        Assert.Contains("\"ready\":true", await http.GetStringAsync(new Uri($"{second}/ready")), StringComparison.Ordinal);
+            () =>
+                playground.Output.Contains($"also on ports {8559 + playground.PortOffset}, ", StringComparison.Ordinal),
+            () => playground.Output
+        );
+        Assert.Contains(
+            "\"ready\":true",
+            await http.GetStringAsync(new Uri($"{second}/ready")),
+            StringComparison.Ordinal
+        );
         await playground.TypeAsync("stop 2");
         await Eventually.TrueAsync(
-            () => playground.Output.Contains("node 2 is stopped", StringComparison.Ordinal), () => playground.Output);
+            () => playground.Output.Contains("node 2 is stopped", StringComparison.Ordinal),
+            () => playground.Output
+        );
         await Assert.ThrowsAsync<HttpRequestException>(() => http.GetStringAsync(new Uri($"{second}/alive")));
         for (var i = 0; i < 100; i++)
             await client.PutAsync(Bytes($"key{i}"), Bytes($"value{i}"));
         await playground.TypeAsync("start 2");
         await Eventually.TrueAsync(
-            () => playground.Output.Contains("node 2 is running", StringComparison.Ordinal), () => playground.Output);
+            () => playground.Output.Contains("node 2 is running", StringComparison.Ordinal),
+            () => playground.Output
+        );
         await playground.TypeAsync("stop 3");
         await Eventually.TrueAsync(
-            () => playground.Output.Contains("node 3 is stopped", StringComparison.Ordinal), () => playground.Output);
+            () => playground.Output.Contains("node 3 is stopped", StringComparison.Ordinal),
+            () => playground.Output
+        );
         for (var i = 0; i < 100; i++)
             Assert.Equal(Bytes($"value{i}"), await client.GetAsync(Bytes($"key{i}")));
         Assert.Equal(0, await playground.TerminateAsync());
@@ -95,7 +116,10 @@ public class PlaygroundTests
         var offset = PlaygroundProcess.FreePortOffset();
         await using (var first = await PlaygroundProcess.StartAsync($"--data \"{data.Path}\" --api v1", offset))
         {
-            await using var second = PlaygroundProcess.Launch($"--data \"{data.Path}\"", PlaygroundProcess.FreePortOffset());
+            await using var second = PlaygroundProcess.Launch(
+                $"--data \"{data.Path}\"",
+                PlaygroundProcess.FreePortOffset()
+            );
             Assert.Equal(1, await second.ExitAsync());
             Assert.Contains("store-1 is in use", second.Output, StringComparison.Ordinal);
             Assert.Equal(0, await first.TerminateAsync());
@@ -115,8 +139,12 @@ public class PlaygroundTests
     /// Writes increasing numbers to one key. The stored value must be the last acknowledged one, or that of a later attempt.
     /// </summary>
     private static async Task WriteAsync(
-        IRawClient client, string key, ConcurrentDictionary<string, int> acknowledged, ConcurrentDictionary<string, int> attempted,
-        CancellationToken stop)
+        IRawClient client,
+        string key,
+        ConcurrentDictionary<string, int> acknowledged,
+        ConcurrentDictionary<string, int> attempted,
+        CancellationToken stop
+    )
     {
         for (var value = attempted.GetValueOrDefault(key) + 1; !stop.IsCancellationRequested; value++)
         {
@@ -134,7 +162,10 @@ public class PlaygroundTests
     }
 
     private static async Task EveryAcknowledgedWriteIsThere(
-        IRawClient client, ConcurrentDictionary<string, int> acknowledged, ConcurrentDictionary<string, int> attempted)
+        IRawClient client,
+        ConcurrentDictionary<string, int> acknowledged,
+        ConcurrentDictionary<string, int> attempted
+    )
     {
         foreach (var (key, last) in acknowledged)
         {

@@ -21,14 +21,18 @@ internal static class ReadmeActor
                 else if (response is TxnBeginResponse)
                     txn.Tell(requests.Get("account:ada", "account:grace"), Self);
                 else if (response is TxnGetResponse { Values: [var ada, var grace] })
-                    txn.Tell(Balance(ada) < 100 ? requests.Rollback() : requests.Put(Add(ada, -100), Add(grace, 100)), Self);
+                    txn.Tell(
+                        Balance(ada) < 100 ? requests.Rollback() : requests.Put(Add(ada, -100), Add(grace, 100)),
+                        Self
+                    );
                 else if (response is TxnPutResponse)
                     txn.Tell(requests.Commit(), Self);
             });
             txn.Tell(requests.Begin(), Self);
         }
 
-        private static long Balance(TxnValue account) => account.NotFound ? 0 : BitConverter.ToInt64(account.Value.Span);
+        private static long Balance(TxnValue account) =>
+            account.NotFound ? 0 : BitConverter.ToInt64(account.Value.Span);
 
         private static (RequestBytes, RequestBytes) Add(TxnValue account, long amount) =>
             (account.Key, BitConverter.GetBytes(Balance(account) + amount));

@@ -21,7 +21,9 @@ public class ReadmeTests(SharedPlayground cluster)
             Assert.Equal("v", await same.Raw.GetStringAsync("keyspace-probe"));
         }
 
-        await Assert.ThrowsAsync<InvalidRequestException>(() => TikvClient.ConnectAsync($"{cluster.Endpoint},keyspace=999999"));
+        await Assert.ThrowsAsync<InvalidRequestException>(() =>
+            TikvClient.ConnectAsync($"{cluster.Endpoint},keyspace=999999")
+        );
     }
 
     [Fact]
@@ -57,9 +59,16 @@ public class ReadmeTests(SharedPlayground cluster)
     public async Task README_example_of_a_transaction_by_messages_runs()
     {
         await using var tikv = await OpenAccountsAsync();
-        var system = ActorSystem.Create("bank", ConfigurationFactory.ParseString("""
-            akka { actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
-            """).WithFallback(TikvActorProtocol.Config));
+        var system = ActorSystem.Create(
+            "bank",
+            ConfigurationFactory
+                .ParseString(
+                    """
+                    akka { actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
+                    """
+                )
+                .WithFallback(TikvActorProtocol.Config)
+        );
         try
         {
             Assert.IsType<TxnCommitResponse>(await TransferAsync(system));

@@ -22,12 +22,20 @@ public class ReplicaRepairTests(ITestOutputHelper print)
     {
         using var data = new TemporaryDirectory();
         await using var playground = await PlaygroundProcess.StartAsync(
-            $"--data \"{data.Path}\" --set tikv.pd.verify-interval=0", PlaygroundProcess.FreePortOffset());
+            $"--data \"{data.Path}\" --set tikv.pd.verify-interval=0",
+            PlaygroundProcess.FreePortOffset()
+        );
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoints);
         await tikv.Raw.PutAsync("key"u8.ToArray(), "value"u8.ToArray());
-        await Eventually.TrueAsync(async () => (await CtlAsync("region", "verify")).ExitCode == 0, "all replicas have the key");
+        await Eventually.TrueAsync(
+            async () => (await CtlAsync("region", "verify")).ExitCode == 0,
+            "all replicas have the key"
+        );
         var region = (await tikv.Admin.GetRegionOfKeyAsync("key"u8.ToArray()))!.Region.Id;
-        var stores = (await tikv.Admin.ListStoresAsync()).OrderBy(s => s.Address, StringComparer.Ordinal).Select(s => s.Id).ToList();
+        var stores = (await tikv.Admin.ListStoresAsync())
+            .OrderBy(s => s.Address, StringComparer.Ordinal)
+            .Select(s => s.Id)
+            .ToList();
 
         // Stores 2 and 3 lose the key, so the majority is wrong.
         foreach (var number in new[] { 2, 3 })
@@ -44,7 +52,10 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         await SaidAsync($"TKA450 Region {region} has failed a verification, because {finding}");
         using var http = new HttpClient();
         Assert.Contains($"region {region}: {finding}", await http.GetStringAsync($"{playground.Management}/ready"));
-        Assert.Matches(@"(?m)^tikv_pd_inconsistent_regions\{.*\} 1\b", await http.GetStringAsync($"{playground.Management}/metrics"));
+        Assert.Matches(
+            @"(?m)^tikv_pd_inconsistent_regions\{.*\} 1\b",
+            await http.GetStringAsync($"{playground.Management}/metrics")
+        );
         var check = await CtlAsync("region", "check");
         Assert.Equal(1, check.ExitCode);
         Assert.Matches($@"inconsistent-peer +1 +{region}\b", check.Output);
@@ -52,9 +63,15 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         Assert.Equal(1, verify.ExitCode);
         Assert.Contains($"region {region}: different", verify.Output);
 
-        Assert.Equal(0, (await CtlAsync("region", "replace-replica", $"{region}", $"{stores[1]}", $"{stores[2]}")).ExitCode);
+        Assert.Equal(
+            0,
+            (await CtlAsync("region", "replace-replica", $"{region}", $"{stores[1]}", $"{stores[2]}")).ExitCode
+        );
         await SaidAsync($"TKA451 Region {region} ");
-        await Eventually.TrueAsync(async () => (await CtlAsync("region", "check")).ExitCode == 0, "the region has all replicas again");
+        await Eventually.TrueAsync(
+            async () => (await CtlAsync("region", "check")).ExitCode == 0,
+            "the region has all replicas again"
+        );
         var repaired = await tikv.Admin.VerifyRegionAsync(region);
         Assert.Equal(RegionVerification.Types.Verdict.Equal, repaired.Verdict);
         Assert.Equal([1ul, 1, 1], repaired.Replicas.Select(r => r.Rows));
@@ -62,13 +79,18 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         Assert.Equal(0, await playground.TerminateAsync());
 
         Task SaidAsync(string text) =>
-            Eventually.TrueAsync(() => playground.Output.Contains(text, StringComparison.Ordinal), () => $"{text}\n{playground.Output}");
+            Eventually.TrueAsync(
+                () => playground.Output.Contains(text, StringComparison.Ordinal),
+                () => $"{text}\n{playground.Output}"
+            );
 
         async Task<(int ExitCode, string Output)> CtlAsync(params string[] arguments)
         {
             using var output = new StringWriter();
             var exitCode = await Tkv.RunAsync(
-                ["ctl", .. arguments, "--endpoint", playground.Endpoints], new InvocationConfiguration { Output = output, Error = output });
+                ["ctl", .. arguments, "--endpoint", playground.Endpoints],
+                new InvocationConfiguration { Output = output, Error = output }
+            );
             print.WriteLine($"ctl {string.Join(' ', arguments)}\n{output}");
             return (exitCode, output.ToString());
         }
@@ -81,15 +103,21 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         await using var cluster = new ServerCluster(3, print)
         {
             Root = root.Path,
-            Settings = "--set tikv.pd.schedulers=[] --set tikv.pd.verify-interval=0 --set tikv.pd.store-disconnect-time=5s "
+            Settings =
+                "--set tikv.pd.schedulers=[] --set tikv.pd.verify-interval=0 --set tikv.pd.store-disconnect-time=5s "
                 + "--set tikv.store.pd-heartbeat-interval=500ms --set tikv.store.region-heartbeat-interval=500ms",
         };
         await cluster.StartAsync(0, 1, 2);
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
         foreach (var share in Enumerable.Range(0, Rows).Chunk(200))
-            await tikv.Raw.BatchPutAsync([.. share.Select(i => new RawKeyValue(Encoding.UTF8.GetBytes($"k{i:0000}"), new byte[1000]))]);
+            await tikv.Raw.BatchPutAsync([
+                .. share.Select(i => new RawKeyValue(Encoding.UTF8.GetBytes($"k{i:0000}"), new byte[1000])),
+            ]);
         var export = await cluster.RunAsync("raw", "export");
-        await Eventually.TrueAsync(async () => await SucceedsAsync("ctl", "region", "verify"), "all replicas have the rows");
+        await Eventually.TrueAsync(
+            async () => await SucceedsAsync("ctl", "region", "verify"),
+            "all replicas have the rows"
+        );
         var store = (await tikv.Admin.ListStoresAsync()).Single(s => s.Address == cluster.StoreOf(2)).Id;
         var region = (await tikv.Admin.GetRegionOfKeyAsync("k0000"u8.ToArray()))!.Region;
 
@@ -98,16 +126,21 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         OverwriteBlock(directory);
         await cluster.StartAsync(2);
         await Eventually.TrueAsync(
-            async () => await SucceedsAsync("ctl", "region", "transfer-leader", $"{region.Id}", $"{store}")
+            async () =>
+                await SucceedsAsync("ctl", "region", "transfer-leader", $"{region.Id}", $"{store}")
                 && (await tikv.Admin.GetRegionAsync(region.Id))!.Leader?.StoreId == store,
-            "the damaged replica leads");
+            "the damaged replica leads"
+        );
         Assert.Equal(export, await cluster.RunAsync("raw", "export"));
 
         // With three stores, the replica is replaced in place. The damaged file stays.
         await Eventually.TrueAsync(
-            async () => (await tikv.Admin.GetRegionAsync(region.Id))!.Region.Peers.Except(region.Peers).Any(p => p.StoreId == store)
-                && await SucceedsAsync("ctl", "region", "check"),
-            "the store has a new replica");
+            async () =>
+                (await tikv.Admin.GetRegionAsync(region.Id))!
+                    .Region.Peers.Except(region.Peers)
+                    .Any(p => p.StoreId == store) && await SucceedsAsync("ctl", "region", "check"),
+            "the store has a new replica"
+        );
         await cluster.RunAsync("ctl", "region", "verify");
         Assert.Contains("TKA150", cluster[2].Output);
         Assert.Contains("TKA250", cluster[2].Output);
@@ -118,7 +151,10 @@ public class ReplicaRepairTests(ITestOutputHelper print)
 
         Assert.Equal(0, await cluster[2].TerminateAsync());
         Directory.Delete(directory, recursive: true);
-        await Eventually.TrueAsync(() => SucceedsAsync("ctl", "store", "remove", $"{store}", "--force"), "PD removes the store");
+        await Eventually.TrueAsync(
+            () => SucceedsAsync("ctl", "store", "remove", $"{store}", "--force"),
+            "PD removes the store"
+        );
         var member = (await tikv.Admin.ListMembersAsync()).Single(m => m.Address == cluster.AddressOf(2)).Id;
         var seeds = (await tikv.Admin.ListMembersAsync()).Select(m => $"{(m.Id == member ? 4 : m.Id)}@{m.Address}");
         var replacement = await cluster.LaunchMemberAsync(2, string.Join(',', seeds));
@@ -147,7 +183,10 @@ public class ReplicaRepairTests(ITestOutputHelper print)
     {
         // RocksDB writes its log to table files when it is opened.
         StoreEngines.Open(directory).Dispose();
-        using var file = new DirectoryInfo(Path.Combine(directory, "data")).GetFiles("*.sst").MaxBy(f => f.Length)!.OpenWrite();
+        using var file = new DirectoryInfo(Path.Combine(directory, "data"))
+            .GetFiles("*.sst")
+            .MaxBy(f => f.Length)!
+            .OpenWrite();
         file.Position = file.Length * 3 / 4;
         file.Write("sixteen bad byte"u8);
     }

@@ -6,12 +6,18 @@ namespace TiKvActors.Host.Tests;
 internal static class Repository
 {
     public static string Root { get; } =
-        typeof(Repository).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>().Single(a => a.Key == "RepositoryRoot").Value!;
+        typeof(Repository)
+            .Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
+            .Single(a => a.Key == "RepositoryRoot")
+            .Value!;
 
     /// <summary>Returns the files below a folder that belong to the repository, relative to its root.</summary>
     public static IEnumerable<string> Files(string folder, string pattern) =>
-        Directory.EnumerateFiles(Path.Combine(Root, folder), pattern, SearchOption.AllDirectories)
+        Directory
+            .EnumerateFiles(Path.Combine(Root, folder), pattern, SearchOption.AllDirectories)
             .Select(file => Path.GetRelativePath(Root, file))
-            .Where(file => !file.Split(Path.DirectorySeparatorChar)
-                .Any(part => part is "bin" or "obj" or "artifacts" or "node_modules" || part[0] == '.'));
+            .Where(file =>
+                !file.Split(Path.DirectorySeparatorChar)
+                    .Any(part => part is "bin" or "obj" or "artifacts" or "node_modules" || part[0] == '.')
+            );
 }

@@ -27,7 +27,9 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
     [Trait("Tier", "Full")]
     public async Task Request_counts_once_on_every_way_in()
     {
-        await using var cluster = await TikvTestCluster.StartAsync(new TikvTestClusterOptions { Nodes = 3 }).WaitAsync(_patience);
+        await using var cluster = await TikvTestCluster
+            .StartAsync(new TikvTestClusterOptions { Nodes = 3 })
+            .WaitAsync(_patience);
         var nodes = cluster.Nodes.Select(node => Tikv.Get(node.Host.System)).ToList();
         await using var remote = await TikvClient.ConnectAsync(cluster.ConnectionString);
         await remote.Raw.PutAsync("batch", "v");
@@ -37,7 +39,10 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
         foreach (var node in cluster.Nodes)
         {
             await node.Client.Raw.PutAsync("embedded", "v");
-            Assert.Equal(new RawPutResponse(), await Tikv.Get(node.Host.System).Gateway!.Ask<RawPutResponse>(Put(), _patience));
+            Assert.Equal(
+                new RawPutResponse(),
+                await Tikv.Get(node.Host.System).Gateway!.Ask<RawPutResponse>(Put(), _patience)
+            );
             using var channel = GrpcChannel.ForAddress($"http://{node.Host.Clients!.StoreAddress}");
             Assert.Equal(new RawPutResponse(), await new Protocol.Tikvpb.Tikv.TikvClient(channel).RawPutAsync(Put()));
         }
@@ -60,9 +65,13 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
 
         // The waiter asks again after each wait.
         await Eventually.TrueAsync(
-            () => _log.Any(line => line.Contains("TKA503 Slow kv_pessimistic_lock", StringComparison.Ordinal)
-                && line.Contains("mostly in lock_wait", StringComparison.Ordinal)),
-            () => string.Join('\n', _log));
+            () =>
+                _log.Any(line =>
+                    line.Contains("TKA503 Slow kv_pessimistic_lock", StringComparison.Ordinal)
+                    && line.Contains("mostly in lock_wait", StringComparison.Ordinal)
+                ),
+            () => string.Join('\n', _log)
+        );
         await holder.CommitAsync();
         await locking;
 
@@ -77,14 +86,21 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
     [Trait("Tier", "Full")]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task Trace_follows_a_put_from_the_client_through_the_Raft_group_and_metrics_have_its_histograms(bool isGrpc)
+    public async Task Trace_follows_a_put_from_the_client_through_the_Raft_group_and_metrics_have_its_histograms(
+        bool isGrpc
+    )
     {
         await using var collector = await OtlpReceiver.StartAsync(isGrpc);
         using var directory = new TemporaryDirectory();
         var settings = directory.File("traces.conf");
-        await File.WriteAllTextAsync(settings, $"tikv.monitoring {{ otlp-endpoint = \"{collector.Endpoint}\", trace-sample-ratio = 1 }}");
+        await File.WriteAllTextAsync(
+            settings,
+            $"tikv.monitoring {{ otlp-endpoint = \"{collector.Endpoint}\", trace-sample-ratio = 1 }}"
+        );
         await using var playground = await PlaygroundProcess.StartAsync(
-            $"--ephemeral --config \"{settings}\"", PlaygroundProcess.FreePortOffset());
+            $"--ephemeral --config \"{settings}\"",
+            PlaygroundProcess.FreePortOffset()
+        );
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
         await client.Raw.PutAsync("first", "v");
         await client.Raw.CompareAndSwapAsync("first", "v"u8.ToArray(), "w");
@@ -93,17 +109,25 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
         using var http = new HttpClient();
         var metrics = await http.GetStringAsync(new Uri($"{playground.Management}/metrics"));
         Assert.Matches("""tikv_requests_total\{node="[^"]+",result="ok",type="raw_put"\} 2\n""", metrics);
-        Assert.Matches("""tikv_grpc_msg_duration_seconds_bucket\{node="[^"]+",type="raw_put",le="\+Inf"\} [1-9]""", metrics);
-        Assert.Matches("""tikv_request_stage_duration_seconds_count\{access="write",node="[^"]+",stage="persist"\} 3\n""", metrics);
+        Assert.Matches(
+            """tikv_grpc_msg_duration_seconds_bucket\{node="[^"]+",type="raw_put",le="\+Inf"\} [1-9]""",
+            metrics
+        );
+        Assert.Matches(
+            """tikv_request_stage_duration_seconds_count\{access="write",node="[^"]+",stage="persist"\} 3\n""",
+            metrics
+        );
         Assert.Contains("# TYPE tikv_grpc_msg_fail_total counter\n", metrics, StringComparison.Ordinal);
-        Assert.All(
-            ["scheduler_latch_wait", "raftstore_commit_log", "raftstore_append_log", "raftstore_apply"],
-            name => Assert.Contains($"# TYPE tikv_{name}_duration_seconds histogram\n", metrics, StringComparison.Ordinal));
+        Assert.All(["scheduler_latch_wait", "raftstore_commit_log", "raftstore_append_log", "raftstore_apply"], name =>
+            Assert.Contains($"# TYPE tikv_{name}_duration_seconds histogram\n", metrics, StringComparison.Ordinal)
+        );
 
         // The playground sends the remaining spans when it ends.
         Assert.Equal(0, await playground.TerminateAsync());
         var trace = collector.Spans.Where(span => span.TraceId == call.TraceId.ToHexString()).ToList();
-        var put = Assert.Single(trace, span => span.Name == "raw_put" && trace.Any(s => s.Name == "commit" && s.ParentId == span.Id));
+        var put = Assert.Single(trace, span =>
+            span.Name == "raw_put" && trace.Any(s => s.Name == "commit" && s.ParentId == span.Id)
+        );
         Assert.Equal(call.SpanId.ToHexString(), put.ParentId);
         var stages = trace.Where(span => span.ParentId == put.Id).ToLookup(span => span.Name == "follower_persist");
         Assert.Equal(["queue", "propose", "persist", "commit"], stages[false].Select(span => span.Name));
@@ -128,24 +152,27 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
 
     void ILoggerFactory.AddProvider(ILoggerProvider provider) => throw new NotSupportedException();
 
-    void IDisposable.Dispose()
-    {
-    }
+    void IDisposable.Dispose() { }
 
     IDisposable? ILogger.BeginScope<TState>(TState state) => null;
 
     bool ILogger.IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Information;
 
     void ILogger.Log<TState>(
-        LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter) =>
-        _log.Enqueue(formatter(state, exception));
+        LogLevel logLevel,
+        EventId eventId,
+        TState state,
+        Exception? exception,
+        Func<TState, Exception?, string> formatter
+    ) => _log.Enqueue(formatter(state, exception));
 
-    private static RawPutRequest Put() => new()
-    {
-        Context = new Context { ApiVersion = APIVersion.V2 },
-        Key = new RawKeySpace(APIVersion.V2, KeyspaceId.Default).ToRequestKey("routed"u8),
-        Value = ByteString.CopyFromUtf8("v"),
-    };
+    private static RawPutRequest Put() =>
+        new()
+        {
+            Context = new Context { ApiVersion = APIVersion.V2 },
+            Key = new RawKeySpace(APIVersion.V2, KeyspaceId.Default).ToRequestKey("routed"u8),
+            Value = ByteString.CopyFromUtf8("v"),
+        };
 
     /// <summary>Returns the number of successful puts in the nodes' metrics.</summary>
     private static long CountPuts(IReadOnlyList<TikvExtension> nodes)
@@ -157,11 +184,16 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
             if (instrument.Name == "tikv.requests")
                 self.EnableMeasurementEvents(instrument);
         };
-        listener.SetMeasurementEventCallback<long>((_, count, tags, _) =>
-        {
-            if (tags is [{ Value: string node }, { Value: "ok" }, { Value: "raw_put" }] && nodes.Any(n => n.Address == node))
-                puts += count;
-        });
+        listener.SetMeasurementEventCallback<long>(
+            (_, count, tags, _) =>
+            {
+                if (
+                    tags is [{ Value: string node }, { Value: "ok" }, { Value: "raw_put" }]
+                    && nodes.Any(n => n.Address == node)
+                )
+                    puts += count;
+            }
+        );
         listener.Start();
         listener.RecordObservableInstruments();
         return puts;
@@ -176,7 +208,9 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
         {
             ShouldListenTo = source => source.Name == TikvClient.TelemetryName,
             Sample = (ref options) =>
-                options.TraceId == parent.TraceId ? ActivitySamplingResult.AllDataAndRecorded : ActivitySamplingResult.None,
+                options.TraceId == parent.TraceId
+                    ? ActivitySamplingResult.AllDataAndRecorded
+                    : ActivitySamplingResult.None,
             ActivityStopped = spans.Enqueue,
         };
         ActivitySource.AddActivityListener(listener);

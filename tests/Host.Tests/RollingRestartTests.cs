@@ -34,8 +34,10 @@ public sealed class RollingRestartTests(ITestOutputHelper print) : IDisposable
         foreach (var node in new[] { 1, 0, 2 })
         {
             await Eventually.TrueAsync(
-                async () => (await cluster.TryAsync("ctl", "cluster", "safe-to-stop", cluster.AddressOf(node))).ExitCode == 0,
-                $"node {node} is safe to stop");
+                async () =>
+                    (await cluster.TryAsync("ctl", "cluster", "safe-to-stop", cluster.AddressOf(node))).ExitCode == 0,
+                $"node {node} is safe to stop"
+            );
             await IsOkAsync(cluster, node, "safe-to-stop");
             Assert.Equal(0, await cluster[node].TerminateAsync());
             await WritesGoOnAsync(cluster, TimeSpan.FromSeconds(5));
@@ -55,7 +57,11 @@ public sealed class RollingRestartTests(ITestOutputHelper print) : IDisposable
         Assert.Equal(0, await cluster[1].TerminateAsync());
         await WritesGoOnAsync(cluster, TimeSpan.FromSeconds(15));
         await IsOkAsync(cluster, 2, "ready");
-        Assert.Contains($"PD node {cluster.AddressOf(1)} is not in", (await GetAsync(cluster, 2, "ready")).Text, StringComparison.Ordinal);
+        Assert.Contains(
+            $"PD node {cluster.AddressOf(1)} is not in",
+            (await GetAsync(cluster, 2, "ready")).Text,
+            StringComparison.Ordinal
+        );
     }
 
     /// <summary>Stops node 2, and writes 16 MB to several regions, which is more than their logs keep for it.</summary>
@@ -64,7 +70,8 @@ public sealed class RollingRestartTests(ITestOutputHelper print) : IDisposable
         var cluster = new ServerCluster(3, print)
         {
             HasManagement = true,
-            Settings = $"--set tikv.snapshot.max-rate={snapshotRate} --set tikv.region.log-limit=1MiB "
+            Settings =
+                $"--set tikv.snapshot.max-rate={snapshotRate} --set tikv.region.log-limit=1MiB "
                 + "--set tikv.region.catch-up-log-limit=2MiB --set tikv.region.split-size=8MiB",
         };
         try
@@ -100,7 +107,8 @@ public sealed class RollingRestartTests(ITestOutputHelper print) : IDisposable
                 Assert.NotEqual(HttpStatusCode.OK, status);
                 return text.Contains("has not caught up", StringComparison.Ordinal);
             },
-            "node 2 says that it has not caught up");
+            "node 2 says that it has not caught up"
+        );
     }
 
     /// <summary>Writes to every region.</summary>
@@ -108,7 +116,9 @@ public sealed class RollingRestartTests(ITestOutputHelper print) : IDisposable
     {
         var watch = Stopwatch.StartNew();
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
-        await Task.WhenAll(Enumerable.Range(0, Values).Select(key => client.Raw.PutAsync(new[] { (byte)key, (byte)1 }, new byte[1])));
+        await Task.WhenAll(
+            Enumerable.Range(0, Values).Select(key => client.Raw.PutAsync(new[] { (byte)key, (byte)1 }, new byte[1]))
+        );
         print.WriteLine($"the writes took {watch.Elapsed.TotalSeconds:0.0} s");
         Assert.InRange(watch.Elapsed, TimeSpan.Zero, within);
     }
@@ -117,7 +127,9 @@ public sealed class RollingRestartTests(ITestOutputHelper print) : IDisposable
     {
         (HttpStatusCode? Status, string Text) last = default;
         return Eventually.TrueAsync(
-            async () => (last = await GetAsync(cluster, node, page)).Status == HttpStatusCode.OK, () => $"/{page} of node {node}: {last}");
+            async () => (last = await GetAsync(cluster, node, page)).Status == HttpStatusCode.OK,
+            () => $"/{page} of node {node}: {last}"
+        );
     }
 
     /// <returns>No status if the node doesn't listen yet.</returns>

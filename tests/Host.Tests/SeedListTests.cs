@@ -15,7 +15,8 @@ public class SeedListTests
     [InlineData("fd00::2:2551,[FD00:0::1]:2551", "1@[fd00::1]:2551 2@[fd00::2]:2551")]
     [InlineData("B:1,a:1", "1@a:1 2@b:1")]
     [InlineData("7@a:1,3@b:1", "7@a:1 3@b:1")]
-    public void Seeds_get_the_same_ids_in_any_order(string seeds, string members) => Assert.Equal(members, Number(seeds, "127.0.0.1"));
+    public void Seeds_get_the_same_ids_in_any_order(string seeds, string members) =>
+        Assert.Equal(members, Number(seeds, "127.0.0.1"));
 
     [Fact]
     public void Seed_at_the_loopback_address_gets_the_host_name_of_the_node() =>
@@ -26,7 +27,8 @@ public class SeedListTests
     [InlineData("c:1,d:1,b:1", "1@b:1 2@d:1 3@c:1")]
     [InlineData("z:1,y:1,x:1", "1@z:1 2@y:1 3@x:1")]
     [InlineData("a:1,b:1,c:1,d:1", "1@b:1 2@a:1 3@c:1 4@d:1")]
-    public void Founders_keep_their_ids(string seeds, string members) => Assert.Equal(members, Number(seeds, "b", "b:1", "a:1", "c:1"));
+    public void Founders_keep_their_ids(string seeds, string members) =>
+        Assert.Equal(members, Number(seeds, "b", "b:1", "a:1", "c:1"));
 
     [Theory]
     [InlineData("1@a:1,b:1")]
@@ -38,7 +40,13 @@ public class SeedListTests
     public void Invalid_seed_is_refused(string seeds) =>
         Assert.Equal(ExitCode.BadUsage, Assert.Throws<CommandException>(() => Number(seeds, "a")).ExitCode);
 
-    private static string Number(string seeds, string host, params string[] founders) => string.Join(
-        ' ', SeedList.Number(
-            seeds.Split(','), host, [.. founders.Select((address, i) => new MetaMember { Id = (ulong)i + 1, Address = address })]));
+    private static string Number(string seeds, string host, params string[] founders) =>
+        string.Join(
+            ' ',
+            SeedList.Number(
+                seeds.Split(','),
+                host,
+                [.. founders.Select((address, i) => new MetaMember { Id = (ulong)i + 1, Address = address })]
+            )
+        );
 }

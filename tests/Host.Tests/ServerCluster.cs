@@ -42,7 +42,8 @@ internal sealed class ServerCluster : IAsyncDisposable
 
     private string Seeds => string.Join(',', Enumerable.Range(0, Members).Select(node => AddressOf(node)));
 
-    public TkvProcess this[int node] => _nodes[node] ?? throw new InvalidOperationException($"node {node} does not run");
+    public TkvProcess this[int node] =>
+        _nodes[node] ?? throw new InvalidOperationException($"node {node} does not run");
 
     /// <summary>Returns the address of a node's actor protocol.</summary>
     public string AddressOf(int node) => AddressOf(node, 2551);
@@ -57,7 +58,8 @@ internal sealed class ServerCluster : IAsyncDisposable
     public string ManagementOf(int node) => AddressOf(node, 8558);
 
     /// <summary>Returns the actor protocol's address of the node whose store has this gRPC address.</summary>
-    public string AddressOfStore(string address) => AddressOf(Enumerable.Range(0, _nodes.Length).Single(n => StoreOf(n) == address));
+    public string AddressOfStore(string address) =>
+        AddressOf(Enumerable.Range(0, _nodes.Length).Single(n => StoreOf(n) == address));
 
     public int NodeAt(string address) => Enumerable.Range(0, _nodes.Length).Single(n => AddressOf(n) == address);
 
@@ -68,18 +70,25 @@ internal sealed class ServerCluster : IAsyncDisposable
     public TkvProcess Launch(int node, string arguments = "", string? seeds = null)
     {
         var seed = (seeds ?? Seeds) is { Length: > 0 } given ? $"--seed {given}" : "";
-        var place = _network is null ? $"--port-offset {_portOffset + node}" : $"--host {_network.AddressOf(node + 1)} --allow-plaintext";
+        var place = _network is null
+            ? $"--port-offset {_portOffset + node}"
+            : $"--host {_network.AddressOf(node + 1)} --allow-plaintext";
         return _nodes[node] = new TkvProcess(
             $"server {place} --data \"{Path.Combine(Root ?? _directory.Path, $"node-{node}")}\" {seed} {Settings} {arguments} "
                 + $"--set tikv.management.enabled={(HasManagement ? "on" : "off")}",
-            Environment(node), _network?.On(node + 1));
+            Environment(node),
+            _network?.On(node + 1)
+        );
     }
 
     /// <summary>Launches a new PD node, and waits until it has asked the meta group to be added.</summary>
     public async Task<TkvProcess> LaunchMemberAsync(int node, string seeds)
     {
         var process = Launch(node, seeds: seeds);
-        await Eventually.TrueAsync(() => process.Output.Contains("TKA421", StringComparison.Ordinal), () => process.Output);
+        await Eventually.TrueAsync(
+            () => process.Output.Contains("TKA421", StringComparison.Ordinal),
+            () => process.Output
+        );
         return process;
     }
 
@@ -99,7 +108,9 @@ internal sealed class ServerCluster : IAsyncDisposable
         using var output = new StringWriter();
         using var error = new StringWriter();
         var exitCode = await Tkv.RunAsync(
-            [.. arguments, "--endpoint", Endpoints], new InvocationConfiguration { Output = output, Error = error });
+            [.. arguments, "--endpoint", Endpoints],
+            new InvocationConfiguration { Output = output, Error = error }
+        );
         return (exitCode, output.ToString().TrimEnd(), error.ToString());
     }
 
@@ -113,32 +124,40 @@ internal sealed class ServerCluster : IAsyncDisposable
         using var error = new StringWriter();
         await Tkv.RunAsync(
             ["ctl", "cluster", "show", "--json", "--timeout", "5", "--endpoint", PdOf(Math.Min(from, Members - 1))],
-            new InvocationConfiguration { Output = output, Error = error });
+            new InvocationConfiguration { Output = output, Error = error }
+        );
         if (output.ToString().Length == 0)
             return ([], 0, "");
         using var json = JsonDocument.Parse(output.ToString());
         var members = json.RootElement.GetProperty("members");
-        var up = members.EnumerateArray()
+        var up = members
+            .EnumerateArray()
             .Where(m => m.GetProperty("status").GetString() == "Up" && !m.GetProperty("unreachable").GetBoolean())
-            .Select(m => m.GetProperty("address").GetString()!).ToList();
+            .Select(m => m.GetProperty("address").GetString()!)
+            .ToList();
         return (up, members.GetArrayLength(), json.RootElement.GetProperty("pd").GetString()!);
     }
 
     /// <summary>Waits until each of these nodes sees all of them as Up, and no other members.</summary>
-    public Task AreMembersAsync(params int[] nodes) => Eventually.TrueAsync(
-        async () =>
-        {
-            var views = await Task.WhenAll(nodes.Select(ShowAsync));
-            return views.All(v => v.All == nodes.Length && nodes.All(n => v.Up.Contains(AddressOf(n))));
-        },
-        () => $"nodes {string.Join(", ", nodes)} are the cluster:\n{string.Join('\n', nodes.Select(n => this[n].Output))}");
+    public Task AreMembersAsync(params int[] nodes) =>
+        Eventually.TrueAsync(
+            async () =>
+            {
+                var views = await Task.WhenAll(nodes.Select(ShowAsync));
+                return views.All(v => v.All == nodes.Length && nodes.All(n => v.Up.Contains(AddressOf(n))));
+            },
+            () =>
+                $"nodes {string.Join(", ", nodes)} are the cluster:\n{string.Join('\n', nodes.Select(n => this[n].Output))}"
+        );
 
     /// <summary>Stops the nodes, and prints the last lines of their output. xUnit shows them if the test fails.</summary>
     public async ValueTask DisposeAsync()
     {
         await Task.WhenAll(_nodes.OfType<TkvProcess>().Select(n => n.DisposeAsync().AsTask()));
         for (var node = 0; node < _nodes.Length; node++)
-            _print?.WriteLine($"---- {AddressOf(node)}\n{string.Join('\n', (_nodes[node]?.Output ?? "").Split('\n').TakeLast(60))}");
+            _print?.WriteLine(
+                $"---- {AddressOf(node)}\n{string.Join('\n', (_nodes[node]?.Output ?? "").Split('\n').TakeLast(60))}"
+            );
         _directory.Dispose();
     }
 }

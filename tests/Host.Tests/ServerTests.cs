@@ -69,8 +69,10 @@ public class ServerTests(ITestOutputHelper print)
     [Trait("Tier", "Full")]
     public async Task PD_stays_on_a_paused_node_and_moves_from_a_killed_one_without_waiting_for_the_failure_detector()
     {
-        await using var cluster =
-            new ServerCluster(3, print) { Settings = "--set akka.cluster.failure-detector.acceptable-heartbeat-pause=1h" };
+        await using var cluster = new ServerCluster(3, print)
+        {
+            Settings = "--set akka.cluster.failure-detector.acceptable-heartbeat-pause=1h",
+        };
         await cluster.StartAsync(0, 1, 2);
         await cluster.AreMembersAsync(0, 1, 2);
         await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);
@@ -102,10 +104,19 @@ public class ServerTests(ITestOutputHelper print)
         await using var cluster = new ServerCluster(3, print);
         string Seeds(params int[] nodes) => string.Join(',', nodes.Select(cluster.AddressOf));
         await Task.WhenAll(
-            cluster.Launch(0, seeds: Seeds(0, 1, 2)).ReadyAsync(), cluster.Launch(1, seeds: Seeds(2, 0, 1)).ReadyAsync(),
-            cluster.Launch(2, seeds: Seeds(1, 2, 0).Replace("127.0.0.1", "localhost", StringComparison.Ordinal)).ReadyAsync());
+            cluster.Launch(0, seeds: Seeds(0, 1, 2)).ReadyAsync(),
+            cluster.Launch(1, seeds: Seeds(2, 0, 1)).ReadyAsync(),
+            cluster
+                .Launch(2, seeds: Seeds(1, 2, 0).Replace("127.0.0.1", "localhost", StringComparison.Ordinal))
+                .ReadyAsync()
+        );
         await cluster.AreMembersAsync(0, 1, 2);
-        await cluster.RunAsync("ctl", "cluster", "leave", cluster.AddressOf(2).Replace("127.0.0.1", "localhost", StringComparison.Ordinal));
+        await cluster.RunAsync(
+            "ctl",
+            "cluster",
+            "leave",
+            cluster.AddressOf(2).Replace("127.0.0.1", "localhost", StringComparison.Ordinal)
+        );
         Assert.Equal(0, await cluster[2].ExitAsync());
         await cluster.Launch(2, seeds: Seeds(2, 1, 0)).ReadyAsync();
         await cluster.AreMembersAsync(0, 1, 2);
@@ -126,22 +137,27 @@ public class ServerTests(ITestOutputHelper print)
         await cluster.AreMembersAsync(0, 1, 2);
 
         await using var tikv = await TikvClient.ConnectAsync(
-            cluster.Endpoints, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(5) });
+            cluster.Endpoints,
+            new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(5) }
+        );
         var client = tikv.Raw;
         await client.PutAsync("key"u8.ToArray(), "other"u8.ToArray());
         await Task.WhenAll(cluster[0].KillAsync(), cluster[1].KillAsync());
-        await Eventually.TrueAsync(async () =>
-        {
-            try
+        await Eventually.TrueAsync(
+            async () =>
             {
-                await client.GetAsync("key"u8.ToArray());
-                return false;
-            }
-            catch (RegionUnavailableException e)
-            {
-                return e.Message.Contains("has no quorum", StringComparison.Ordinal);
-            }
-        }, "reads fail for want of a quorum");
+                try
+                {
+                    await client.GetAsync("key"u8.ToArray());
+                    return false;
+                }
+                catch (RegionUnavailableException e)
+                {
+                    return e.Message.Contains("has no quorum", StringComparison.Ordinal);
+                }
+            },
+            "reads fail for want of a quorum"
+        );
 
         // The third node keeps running, and joins the cluster that the other two form.
         await cluster.StartAsync(0, 1);
@@ -153,10 +169,17 @@ public class ServerTests(ITestOutputHelper print)
     [Trait("Tier", "Full")]
     public async Task Regions_stay_available_and_elect_leaders_while_every_PD_node_is_down()
     {
-        await using var cluster = new ServerCluster(4, print) { Members = 1, Settings = "--set tikv.pd.initial-stores=3" };
+        await using var cluster = new ServerCluster(4, print)
+        {
+            Members = 1,
+            Settings = "--set tikv.pd.initial-stores=3",
+        };
         await Task.WhenAll(
-            cluster.Launch(0, "--role pd").ReadyAsync(), cluster.Launch(1, "--role store").ReadyAsync(),
-            cluster.Launch(2, "--role store").ReadyAsync(), cluster.Launch(3, "--role store").ReadyAsync());
+            cluster.Launch(0, "--role pd").ReadyAsync(),
+            cluster.Launch(1, "--role store").ReadyAsync(),
+            cluster.Launch(2, "--role store").ReadyAsync(),
+            cluster.Launch(3, "--role store").ReadyAsync()
+        );
         await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);
         await cluster[0].KillAsync();
         await load.WritesAsync();
@@ -184,14 +207,18 @@ public class ServerTests(ITestOutputHelper print)
         using var root = new TemporaryDirectory();
         await using var cluster = new ServerCluster(3, print) { Members = 1, Root = root.Path };
         await Task.WhenAll(
-            cluster.Launch(0).ReadyAsync(), cluster.Launch(1, "--role store").ReadyAsync(), cluster.Launch(2, "--role store").ReadyAsync());
+            cluster.Launch(0).ReadyAsync(),
+            cluster.Launch(1, "--role store").ReadyAsync(),
+            cluster.Launch(2, "--role store").ReadyAsync()
+        );
         await cluster.AreMembersAsync(0, 1, 2);
         var (address, port) = (cluster.AddressOf(2), cluster.AddressOf(2).Split(':')[1]);
         using var output = new StringWriter();
         using var error = new StringWriter();
         var exitCode = await Tkv.RunAsync(
             ["server", "--data", root.File("other"), "--port", port, "--set", "tikv.management.enabled=off"],
-            new InvocationConfiguration { Output = output, Error = error });
+            new InvocationConfiguration { Output = output, Error = error }
+        );
         Assert.Equal((1, ""), (exitCode, output.ToString()));
         Assert.Contains($"port {port} on 127.0.0.1 is in use", error.ToString(), StringComparison.Ordinal);
 
@@ -205,10 +232,19 @@ public class ServerTests(ITestOutputHelper print)
         Directory.Delete(root.File("node-2"), recursive: true);
         var second = cluster.Launch(2, "--role store");
         await Eventually.TrueAsync(
-            () => second.Output.Split('\n').Any(line => line.Contains("TKA105", StringComparison.Ordinal)
-                && line.Contains(address, StringComparison.Ordinal)
-                && line.Contains($"RemoveStoreAsync({first}, physicallyDestroyed: true)", StringComparison.Ordinal)),
-            () => $"the second is told who has its address, and the remedy:\n{second.Output}");
+            () =>
+                second
+                    .Output.Split('\n')
+                    .Any(line =>
+                        line.Contains("TKA105", StringComparison.Ordinal)
+                        && line.Contains(address, StringComparison.Ordinal)
+                        && line.Contains(
+                            $"RemoveStoreAsync({first}, physicallyDestroyed: true)",
+                            StringComparison.Ordinal
+                        )
+                    ),
+            () => $"the second is told who has its address, and the remedy:\n{second.Output}"
+        );
         Assert.Equal(first, await StoreThereAsync());
     }
 
@@ -225,7 +261,11 @@ public class ServerTests(ITestOutputHelper print)
         await cluster.Launch(1, "--role store").ReadyAsync();
         const string Warning = "warning: each region has only 1 replica, though there are 2 stores";
         Assert.Contains(Warning, cluster[1].Output, StringComparison.Ordinal);
-        Assert.Contains("TKA416 Too few replicas: each region has only 1 replica", cluster[0].Output, StringComparison.Ordinal);
+        Assert.Contains(
+            "TKA416 Too few replicas: each region has only 1 replica",
+            cluster[0].Output,
+            StringComparison.Ordinal
+        );
         Assert.Contains(Warning, (await cluster.TryAsync("ctl", "store", "list")).Error, StringComparison.Ordinal);
         var (exitCode, _, error) = await cluster.TryAsync("ctl", "region", "replicate", "3");
         Assert.Equal(1, exitCode);
@@ -237,7 +277,11 @@ public class ServerTests(ITestOutputHelper print)
         var regions = await client.Admin.ListRegionsAsync();
         Assert.True(regions.Count > 2);
         Assert.All(regions, r => Assert.Equal(3, r.Region.Peers.Count(p => p.Role == PeerRole.Voter)));
-        Assert.DoesNotContain("region", (await cluster.TryAsync("ctl", "store", "list")).Error, StringComparison.Ordinal);
+        Assert.DoesNotContain(
+            "region",
+            (await cluster.TryAsync("ctl", "store", "list")).Error,
+            StringComparison.Ordinal
+        );
         // Every region has three replicas now, so the loss of one store loses no data.
         await cluster[2].KillAsync();
         Assert.Equal("value", await cluster.RunAsync("raw", "get", "key"));
@@ -258,17 +302,28 @@ public class ServerTests(ITestOutputHelper print)
         Directory.Delete(root.File("node-2"), recursive: true);
         var empty = cluster.Launch(2);
         await Eventually.TrueAsync(
-            () => empty.Output.Split('\n').Any(line => line.StartsWith("waiting:", StringComparison.Ordinal)
-                && line.Contains("PD refuses store", StringComparison.Ordinal)
-                && line.Contains("ctl store remove", StringComparison.Ordinal)
-                && line.Contains("member 3 of the meta group is refused", StringComparison.Ordinal)
-                && line.Contains("ctl member replace 3", StringComparison.Ordinal)),
-            () => $"it waits to be let in:\n{empty.Output}");
+            () =>
+                empty
+                    .Output.Split('\n')
+                    .Any(line =>
+                        line.StartsWith("waiting:", StringComparison.Ordinal)
+                        && line.Contains("PD refuses store", StringComparison.Ordinal)
+                        && line.Contains("ctl store remove", StringComparison.Ordinal)
+                        && line.Contains("member 3 of the meta group is refused", StringComparison.Ordinal)
+                        && line.Contains("ctl member replace 3", StringComparison.Ordinal)
+                    ),
+            () => $"it waits to be let in:\n{empty.Output}"
+        );
         Assert.False(empty.Ready.IsCompleted);
 
         using var http = new HttpClient();
-        using var health = JsonDocument.Parse(await http.GetStringAsync(new Uri($"http://{cluster.PdOf(0)}/pd/api/v1/health")));
-        Assert.Equal([true, true, false], health.RootElement.EnumerateArray().Select(m => m.GetProperty("health").GetBoolean()));
+        using var health = JsonDocument.Parse(
+            await http.GetStringAsync(new Uri($"http://{cluster.PdOf(0)}/pd/api/v1/health"))
+        );
+        Assert.Equal(
+            [true, true, false],
+            health.RootElement.EnumerateArray().Select(m => m.GetProperty("health").GetBoolean())
+        );
     }
 
     [Fact]
@@ -293,8 +348,12 @@ public class ServerTests(ITestOutputHelper print)
         await cluster.AreMembersAsync(0, 1, 2);
 
         async Task<ulong> ClusterIdAsync(int node) =>
-            (await Eventually.NotNullAsync(
-                () => Task.FromResult(StoreEngines.PeekIdent(root.File($"node-{node}"))), "the store has an identity")).ClusterId;
+            (
+                await Eventually.NotNullAsync(
+                    () => Task.FromResult(StoreEngines.PeekIdent(root.File($"node-{node}"))),
+                    "the store has an identity"
+                )
+            ).ClusterId;
     }
 
     [Fact]
@@ -302,10 +361,17 @@ public class ServerTests(ITestOutputHelper print)
     public async Task Copy_of_a_store_is_refused_and_the_original_continues()
     {
         using var root = new TemporaryDirectory();
-        await using var cluster =
-            new ServerCluster(4, print) { Members = 1, Root = root.Path, Settings = "--set tikv.pd.initial-stores=3" };
+        await using var cluster = new ServerCluster(4, print)
+        {
+            Members = 1,
+            Root = root.Path,
+            Settings = "--set tikv.pd.initial-stores=3",
+        };
         await Task.WhenAll(
-            cluster.Launch(0).ReadyAsync(), cluster.Launch(1, "--role store").ReadyAsync(), cluster.Launch(2, "--role store").ReadyAsync());
+            cluster.Launch(0).ReadyAsync(),
+            cluster.Launch(1, "--role store").ReadyAsync(),
+            cluster.Launch(2, "--role store").ReadyAsync()
+        );
         await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);
         await load.ProgressAsync();
         Assert.Equal(0, await cluster[2].TerminateAsync());
@@ -319,7 +385,9 @@ public class ServerTests(ITestOutputHelper print)
         Assert.Contains(cluster.AddressOf(2), error, StringComparison.Ordinal);
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         Assert.Equal(
-            new[] { 0, 1, 2 }.Select(cluster.StoreOf).Order(), (await client.Admin.ListStoresAsync()).Select(s => s.Address).Order());
+            new[] { 0, 1, 2 }.Select(cluster.StoreOf).Order(),
+            (await client.Admin.ListStoresAsync()).Select(s => s.Address).Order()
+        );
         // Without node 1, writes need the original store for a majority.
         await cluster[1].KillAsync();
         await load.WritesAsync();
@@ -333,22 +401,52 @@ public class ServerTests(ITestOutputHelper print)
     [InlineData("--seed nowhere: it must be host:port", "--seed", "nowhere")]
     [InlineData("--set nonsense: it must be of the form key=value", "--set", "nonsense")]
     [InlineData("api-version", "--set", "tikv.pd.api-version=v9")]
-    [InlineData("--set tikv.pd.api: tikv.pd.api is not a setting; tikv.pd has api-version, ", "--set", "tikv.pd.api=v2")]
+    [InlineData(
+        "--set tikv.pd.api: tikv.pd.api is not a setting; tikv.pd has api-version, ",
+        "--set",
+        "tikv.pd.api=v2"
+    )]
     [InlineData("tikv.grpc.keep-alive-time = 0s is not allowed", "--set", "tikv.grpc.keep-alive-time=0s")]
     [InlineData("tikv.grpc.idle-timeout = 1ms is not allowed", "--set", "tikv.grpc.idle-timeout=1ms")]
-    [InlineData("tikv.grpc.max-streams-per-connection = 0 is not allowed", "--set", "tikv.grpc.max-streams-per-connection=0")]
+    [InlineData(
+        "tikv.grpc.max-streams-per-connection = 0 is not allowed",
+        "--set",
+        "tikv.grpc.max-streams-per-connection=0"
+    )]
     [InlineData("tikv.grpc.max-receive-size = 0 is not allowed", "--set", "tikv.grpc.max-receive-size=0")]
-    [InlineData("the ports for clients (tikv.grpc) would be open without TLS to every machine that can reach 0.0.0.0", "--host", "0.0.0.0")]
+    [InlineData(
+        "the ports for clients (tikv.grpc) would be open without TLS to every machine that can reach 0.0.0.0",
+        "--host",
+        "0.0.0.0"
+    )]
     [InlineData("the ports for clients (tikv.grpc) would be open", "--set", "tikv.grpc.host=0.0.0.0")]
-    [InlineData("the actor protocol's port would be open without TLS to every machine that can reach 0.0.0.0",
-        "--host", "0.0.0.0", "--no-grpc")]
+    [InlineData(
+        "the actor protocol's port would be open without TLS to every machine that can reach 0.0.0.0",
+        "--host",
+        "0.0.0.0",
+        "--no-grpc"
+    )]
     [InlineData("the port for management (tikv.management) would be open", "--set", "tikv.management.host=0.0.0.0")]
     [InlineData("would have no TLS, but the actor protocol has it", "--set", Ssl + ".enable-ssl=on")]
-    [InlineData("would accept connections without a valid certificate", "--set", Ssl + ".enable-ssl=on", "--set",
-        Ssl + ".ssl.suppress-validation=on", "--no-grpc", "--set", "tikv.management.enabled=off")]
+    [InlineData(
+        "would accept connections without a valid certificate",
+        "--set",
+        Ssl + ".enable-ssl=on",
+        "--set",
+        Ssl + ".ssl.suppress-validation=on",
+        "--no-grpc",
+        "--set",
+        "tikv.management.enabled=off"
+    )]
     [InlineData("tikv.tls.key-file is not set", "--set", "tikv.tls.certificate-file=node.pem")]
-    [InlineData("/nonexistent/node.pfx is missing", "--allow-plaintext", "--set", Ssl + ".enable-ssl=on", "--set",
-        Ssl + ".ssl.certificate.path=\"/nonexistent/node.pfx\"")]
+    [InlineData(
+        "/nonexistent/node.pfx is missing",
+        "--allow-plaintext",
+        "--set",
+        Ssl + ".enable-ssl=on",
+        "--set",
+        Ssl + ".ssl.certificate.path=\"/nonexistent/node.pfx\""
+    )]
     [InlineData("api-version", "--host", "0.0.0.0", "--allow-plaintext", "--set", "tikv.pd.api-version=v9")]
     public async Task Invalid_server_argument_is_named(string expected, params string[] arguments)
     {
@@ -358,7 +456,8 @@ public class ServerTests(ITestOutputHelper print)
         var port = PlaygroundProcess.FreePortOffset() + 2551;
         var exitCode = await Tkv.RunAsync(
             ["server", "--data", directory.File("data"), "--port", $"{port}", .. arguments],
-            new InvocationConfiguration { Output = output, Error = error });
+            new InvocationConfiguration { Output = output, Error = error }
+        );
         Assert.Equal((2, ""), (exitCode, output.ToString()));
         Assert.Contains(expected, error.ToString(), StringComparison.Ordinal);
     }

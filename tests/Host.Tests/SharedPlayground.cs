@@ -13,9 +13,11 @@ public sealed class SharedPlayground : IAsyncLifetime
 
     public string Management => _playground.Management;
 
-    public async Task InitializeAsync() => _playground = await PlaygroundProcess.StartAsync(
-        "--ephemeral --set tikv.pd.replica-schedule-limit=63 --set akka.persistence.journal.redis.configuration-string=hunter2",
-        PlaygroundProcess.FreePortOffset());
+    public async Task InitializeAsync() =>
+        _playground = await PlaygroundProcess.StartAsync(
+            "--ephemeral --set tikv.pd.replica-schedule-limit=63 --set akka.persistence.journal.redis.configuration-string=hunter2",
+            PlaygroundProcess.FreePortOffset()
+        );
 
     public async Task DisposeAsync() => await _playground.DisposeAsync();
 }

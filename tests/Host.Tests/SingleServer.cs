@@ -29,15 +29,23 @@ internal sealed class SingleServer(ITestOutputHelper print) : IAsyncDisposable
 
     /// <summary>Starts the server, or starts it again after it has ended.</summary>
     /// <inheritdoc cref="TkvProcess(string, IReadOnlyDictionary{string, string}, string)"/>
-    public async Task StartAsync(string arguments = "", Dictionary<string, string>? environment = null, string? within = null)
+    public async Task StartAsync(
+        string arguments = "",
+        Dictionary<string, string>? environment = null,
+        string? within = null
+    )
     {
         await EndAsync();
         _process = new TkvProcess(
-            $"server --api v1 --port-offset {_portOffset} --data \"{_directory.File("data")}\" {arguments}", environment, within);
+            $"server --api v1 --port-offset {_portOffset} --data \"{_directory.File("data")}\" {arguments}",
+            environment,
+            within
+        );
         await _process.ReadyAsync();
     }
 
-    public Task<TikvClient> ConnectAsync(TikvClientOptions? options = null) => TikvClient.ConnectAsync($"127.0.0.1:{PdPort}", options);
+    public Task<TikvClient> ConnectAsync(TikvClientOptions? options = null) =>
+        TikvClient.ConnectAsync($"127.0.0.1:{PdPort}", options);
 
     public static GrpcChannel ChannelTo(int port) =>
         GrpcChannel.ForAddress($"http://127.0.0.1:{port}", new GrpcChannelOptions { MaxReceiveMessageSize = null });
@@ -47,9 +55,17 @@ internal sealed class SingleServer(ITestOutputHelper print) : IAsyncDisposable
     {
         using var channel = ChannelTo(PdPort);
         var pd = new PD.PDClient(channel);
-        var header = new RequestHeader { ClusterId = (await pd.GetMembersAsync(new GetMembersRequest())).Header.ClusterId };
+        var header = new RequestHeader
+        {
+            ClusterId = (await pd.GetMembersAsync(new GetMembersRequest())).Header.ClusterId,
+        };
         var found = await pd.GetRegionAsync(new GetRegionRequest { Header = header });
-        return new Context { RegionId = found.Region.Id, RegionEpoch = found.Region.RegionEpoch, Peer = found.Leader };
+        return new Context
+        {
+            RegionId = found.Region.Id,
+            RegionEpoch = found.Region.RegionEpoch,
+            Peer = found.Leader,
+        };
     }
 
     /// <summary>Requests a management page. Successive calls share a connection.</summary>

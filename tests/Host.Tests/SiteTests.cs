@@ -28,7 +28,9 @@ public sealed class SiteTests
     {
         using var directory = new TemporaryDirectory();
         await using var playground = await PlaygroundProcess.StartAsync(
-            $"--data {directory.Path} --sites a=2,b=2,c=1 --delay a-b=30ms,a-c=80ms,b-c=80ms", PlaygroundProcess.FreePortOffset());
+            $"--data {directory.Path} --sites a=2,b=2,c=1 --delay a-b=30ms,a-c=80ms,b-c=80ms",
+            PlaygroundProcess.FreePortOffset()
+        );
         var inB = playground.Endpoints.Split(',')[1];
         await using var tikv = await TikvClient.ConnectAsync(inB);
         await IsAsync("PD in a, leaders in a, survives site a");
@@ -56,7 +58,10 @@ public sealed class SiteTests
         await RunAsync("site remove --keyspace orders");
         await IsAsync("PD in b, leaders in b, survives site a");
         Assert.Equal(0, await playground.TerminateAsync());
-        Assert.Contains("was created with --sites a=2,b=2,c=1", (await TryAsync($"playground --data {directory.Path}")).Error);
+        Assert.Contains(
+            "was created with --sites a=2,b=2,c=1",
+            (await TryAsync($"playground --data {directory.Path}")).Error
+        );
 
         async Task RunAsync(string command)
         {
@@ -67,7 +72,10 @@ public sealed class SiteTests
         Task IsAsync(string expected)
         {
             var found = "";
-            return Eventually.TrueAsync(async () => (found = await DescribeAsync(inB)) == expected, () => $"{found}\n{playground.Output}");
+            return Eventually.TrueAsync(
+                async () => (found = await DescribeAsync(inB)) == expected,
+                () => $"{found}\n{playground.Output}"
+            );
         }
     }
 
@@ -77,16 +85,26 @@ public sealed class SiteTests
         if (exitCode != 0)
             return error;
         var shown = JsonElement.Parse(output);
-        var leading = shown.GetProperty("sites").EnumerateObject().Where(site => site.Value.GetProperty("leaders").GetInt32() > 0);
+        var leading = shown
+            .GetProperty("sites")
+            .EnumerateObject()
+            .Where(site => site.Value.GetProperty("leaders").GetInt32() > 0);
         return $"PD in {shown.GetProperty("pd")}, leaders in {string.Join(' ', leading.Select(site => site.Name))}"
-            + (shown.GetProperty("survives").TryGetProperty("site a", out var survives)
-                && survives.GetBoolean() ? ", survives site a" : "");
+            + (
+                shown.GetProperty("survives").TryGetProperty("site a", out var survives) && survives.GetBoolean()
+                    ? ", survives site a"
+                    : ""
+            );
     }
 
     private static async Task<(int ExitCode, string Output, string Error)> TryAsync(string command)
     {
-        using StringWriter output = new(), error = new();
-        var exitCode = await Tkv.RunAsync(command.Split(' '), new InvocationConfiguration { Output = output, Error = error });
+        using StringWriter output = new(),
+            error = new();
+        var exitCode = await Tkv.RunAsync(
+            command.Split(' '),
+            new InvocationConfiguration { Output = output, Error = error }
+        );
         return (exitCode, output.ToString(), error.ToString());
     }
 }

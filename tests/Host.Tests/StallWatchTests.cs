@@ -11,7 +11,20 @@ public sealed class StallWatchTests
 
     [Fact]
     public void Work_that_turns_into_other_work_is_progress() =>
-        Assert.Equal(-1, FirstStalled([3, 0, 0], [3, 0, 0], [0, 9, 0], [0, 9, 0], [1, 5, 4], [0, 0, 9], [0, 0, 9], [0, 0, 8], [0, 0, 1]));
+        Assert.Equal(
+            -1,
+            FirstStalled(
+                [3, 0, 0],
+                [3, 0, 0],
+                [0, 9, 0],
+                [0, 9, 0],
+                [1, 5, 4],
+                [0, 0, 9],
+                [0, 0, 9],
+                [0, 0, 8],
+                [0, 0, 1]
+            )
+        );
 
     /// <summary>Records one state a second, with a patience of three seconds.</summary>
     private static int FirstStalled(params long[][] states)

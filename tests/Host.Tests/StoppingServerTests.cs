@@ -20,7 +20,11 @@ public sealed class StoppingServerTests(ITestOutputHelper print)
         using var storeChannel = SingleServer.ChannelTo(server.StorePort);
         using var pdChannel = SingleServer.ChannelTo(server.PdPort);
         var (store, pd) = (new Tikv.TikvClient(storeChannel), new PD.PDClient(pdChannel));
-        var batch = new BatchCommandsRequest { RequestIds = { 1 }, Requests = { BatchCommandsCases.ToRequest(new RawGetRequest()) } };
+        var batch = new BatchCommandsRequest
+        {
+            RequestIds = { 1 },
+            Requests = { BatchCommandsCases.ToRequest(new RawGetRequest()) },
+        };
         Func<CallOptions, Task>[] calls =
         [
             options => ExchangeAsync(store.BatchCommands(options), batch),
@@ -30,15 +34,22 @@ public sealed class StoppingServerTests(ITestOutputHelper print)
         ];
         var calling = Task.WhenAll(calls.Concat(calls).Select(call => RepeatAsync(server.Process, call)));
         using var http = new HttpClient();
-        await (leaves
-            ? http.DeleteAsync($"http://127.0.0.1:{server.ManagementPort}/cluster/members/127.0.0.1:{server.NodePort}")
-            : server.Process.SignalAsync("TERM"));
+        await (
+            leaves
+                ? http.DeleteAsync(
+                    $"http://127.0.0.1:{server.ManagementPort}/cluster/members/127.0.0.1:{server.NodePort}"
+                )
+                : server.Process.SignalAsync("TERM")
+        );
         Assert.Equal(0, await server.Process.ExitAsync());
         await calling;
         Assert.DoesNotContain("TKA901", server.Process.Output);
     }
 
-    private static async Task ExchangeAsync<TRequest, TResponse>(AsyncDuplexStreamingCall<TRequest, TResponse> call, TRequest request)
+    private static async Task ExchangeAsync<TRequest, TResponse>(
+        AsyncDuplexStreamingCall<TRequest, TResponse> call,
+        TRequest request
+    )
     {
         using (call)
         {

@@ -30,10 +30,17 @@ public sealed class StrangerTests
             Assert.Equal(before, await stranger.IdentifyAsync(node, "/user/tikv/kv"));
         }
 
-        foreach (var path in new[]
-        {
-            "/user", "/user/tikv", "/user/tikv/kv", "/user/tikv/store", "/system/cluster", "/system/cluster/core/daemon",
-        })
+        foreach (
+            var path in new[]
+            {
+                "/user",
+                "/user/tikv",
+                "/user/tikv/kv",
+                "/user/tikv/store",
+                "/system/cluster",
+                "/system/cluster/core/daemon",
+            }
+        )
         {
             foreach (var message in new object[] { PoisonPill.Instance, Kill.Instance })
             {
@@ -43,7 +50,14 @@ public sealed class StrangerTests
 
             foreach (var change in new[] { "Leave", "Down" })
                 stranger.Say(
-                    node, path, new Stranger.Spoken(Cluster, $"Akka.Cluster.ClusterUserAction+{change}, Akka.Cluster", AddressOf(node)));
+                    node,
+                    path,
+                    new Stranger.Spoken(
+                        Cluster,
+                        $"Akka.Cluster.ClusterUserAction+{change}, Akka.Cluster",
+                        AddressOf(node)
+                    )
+                );
         }
 
         Assert.Equal(before, await stranger.IdentifyAsync(node, "/user/tikv/kv"));
@@ -70,19 +84,37 @@ public sealed class StrangerTests
         for (var serializer = 0; serializer <= LastSerializer; serializer++)
             yield return new Stranger.Spoken(serializer, generics, []);
         yield return new Stranger.Spoken(
-            Containers, "", Field(1, [.. Field(1, []), .. Number(2, 1), .. Field(3, Encoding.UTF8.GetBytes(generics))]));
+            Containers,
+            "",
+            Field(1, [.. Field(1, []), .. Number(2, 1), .. Field(3, Encoding.UTF8.GetBytes(generics))])
+        );
 
         byte[] nested = [];
         for (var depth = 0; depth < 5_000; depth++)
             nested = Field(1, [.. Field(1, nested), .. Number(2, Containers)]);
         yield return new Stranger.Spoken(Containers, "", nested);
 
-        yield return new Stranger.Spoken(Misc, "AR",
-            Field(1, Encoding.UTF8.GetBytes("akka.tcp://tikv@nowhere:1/user" + string.Concat(Enumerable.Repeat("/a", 100_000)))));
+        yield return new Stranger.Spoken(
+            Misc,
+            "AR",
+            Field(
+                1,
+                Encoding.UTF8.GetBytes(
+                    "akka.tcp://tikv@nowhere:1/user" + string.Concat(Enumerable.Repeat("/a", 100_000))
+                )
+            )
+        );
 
         // This path goes from a child to its parent and back, again and again.
-        var steps = Enumerable.Repeat((byte[])[.. Field(2, Number(1, 1)), .. Field(2, [.. Number(1, 2), .. Field(2, "tikv"u8)])], 100_000);
-        yield return new Stranger.Spoken(Containers, "", [.. Field(1, Number(2, 0)), .. steps.SelectMany(step => step)]);
+        var steps = Enumerable.Repeat(
+            (byte[])[.. Field(2, Number(1, 1)), .. Field(2, [.. Number(1, 2), .. Field(2, "tikv"u8)])],
+            100_000
+        );
+        yield return new Stranger.Spoken(
+            Containers,
+            "",
+            [.. Field(1, Number(2, 0)), .. steps.SelectMany(step => step)]
+        );
     }
 
     /// <summary>Returns a node's address as Akka's protobuf message AddressData.</summary>
@@ -91,7 +123,9 @@ public sealed class StrangerTests
         var parts = node.Split(':');
         return
         [
-            .. Field(1, "tikv"u8), .. Field(2, Encoding.UTF8.GetBytes(parts[0])), .. Number(3, int.Parse(parts[1])),
+            .. Field(1, "tikv"u8),
+            .. Field(2, Encoding.UTF8.GetBytes(parts[0])),
+            .. Number(3, int.Parse(parts[1])),
             .. Field(4, "akka.tcp"u8),
         ];
     }

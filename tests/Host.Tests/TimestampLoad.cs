@@ -11,7 +11,7 @@ internal sealed class TimestampOrder
 
     public void Seen(ulong timestamp)
     {
-        for (var seen = Greatest; seen < timestamp;)
+        for (var seen = Greatest; seen < timestamp; )
         {
             var now = Interlocked.CompareExchange(ref _greatest, timestamp, seen);
             if (now == seen)
@@ -47,7 +47,10 @@ internal sealed class TimestampLoad : IAsyncDisposable
     {
         // The client would also find PD's other members, but the test has chosen which nodes it may reach.
         var reachable = endpoints.Split(',');
-        var options = _options with { TranslateAddress = address => reachable.Contains(address) ? address : reachable[0] };
+        var options = _options with
+        {
+            TranslateAddress = address => reachable.Contains(address) ? address : reachable[0],
+        };
         var load = new TimestampLoad(await TikvClient.ConnectAsync(endpoints, options), order);
         await load.ProgressAsync(50);
         return load;
@@ -56,7 +59,10 @@ internal sealed class TimestampLoad : IAsyncDisposable
     public async Task ProgressAsync(int more)
     {
         var goal = Count + more;
-        await Eventually.TrueAsync(() => Count >= goal || _running.IsFaulted, () => $"{goal} timestamps, so far {Count}");
+        await Eventually.TrueAsync(
+            () => Count >= goal || _running.IsFaulted,
+            () => $"{goal} timestamps, so far {Count}"
+        );
         if (_running.IsFaulted)
             await _running;
     }

@@ -13,9 +13,7 @@ internal class TkvProcess : IAsyncDisposable
 
     /// <param name="within">A command that executes the command after it in the same process, such as <c>ip netns exec</c>.</param>
     public TkvProcess(string arguments, IReadOnlyDictionary<string, string>? environment = null, string? within = null)
-        : this(StartOf(arguments, environment, within))
-    {
-    }
+        : this(StartOf(arguments, environment, within)) { }
 
     /// <param name="start">A command that ends up as <c>tkv</c> in the same process.</param>
     public TkvProcess(ProcessStartInfo start)
@@ -106,9 +104,15 @@ internal class TkvProcess : IAsyncDisposable
         _process.Dispose();
     }
 
-    private static ProcessStartInfo StartOf(string arguments, IReadOnlyDictionary<string, string>? environment, string? within)
+    private static ProcessStartInfo StartOf(
+        string arguments,
+        IReadOnlyDictionary<string, string>? environment,
+        string? within
+    )
     {
-        var (program, before) = within?.Split(' ', 2) is [var first, var rest] ? (first, $"{rest} dotnet ") : ("dotnet", "");
+        var (program, before) = within?.Split(' ', 2) is [var first, var rest]
+            ? (first, $"{rest} dotnet ")
+            : ("dotnet", "");
         var start = new ProcessStartInfo(program, $"{before}\"{Program}\" {arguments}");
         foreach (var (name, value) in environment ?? new Dictionary<string, string>())
             start.Environment[name] = value;

@@ -25,7 +25,9 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         WritePem(_authority, "client");
         WritePem(CertificateAuthority.Create("Elsewhere"), "stranger");
         await using var playground = await PlaygroundProcess.StartAsync(
-            $"--ephemeral --config \"{settings}\"", PlaygroundProcess.FreePortOffset());
+            $"--ephemeral --config \"{settings}\"",
+            PlaygroundProcess.FreePortOffset()
+        );
         Assert.Equal((0, ""), await TkvAsync(playground, "raw put hello world", "client"));
         Assert.Equal((0, "world\n"), await TkvAsync(playground, "raw get hello", "client"));
 
@@ -39,14 +41,18 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         Assert.Equal((0, "world\n"), await TkvAsync(playground, "raw get hello", "client"));
         foreach (var port in new[] { 2379, 20160, 20180, 8558 })
         {
-            Assert.True(await AnswersAsync(port + playground.PortOffset, "client"), $"port {port} answers who has a certificate");
+            Assert.True(
+                await AnswersAsync(port + playground.PortOffset, "client"),
+                $"port {port} answers who has a certificate"
+            );
             Assert.False(await AnswersAsync(port + playground.PortOffset, null), $"port {port} answers anybody");
         }
 
         await CheckConsoleProxyAsync(playground);
         using var plaintext = new Stranger();
-        await Assert.ThrowsAsync<ActorNotFoundException>(
-            () => plaintext.IdentifyAsync(playground.ActorAddress, "/user/tikv", TimeSpan.FromSeconds(3)));
+        await Assert.ThrowsAsync<ActorNotFoundException>(() =>
+            plaintext.IdentifyAsync(playground.ActorAddress, "/user/tikv", TimeSpan.FromSeconds(3))
+        );
         Assert.Equal(0, await playground.TerminateAsync());
     }
 
@@ -69,7 +75,9 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
 
         await OthersServeAsync();
         var wrong = cluster.Launch(
-            2, $"--set tikv.tls.certificate-file={_directory.File("wrong.pem")} --set tikv.tls.key-file={_directory.File("wrong.key")}");
+            2,
+            $"--set tikv.tls.certificate-file={_directory.File("wrong.pem")} --set tikv.tls.key-file={_directory.File("wrong.key")}"
+        );
         await Says(wrong, "the node's certificate is not for its host 127.0.0.1");
         await Says(cluster[0], "is for another host");
         await OthersServeAsync();
@@ -79,8 +87,15 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
 
         async Task OthersServeAsync()
         {
-            Assert.Equal((0, ""), await RunAsync($"raw put hello world --endpoint {cluster.Endpoints} {TlsArguments("client")}"));
-            Assert.DoesNotContain("CoordinatedShutdown", cluster[0].Output + cluster[1].Output, StringComparison.Ordinal);
+            Assert.Equal(
+                (0, ""),
+                await RunAsync($"raw put hello world --endpoint {cluster.Endpoints} {TlsArguments("client")}")
+            );
+            Assert.DoesNotContain(
+                "CoordinatedShutdown",
+                cluster[0].Output + cluster[1].Output,
+                StringComparison.Ordinal
+            );
         }
     }
 
@@ -91,7 +106,9 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         Assert.Contains("If it uses TLS, give --cacert", (await RunAsync(command)).Output, StringComparison.Ordinal);
         await using var proxy = new TkvProcess($"{command} {TlsArguments("client")}");
         await Says(proxy, "http://127.0.0.1:");
-        var url = new Uri(proxy.Output.Split('\n').Single(line => line.StartsWith("http://", StringComparison.Ordinal)));
+        var url = new Uri(
+            proxy.Output.Split('\n').Single(line => line.StartsWith("http://", StringComparison.Ordinal))
+        );
         using var browser = new HttpClient { BaseAddress = url };
         using var other = new HttpClient { BaseAddress = url };
         Assert.Equal(HttpStatusCode.Forbidden, (await other.GetAsync("/data")).StatusCode);
@@ -99,14 +116,27 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         Assert.Contains("world", await browser.GetStringAsync("/data"), StringComparison.Ordinal);
         Assert.Equal(HttpStatusCode.Forbidden, (await other.GetAsync(url)).StatusCode);
 
-        foreach (var (origin, status) in new[] { ("attacker.example", HttpStatusCode.Forbidden), (url.Authority, HttpStatusCode.OK) })
+        foreach (
+            var (origin, status) in new[]
+            {
+                ("attacker.example", HttpStatusCode.Forbidden),
+                (url.Authority, HttpStatusCode.OK),
+            }
+        )
         {
-            using var action = new HttpRequestMessage(HttpMethod.Post, "/actions/pause-scheduler?scheduler=balance-leader");
+            using var action = new HttpRequestMessage(
+                HttpMethod.Post,
+                "/actions/pause-scheduler?scheduler=balance-leader"
+            );
             action.Headers.Add("Origin", $"http://{origin}");
             Assert.Equal(status, (await browser.SendAsync(action)).StatusCode);
         }
 
-        Assert.Contains("requested by node client", await browser.GetStringAsync("/events?kind=action"), StringComparison.Ordinal);
+        Assert.Contains(
+            "requested by node client",
+            await browser.GetStringAsync("/events?kind=action"),
+            StringComparison.Ordinal
+        );
         Assert.Equal(0, await proxy.TerminateAsync());
     }
 
@@ -117,7 +147,10 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         handler.SslOptions.RemoteCertificateValidationCallback = (_, _, _, _) => true;
         if (certificate is not null)
         {
-            var shown = X509Certificate2.CreateFromPemFile(_directory.File(certificate + ".pem"), _directory.File(certificate + ".key"));
+            var shown = X509Certificate2.CreateFromPemFile(
+                _directory.File(certificate + ".pem"),
+                _directory.File(certificate + ".key")
+            );
             handler.SslOptions.ClientCertificates = new X509CertificateCollection { shown };
         }
 
@@ -139,7 +172,9 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         var settings = Settings();
         File.Delete(_directory.File("node.pem"));
         await using var playground = PlaygroundProcess.Launch(
-            $"--ephemeral --config \"{settings}\"", PlaygroundProcess.FreePortOffset());
+            $"--ephemeral --config \"{settings}\"",
+            PlaygroundProcess.FreePortOffset()
+        );
         Assert.Equal(1, await playground.ExitAsync());
         await Says(playground, $"Could not find file '{_directory.File("node.pem")}'");
         var (exitCode, output) = await TkvAsync(playground, "raw get hello", "missing");
@@ -184,11 +219,19 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
     }
 
     /// <param name="certificate">The command's client certificate; null for none.</param>
-    private Task<(int ExitCode, string Output)> TkvAsync(PlaygroundProcess playground, string arguments, string? certificate) =>
-        RunAsync($"{arguments} --endpoint {playground.Endpoint} {TlsArguments(certificate)}");
+    private Task<(int ExitCode, string Output)> TkvAsync(
+        PlaygroundProcess playground,
+        string arguments,
+        string? certificate
+    ) => RunAsync($"{arguments} --endpoint {playground.Endpoint} {TlsArguments(certificate)}");
 
-    private string TlsArguments(string? certificate) => $"--cacert \"{_directory.File("ca.pem")}\"" + (certificate is null
-        ? "" : $" --cert \"{_directory.File(certificate + ".pem")}\" --key \"{_directory.File(certificate + ".key")}\"");
+    private string TlsArguments(string? certificate) =>
+        $"--cacert \"{_directory.File("ca.pem")}\""
+        + (
+            certificate is null
+                ? ""
+                : $" --cert \"{_directory.File(certificate + ".pem")}\" --key \"{_directory.File(certificate + ".key")}\""
+        );
 
     /// <summary>Runs the program as a separate process. Its output is what it writes to both streams.</summary>
     private static async Task<(int ExitCode, string Output)> RunAsync(string arguments)
@@ -205,5 +248,8 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
     }
 
     private static Task Says(TkvProcess process, string text) =>
-        Eventually.TrueAsync(() => process.Output.Contains(text, StringComparison.Ordinal), () => $"\"{text}\" in {process.Output}");
+        Eventually.TrueAsync(
+            () => process.Output.Contains(text, StringComparison.Ordinal),
+            () => $"\"{text}\" in {process.Output}"
+        );
 }

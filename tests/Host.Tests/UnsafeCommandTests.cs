@@ -16,14 +16,23 @@ public class UnsafeCommandTests
     {
         await using var playground = await PlaygroundProcess.StartAsync(
             "--ephemeral --stores 2 --pds 1 --set tikv.pd.store-disconnect-time=3s --set tikv.store.pd-heartbeat-interval=500ms",
-            PlaygroundProcess.FreePortOffset());
+            PlaygroundProcess.FreePortOffset()
+        );
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         await tikv.Raw.PutAsync("kept"u8.ToArray(), "1"u8.ToArray());
-        var lost = (await tikv.Admin.ListStoresAsync()).Single(s => s.Address != $"127.0.0.1:{playground.FirstStorePort}").Id;
+        var lost = (await tikv.Admin.ListStoresAsync())
+            .Single(s => s.Address != $"127.0.0.1:{playground.FirstStorePort}")
+            .Id;
         await playground.TypeAsync("stop 2");
-        await Eventually.TrueAsync(async () => await ConditionAsync() == StoreCondition.Disconnected, () => playground.Output);
+        await Eventually.TrueAsync(
+            async () => await ConditionAsync() == StoreCondition.Disconnected,
+            () => playground.Output
+        );
 
-        Assert.Contains("Without a terminal the command cannot ask, so add --yes", await RecoverAsync("yes", within: null, exitCode: 2));
+        Assert.Contains(
+            "Without a terminal the command cannot ask, so add --yes",
+            await RecoverAsync("yes", within: null, exitCode: 2)
+        );
         var refused = await RecoverAsync("y", OnTerminal, exitCode: 1);
         Assert.Contains("lost the majority of the replicas", refused);
         Assert.Contains($"Store {lost} can never return. Type yes to go on: ", refused);
@@ -41,7 +50,9 @@ public class UnsafeCommandTests
         {
             await using var command = new TkvProcess(
                 $"ctl unsafe recover {lost} --endpoint {playground.Endpoint}",
-                new Dictionary<string, string> { ["TERM"] = "dumb" }, within);
+                new Dictionary<string, string> { ["TERM"] = "dumb" },
+                within
+            );
             await command.TypeAsync(answer);
             Assert.True(await command.ExitAsync() == exitCode, command.Output);
             return command.Output;

@@ -14,7 +14,10 @@ public sealed class UserSettingsTests : IDisposable
         Directory.CreateDirectory(_directory.File("parts"));
         Write("parts/pd.conf", "tikv.pd.initial-stores = 5\ninclude \"stores.conf\"");
         Write("parts/stores.conf", "share = 2\ntikv.store.appliers = ${share}");
-        var file = Write("node.conf", "tikv.pd.api-version = v1\ninclude \"parts/pd.conf\"\ntikv.store.scan-readers = 3");
+        var file = Write(
+            "node.conf",
+            "tikv.pd.api-version = v1\ninclude \"parts/pd.conf\"\ntikv.store.scan-readers = 3"
+        );
         var settings = UserSettings.Read(file);
         Assert.Equal(5, settings.GetInt("tikv.pd.initial-stores"));
         Assert.Equal("v1", settings.GetString("tikv.pd.api-version"));
@@ -32,7 +35,11 @@ public sealed class UserSettingsTests : IDisposable
         Write("broken.conf", "\na {");
         Write("misspelt.conf", "tikv.pdd = 1");
         var file = Write("node.conf", text);
-        Assert.Contains(message, Assert.Throws<CommandException>(() => UserSettings.Read(file)).Message, StringComparison.Ordinal);
+        Assert.Contains(
+            message,
+            Assert.Throws<CommandException>(() => UserSettings.Read(file)).Message,
+            StringComparison.Ordinal
+        );
     }
 
     private string Write(string name, string text)

@@ -14,10 +14,16 @@ public sealed class WorkingDirectoryTests : IDisposable
     [Trait("Tier", "Full")]
     public async Task Server_ignores_a_RocksDB_library_in_its_working_directory()
     {
-        File.Copy(Path.Combine(RuntimeEnvironment.GetRuntimeDirectory(), "libSystem.Native.so"), _directory.File("librocksdb-jemalloc.so"));
-        var arguments = $"\"{TkvProcess.Program}\" server --data data --port-offset {PlaygroundProcess.FreePortOffset()}";
+        File.Copy(
+            Path.Combine(RuntimeEnvironment.GetRuntimeDirectory(), "libSystem.Native.so"),
+            _directory.File("librocksdb-jemalloc.so")
+        );
+        var arguments =
+            $"\"{TkvProcess.Program}\" server --data data --port-offset {PlaygroundProcess.FreePortOffset()}";
 
-        await using var server = new TkvProcess(new ProcessStartInfo("dotnet", arguments) { WorkingDirectory = _directory.Path });
+        await using var server = new TkvProcess(
+            new ProcessStartInfo("dotnet", arguments) { WorkingDirectory = _directory.Path }
+        );
         await server.ReadyAsync();
 
         Assert.DoesNotContain(_directory.File("librocksdb"), await File.ReadAllTextAsync($"/proc/{server.Id}/maps"));

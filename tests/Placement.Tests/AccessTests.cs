@@ -44,11 +44,31 @@ public sealed class AccessTests
     [Fact]
     public void Change_of_one_limit_leaves_the_other()
     {
-        Change(new() { Limit = new() { Keyspace = "DEFAULT", RequestsPerSecond = 5, MaxBytes = 1 << 20 } });
-        Change(new() { Limit = new() { Keyspace = "DEFAULT", RequestsPerSecond = 0 } });
+        Change(
+            new()
+            {
+                Limit = new()
+                {
+                    Keyspace = "DEFAULT",
+                    RequestsPerSecond = 5,
+                    MaxBytes = 1 << 20,
+                },
+            }
+        );
+        Change(
+            new()
+            {
+                Limit = new() { Keyspace = "DEFAULT", RequestsPerSecond = 0 },
+            }
+        );
         Assert.Equal([new KeyspaceLimit { Keyspace = "DEFAULT", MaxBytes = 1 << 20 }], Policy.Limits);
 
-        Change(new() { Limit = new() { Keyspace = "DEFAULT", MaxBytes = 0 } });
+        Change(
+            new()
+            {
+                Limit = new() { Keyspace = "DEFAULT", MaxBytes = 0 },
+            }
+        );
         Assert.Empty(Policy.Limits);
     }
 
@@ -59,7 +79,13 @@ public sealed class AccessTests
         var known = Policy;
         var newer = new AccessPolicy(known) { Version = known.Version + 1, IsEnabled = true };
 
-        foreach (var other in new AccessPolicy[] { new(newer) { ClusterId = 7 }, new(newer) { Version = known.Version } })
+        foreach (
+            var other in new AccessPolicy[]
+            {
+                new(newer) { ClusterId = 7 },
+                new(newer) { Version = known.Version },
+            }
+        )
             _pd.Ask<GetAccessResponse>(new RestoreAccessRequest { Policy = other });
         Assert.Equal(known, Policy);
 
@@ -68,7 +94,12 @@ public sealed class AccessTests
     }
 
     private static Grant GrantOf(string user, Privilege privilege, string keyspace = "") =>
-        new() { User = user, Privilege = privilege, Keyspace = keyspace };
+        new()
+        {
+            User = user,
+            Privilege = privilege,
+            Keyspace = keyspace,
+        };
 
     private string? Change(ChangeAccessRequest request) => _pd.Ask<ChangeAccessResponse>(request).Header.Error?.Message;
 }

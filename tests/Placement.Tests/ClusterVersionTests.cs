@@ -26,7 +26,12 @@ public sealed class ClusterVersionTests
     {
         _pd = NewPd();
         Persist(_pd.Start(Founding.New(_config, 42)));
-        Ask<PutStoreResponse>(new PutStoreRequest { Store = new Store { Id = 1, Address = StoreNode } });
+        Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Store = new Store { Id = 1, Address = StoreNode },
+            }
+        );
         foreach (var node in _nodes)
             Start(node, 1);
     }
@@ -77,7 +82,12 @@ public sealed class ClusterVersionTests
         var lost = new Store { Id = 2, Address = "lost:1" };
         Ask<PutStoreResponse>(new PutStoreRequest { Store = lost });
         Assert.Equal(1u, StartAll(2).Version);
-        Persist([new StoreTableChanged { Store = new Store(lost) { State = StoreState.Offline, PhysicallyDestroyed = true } }]);
+        Persist([
+            new StoreTableChanged
+            {
+                Store = new Store(lost) { State = StoreState.Offline, PhysicallyDestroyed = true },
+            },
+        ]);
         Assert.Equal(2u, Report(PdNode, 2).Version);
     }
 
@@ -87,7 +97,14 @@ public sealed class ClusterVersionTests
         var former = _members.Single(member => member.Address == StoreNode).Uid;
         Start(StoreNode, 1);
         StartAll(2, except: StoreNode);
-        Ask<ClusterVersionResponse>(new ReportVersionRequest { Address = StoreNode, Uid = former, Newest = 2 });
+        Ask<ClusterVersionResponse>(
+            new ReportVersionRequest
+            {
+                Address = StoreNode,
+                Uid = former,
+                Newest = 2,
+            }
+        );
         Assert.Equal(1u, _pd.ClusterVersion);
     }
 
@@ -131,12 +148,22 @@ public sealed class ClusterVersionTests
         _pd = NewPd();
         Persist(_pd.Start(Founding.New(_config, 42, version: 2)));
         Assert.Equal(2u, StartAll(3).Version);
-        Ask<PutStoreResponse>(new PutStoreRequest { Store = new Store { Id = 1, Address = StoreNode } });
+        Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Store = new Store { Id = 1, Address = StoreNode },
+            }
+        );
         Assert.Equal(3u, Report(PdNode, 3).Version);
     }
 
     private PdState NewPd() =>
-        new(_config, ByteString.CopyFrom(++_incarnations), () => [new MetaMember { Id = 1, Address = PdNode }], () => _members);
+        new(
+            _config,
+            ByteString.CopyFrom(++_incarnations),
+            () => [new MetaMember { Id = 1, Address = PdNode }],
+            () => _members
+        );
 
     private void RestartPd(bool throughSnapshot)
     {
@@ -151,7 +178,15 @@ public sealed class ClusterVersionTests
 
     private void Stop(string node) => _members.RemoveAll(member => member.Address == node);
 
-    private void Join(string node) => _members.Add(new ClusterMember { Address = node, Uid = ++_uids, Status = "Up" });
+    private void Join(string node) =>
+        _members.Add(
+            new ClusterMember
+            {
+                Address = node,
+                Uid = ++_uids,
+                Status = "Up",
+            }
+        );
 
     /// <summary>Starts a new process of a node, whose program supports the cluster versions up to the given one.</summary>
     private ClusterVersionStatus Start(string node, uint newest)
@@ -164,13 +199,16 @@ public sealed class ClusterVersionTests
     private ClusterVersionStatus StartAll(uint newest, string? except = null) =>
         _nodes.Where(node => node != except).Select(node => Start(node, newest)).ToList()[^1];
 
-    private ClusterVersionStatus Report(string node, uint newest) => Ask<ClusterVersionResponse>(new ReportVersionRequest
-    {
-        Address = node,
-        Uid = _members.Single(member => member.Address == node).Uid,
-        Newest = newest,
-        WithNodes = true,
-    }).Status;
+    private ClusterVersionStatus Report(string node, uint newest) =>
+        Ask<ClusterVersionResponse>(
+            new ReportVersionRequest
+            {
+                Address = node,
+                Uid = _members.Single(member => member.Address == node).Uid,
+                Newest = newest,
+                WithNodes = true,
+            }
+        ).Status;
 
     private T Ask<T>(IPdRequest request)
         where T : IPdResponse

@@ -22,8 +22,13 @@ public sealed class DeadlockDetectorTests
     [Theory]
     [InlineData(true, 0)]
     [InlineData(false, 1)]
-    public void Cycle_does_not_cross_keyspaces(bool hasKeyspaces, int cycles) => Assert.Equal(
-        cycles, _detector.Report([], [Wait(1, 2, "x001-victim"), Wait(2, 1, "x002-attacker")], TimeSpan.Zero, hasKeyspaces).Count());
+    public void Cycle_does_not_cross_keyspaces(bool hasKeyspaces, int cycles) =>
+        Assert.Equal(
+            cycles,
+            _detector
+                .Report([], [Wait(1, 2, "x001-victim"), Wait(2, 1, "x002-attacker")], TimeSpan.Zero, hasKeyspaces)
+                .Count()
+        );
 
     [Fact]
     public void Wait_that_has_ended_closes_no_cycle()
@@ -48,7 +53,8 @@ public sealed class DeadlockDetectorTests
         Report(Wait(1, 2, "k"), Wait(4, 2, "k"), Wait(5, 2, "k"));
         Assert.Empty(Report(Wait(3, 4), Wait(3, 5)));
         // Transaction 3 now has the key, and waits for two transactions that want it.
-        var cycles = Report(Wait(1, 3, "k")).Select(c => (c.Wait.Txn, c.Wait.WaitForTxn, c.WaitChain.Single().WaitForTxn));
+        var cycles = Report(Wait(1, 3, "k"))
+            .Select(c => (c.Wait.Txn, c.Wait.WaitForTxn, c.WaitChain.Single().WaitForTxn));
         Assert.Equal([(4ul, 3ul, 4ul), (5ul, 3ul, 5ul)], cycles.Order());
     }
 
@@ -62,8 +68,14 @@ public sealed class DeadlockDetectorTests
         Assert.Empty(_detector.Report([], [Wait(2, 1)], 2 * Lifetime));
     }
 
-    private IEnumerable<Protocol.ClosedCycle> Report(params WaitForEntry[] waits) => _detector.Report([], waits, TimeSpan.Zero);
+    private IEnumerable<Protocol.ClosedCycle> Report(params WaitForEntry[] waits) =>
+        _detector.Report([], waits, TimeSpan.Zero);
 
     private static WaitForEntry Wait(ulong txn, ulong waitsFor, string? key = null) =>
-        new() { Txn = txn, WaitForTxn = waitsFor, Key = ByteString.CopyFromUtf8(key ?? $"of {waitsFor}") };
+        new()
+        {
+            Txn = txn,
+            WaitForTxn = waitsFor,
+            Key = ByteString.CopyFromUtf8(key ?? $"of {waitsFor}"),
+        };
 }

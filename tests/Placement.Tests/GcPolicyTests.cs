@@ -26,7 +26,12 @@ public sealed class GcPolicyTests
     public GcPolicyTests()
     {
         Persist(_pd.Start(Founding.New(_config, Cluster)));
-        Ask<PutStoreResponse>(new PutStoreRequest { Store = new Store { Id = 1, Address = "host:1" } });
+        Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Store = new Store { Id = 1, Address = "host:1" },
+            }
+        );
         _wall += Minute;
     }
 
@@ -37,7 +42,13 @@ public sealed class GcPolicyTests
         _wall += 100 * Minute;
         // This timestamp goes to a store, not to a client's transaction.
         Persist([_pd.ExtendTimestamps(_wall + 3_000, TimeSpan.Zero)]);
-        _pd.NoteTimestamps(new TsoRequest { Header = new RequestHeader { ClusterId = Cluster, SenderId = 1 } }, _wall);
+        _pd.NoteTimestamps(
+            new TsoRequest
+            {
+                Header = new RequestHeader { ClusterId = Cluster, SenderId = 1 },
+            },
+            _wall
+        );
         Assert.Equal(0ul, Begin());
     }
 
@@ -69,7 +80,14 @@ public sealed class GcPolicyTests
     {
         _pd.LeaveGcToTidb(true);
         var barrier = At(_wall - 60 * Minute);
-        Ask<SetGCBarrierResponse>(new SetGCBarrierRequest { BarrierId = "backup", BarrierTs = barrier, TtlSeconds = 60 });
+        Ask<SetGCBarrierResponse>(
+            new SetGCBarrierRequest
+            {
+                BarrierId = "backup",
+                BarrierTs = barrier,
+                TtlSeconds = 60,
+            }
+        );
         Ask<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = At(_wall) });
         Assert.Equal(barrier, Run());
     }
@@ -97,7 +115,14 @@ public sealed class GcPolicyTests
     {
         Issue();
         var held = At(Start + Minute);
-        Ask<SetGCBarrierResponse>(new SetGCBarrierRequest { BarrierId = "backup", BarrierTs = held, TtlSeconds = 60 * 60 });
+        Ask<SetGCBarrierResponse>(
+            new SetGCBarrierRequest
+            {
+                BarrierId = "backup",
+                BarrierTs = held,
+                TtlSeconds = 60 * 60,
+            }
+        );
         _wall += 30 * Minute;
         Issue();
         Assert.Equal(held, Run());
@@ -135,7 +160,14 @@ public sealed class GcPolicyTests
         Issue();
         Assert.Equal(0ul, Begin());
         _wall += Minute / 2;
-        Ask<SetGCBarrierResponse>(new SetGCBarrierRequest { BarrierId = "client", BarrierTs = held, TtlSeconds = 60 * 60 });
+        Ask<SetGCBarrierResponse>(
+            new SetGCBarrierRequest
+            {
+                BarrierId = "client",
+                BarrierTs = held,
+                TtlSeconds = 60 * 60,
+            }
+        );
         _wall += Minute / 2;
         Assert.Equal(held, Run());
     }
@@ -145,7 +177,10 @@ public sealed class GcPolicyTests
     {
         _pd.Process(new GcEnded("region 7 has no leader"), Now, _wall);
         var state = Ask<GetGCStateResponse>(new GetGCStateRequest());
-        Assert.Equal(("region 7 has no leader", 600_000ul, 300_000ul), (state.Problem, state.LifeTimeMillis, state.RunIntervalMillis));
+        Assert.Equal(
+            ("region 7 has no leader", 600_000ul, 300_000ul),
+            (state.Problem, state.LifeTimeMillis, state.RunIntervalMillis)
+        );
         _pd.Process(new GcEnded(""), Now, _wall);
         Assert.Empty(Ask<GetGCStateResponse>(new GetGCStateRequest()).Problem);
     }
@@ -180,7 +215,10 @@ public sealed class GcPolicyTests
     private ulong Run()
     {
         var safePoint = Begin();
-        Assert.Equal(safePoint, Ask<AdvanceGCSafePointResponse>(new AdvanceGCSafePointRequest { Target = safePoint }).NewGcSafePoint);
+        Assert.Equal(
+            safePoint,
+            Ask<AdvanceGCSafePointResponse>(new AdvanceGCSafePointRequest { Target = safePoint }).NewGcSafePoint
+        );
         return safePoint;
     }
 

@@ -15,7 +15,12 @@ internal sealed class JournaledPd
     {
         State = NewState();
         Persist(State.Start(Founding.New(_config, Header.ClusterId)));
-        Ask<PutStoreResponse>(new PutStoreRequest { Store = new Store { Id = 1, Address = "host:1" } });
+        Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Store = new Store { Id = 1, Address = "host:1" },
+            }
+        );
     }
 
     public static RequestHeader Header => new() { ClusterId = 42 };

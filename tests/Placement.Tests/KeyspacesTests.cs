@@ -25,18 +25,26 @@ public sealed class KeyspacesTests
         _journal.Clear();
         _pd = New(1, mode);
         Persist(_pd.Start(Founding.New(Config(mode), Cluster)));
-        Ask<PutStoreResponse>(new PutStoreRequest { Store = new Store { Id = 1, Address = "host:1" } });
+        Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Store = new Store { Id = 1, Address = "host:1" },
+            }
+        );
     }
 
-    private static PdConfig Config(APIVersion mode) => new(1, mode, 10)
-    {
-        SplitsKeyspaces = true,
-        Scheduling = new SchedulingConfig { SplitMergeInterval = TimeSpan.Zero },
-    };
+    private static PdConfig Config(APIVersion mode) =>
+        new(1, mode, 10)
+        {
+            SplitsKeyspaces = true,
+            Scheduling = new SchedulingConfig { SplitMergeInterval = TimeSpan.Zero },
+        };
 
-    private static PdState New(byte incarnation, APIVersion mode) => new(Config(mode), ByteString.CopyFrom(incarnation));
+    private static PdState New(byte incarnation, APIVersion mode) =>
+        new(Config(mode), ByteString.CopyFrom(incarnation));
 
-    private T Ask<T>(IPdRequest request) where T : IPdResponse
+    private T Ask<T>(IPdRequest request)
+        where T : IPdResponse
     {
         request.Header = new RequestHeader { ClusterId = Cluster };
         var decision = _pd.Process(request, default, Wall)!.Value;
@@ -53,25 +61,30 @@ public sealed class KeyspacesTests
         }
     }
 
-    private CreateKeyspaceResponse Create(string name) => Ask<CreateKeyspaceResponse>(new CreateKeyspaceRequest { Name = name });
+    private CreateKeyspaceResponse Create(string name) =>
+        Ask<CreateKeyspaceResponse>(new CreateKeyspaceRequest { Name = name });
 
-    private LoadKeyspaceResponse Load(string name) => Ask<LoadKeyspaceResponse>(new LoadKeyspaceRequest { Name = name });
+    private LoadKeyspaceResponse Load(string name) =>
+        Ask<LoadKeyspaceResponse>(new LoadKeyspaceRequest { Name = name });
 
     private UpdateKeyspaceStateResponse Set(uint id, KeyspaceState state) =>
         Ask<UpdateKeyspaceStateResponse>(new UpdateKeyspaceStateRequest { Id = id, State = state });
 
     private string[] List(uint from = 0, uint limit = 0) =>
-    [
-        .. Ask<GetAllKeyspacesResponse>(new GetAllKeyspacesRequest { StartId = from, Limit = limit }).Keyspaces
-            .Select(k => $"{k.Id} {k.Name} {k.State}"),
-    ];
+        [
+            .. Ask<GetAllKeyspacesResponse>(new GetAllKeyspacesRequest { StartId = from, Limit = limit })
+                .Keyspaces.Select(k => $"{k.Id} {k.Name} {k.State}"),
+        ];
 
     [Fact]
     public void Default_keyspace_exists_from_the_start_and_cannot_be_disabled()
     {
         var loaded = Load("DEFAULT");
         Assert.Null(loaded.Header.Error);
-        Assert.Equal((0u, true, KeyspaceState.Enabled), (loaded.Keyspace.Id, loaded.Keyspace.HasId, loaded.Keyspace.State));
+        Assert.Equal(
+            (0u, true, KeyspaceState.Enabled),
+            (loaded.Keyspace.Id, loaded.Keyspace.HasId, loaded.Keyspace.State)
+        );
         Assert.Equal(loaded, Ask<LoadKeyspaceResponse>(new LoadKeyspaceByIDRequest { Id = 0 }));
         Assert.Contains("DEFAULT", Set(0, KeyspaceState.Disabled).Header.Error.Message);
         Assert.Equal(ErrorType.DuplicatedEntry, Create("DEFAULT").Header.Error.Type);
@@ -97,7 +110,8 @@ public sealed class KeyspacesTests
         Assert.Equal(KeyKind.Transactional, restored.ToSnapshot().KeyKind);
     }
 
-    private ChooseKeyKindResponse Choose(KeyKind kind) => Ask<ChooseKeyKindResponse>(new ChooseKeyKindRequest { KeyKind = kind });
+    private ChooseKeyKindResponse Choose(KeyKind kind) =>
+        Ask<ChooseKeyKindResponse>(new ChooseKeyKindRequest { KeyKind = kind });
 
     private GetClusterIdentityResponse Identity() => Ask<GetClusterIdentityResponse>(new GetClusterIdentityRequest());
 
@@ -105,8 +119,15 @@ public sealed class KeyspacesTests
     public void Regions_are_split_where_keyspaces_begin_and_end()
     {
         Create("shop");
-        var region =
-            new Region { Id = 3, RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 }, Peers = { new Peer { Id = 4, StoreId = 1 } } };
+        var region = new Region
+        {
+            Id = 3,
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
+            Peers =
+            {
+                new Peer { Id = 4, StoreId = 1 },
+            },
+        };
         Assert.Equal(["r000000", "r000001", "r000002", "x000000", "x000001", "x000002"], SplitKeys(region));
         region.StartKey = Bound("r000001");
         Assert.Equal(["r000002", "x000000", "x000001", "x000002"], SplitKeys(region));
@@ -119,18 +140,24 @@ public sealed class KeyspacesTests
     [Fact]
     public void Regions_of_different_keyspaces_do_not_merge()
     {
-        foreach (var (id, start, end) in new[]
-        {
-            (3ul, "r000000", "r000001"), (5ul, "r000001", "r0000017a"), (7ul, "r0000017a", "r000002"),
-        })
+        foreach (
+            var (id, start, end) in new[]
+            {
+                (3ul, "r000000", "r000001"),
+                (5ul, "r000001", "r0000017a"),
+                (7ul, "r0000017a", "r000002"),
+            }
+        )
         {
             Create($"k{id}");
             Report(id, start, end);
         }
 
-        var finding = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = 5 }).Findings.Single(f => f.Kind == "merge-region");
+        var finding = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = 5 })
+            .Findings.Single(f => f.Kind == "merge-region");
         Assert.Equal("the region merges into region 7, if no other regions come first", finding.Conclusion);
-        finding = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = 3 }).Findings.Single(f => f.Kind == "merge-region");
+        finding = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = 3 })
+            .Findings.Single(f => f.Kind == "merge-region");
         Assert.Contains("the keys of region 5 belong to another keyspace", finding.Conclusion);
     }
 
@@ -138,15 +165,24 @@ public sealed class KeyspacesTests
     public void Regions_of_raw_and_transactional_keys_do_not_merge()
     {
         ReportRegionsBetweenKeyKinds(size: 1);
-        var finding = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = 5 }).Findings.Single(f => f.Kind == "merge-region");
-        Assert.Contains("To the left: the keys of region 3 belong to another keyspace, are of another kind", finding.Conclusion);
-        Assert.Contains("To the right: the keys of region 7 belong to another keyspace, are of another kind", finding.Conclusion);
+        var finding = Ask<ExplainRegionResponse>(new ExplainRegionRequest { RegionId = 5 })
+            .Findings.Single(f => f.Kind == "merge-region");
+        Assert.Contains(
+            "To the left: the keys of region 3 belong to another keyspace, are of another kind",
+            finding.Conclusion
+        );
+        Assert.Contains(
+            "To the right: the keys of region 7 belong to another keyspace, are of another kind",
+            finding.Conclusion
+        );
         foreach (var (source, target) in new[] { (3ul, 5ul), (5ul, 3ul), (5ul, 7ul), (7ul, 5ul) })
             Assert.Contains("of different kinds", Refusal(source, target));
         Assert.Null(Refusal(7, 9));
 
         string? Refusal(ulong source, ulong target) =>
-            Ask<AddOperatorResponse>(new AddOperatorRequest { RegionId = source, MergeIntoRegionId = target }).Header.Error?.Message;
+            Ask<AddOperatorResponse>(
+                new AddOperatorRequest { RegionId = source, MergeIntoRegionId = target }
+            ).Header.Error?.Message;
     }
 
     [Fact]
@@ -154,7 +190,12 @@ public sealed class KeyspacesTests
     {
         ReportRegionsBetweenKeyKinds(size: 90 << 20);
         Ask<ChangeSchedulerResponse>(
-            new ChangeSchedulerRequest { Scheduler = new Scheduler { Name = "random-merge" }, Change = SchedulerChange.Add });
+            new ChangeSchedulerRequest
+            {
+                Scheduler = new Scheduler { Name = "random-merge" },
+                Change = SchedulerChange.Add,
+            }
+        );
         Persist(_pd.Schedule(default, Wall, new Random(1)));
         var merge = Assert.Single(Ask<ListOperatorsResponse>(new ListOperatorsRequest { WithEnded = true }).Operators);
         Assert.Equal([7ul, 9ul], new[] { merge.RegionId, merge.MergeIntoRegionId }.Order());
@@ -177,10 +218,20 @@ public sealed class KeyspacesTests
             StartKey = Bound(start),
             EndKey = Bound(end),
             RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 2 },
-            Peers = { new Peer { Id = id + 1, StoreId = 1 } },
+            Peers =
+            {
+                new Peer { Id = id + 1, StoreId = 1 },
+            },
         };
         Ask<RegionHeartbeatResponse>(
-            new RegionHeartbeatRequest { Region = region, Leader = region.Peers[0], Term = 6, ApproximateSize = size });
+            new RegionHeartbeatRequest
+            {
+                Region = region,
+                Leader = region.Peers[0],
+                Term = 6,
+                ApproximateSize = size,
+            }
+        );
         _pd.ApplyPendingHeartbeats();
     }
 
@@ -188,7 +239,13 @@ public sealed class KeyspacesTests
     {
         region.RegionEpoch.Version++;
         var answer = Ask<RegionHeartbeatResponse>(
-            new RegionHeartbeatRequest { Region = region.Clone(), Leader = region.Peers[0], Term = 6 });
+            new RegionHeartbeatRequest
+            {
+                Region = region.Clone(),
+                Leader = region.Peers[0],
+                Term = 6,
+            }
+        );
         return [.. (answer.SplitRegion?.Keys ?? []).Select(k => Text(RegionKeys.ToTxnKey(k)))];
 
         static string Text(ByteString key) => $"{(char)key[0]}{Convert.ToHexStringLower(key.Span[1..])}";
@@ -202,14 +259,25 @@ public sealed class KeyspacesTests
     {
         var shop = Create("shop");
         Assert.Equal(
-            new KeyspaceMeta { Id = 1, Name = "shop", CreatedAt = Wall / 1000, StateChangedAt = Wall / 1000 }, shop.Keyspace);
+            new KeyspaceMeta
+            {
+                Id = 1,
+                Name = "shop",
+                CreatedAt = Wall / 1000,
+                StateChangedAt = Wall / 1000,
+            },
+            shop.Keyspace
+        );
         Assert.Equal(2u, Create("Shop").Keyspace.Id);
         var again = Create("shop");
         Assert.Equal(ErrorType.DuplicatedEntry, again.Header.Error.Type);
         Assert.Null(again.Keyspace);
         Assert.Equal(shop.Keyspace, Load("shop").Keyspace);
         Assert.Equal(ErrorType.EntryNotFound, Load("absent").Header.Error.Type);
-        Assert.Equal(ErrorType.EntryNotFound, Ask<LoadKeyspaceResponse>(new LoadKeyspaceByIDRequest { Id = 9 }).Header.Error.Type);
+        Assert.Equal(
+            ErrorType.EntryNotFound,
+            Ask<LoadKeyspaceResponse>(new LoadKeyspaceByIDRequest { Id = 9 }).Header.Error.Type
+        );
         Assert.Equal(["0 DEFAULT Enabled", "1 shop Enabled", "2 Shop Enabled"], List());
         Assert.Equal(["1 shop Enabled"], List(from: 1, limit: 1));
         Assert.Equal(3, List(limit: uint.MaxValue).Length);
@@ -221,7 +289,8 @@ public sealed class KeyspacesTests
     [InlineData("a b")]
     [InlineData("ä")]
     [InlineData("a\0")]
-    public void Invalid_keyspace_name_is_refused(string name) => Assert.Equal(ErrorType.InvalidValue, Create(name).Header.Error.Type);
+    public void Invalid_keyspace_name_is_refused(string name) =>
+        Assert.Equal(ErrorType.InvalidValue, Create(name).Header.Error.Type);
 
     [Fact]
     public void Keyspace_name_may_have_twenty_characters() => Assert.Null(Create("a-Z_9012345678901234").Header.Error);
@@ -241,7 +310,15 @@ public sealed class KeyspacesTests
         Assert.Null(Set(1, KeyspaceState.Archived).Header.Error);
         Assert.NotNull(Set(1, KeyspaceState.Enabled).Header.Error);
         Assert.Null(Set(1, KeyspaceState.Tombstone).Header.Error);
-        foreach (var state in new[] { KeyspaceState.Enabled, KeyspaceState.Disabled, KeyspaceState.Archived, (KeyspaceState)7 })
+        foreach (
+            var state in new[]
+            {
+                KeyspaceState.Enabled,
+                KeyspaceState.Disabled,
+                KeyspaceState.Archived,
+                (KeyspaceState)7,
+            }
+        )
             Assert.NotNull(Set(1, state).Header.Error);
         Assert.Equal(ErrorType.EntryNotFound, Set(9, KeyspaceState.Disabled).Header.Error.Type);
         // The name and the id of a keyspace are never used again.
@@ -297,35 +374,70 @@ public sealed class KeyspacesTests
         Create("b");
         Set(2, KeyspaceState.Disabled);
         var inA = new KeyspaceScope { KeyspaceId = 1 };
-        Assert.Null(Ask<SetGCBarrierResponse>(
-            new SetGCBarrierRequest { KeyspaceScope = inA, BarrierId = "x", BarrierTs = 5, TtlSeconds = 9 }).Header.Error);
-        foreach (var scope in new[] { null, new KeyspaceScope(), inA, new KeyspaceScope { KeyspaceId = uint.MaxValue } })
+        Assert.Null(
+            Ask<SetGCBarrierResponse>(
+                new SetGCBarrierRequest
+                {
+                    KeyspaceScope = inA,
+                    BarrierId = "x",
+                    BarrierTs = 5,
+                    TtlSeconds = 9,
+                }
+            ).Header.Error
+        );
+        foreach (
+            var scope in new[]
+            {
+                null,
+                new KeyspaceScope(),
+                inA,
+                new KeyspaceScope { KeyspaceId = uint.MaxValue },
+            }
+        )
         {
             var state = Ask<GetGCStateResponse>(new GetGCStateRequest { KeyspaceScope = scope }).GcState;
             Assert.Equal((uint.MaxValue, false), (state.KeyspaceScope.KeyspaceId, state.IsKeyspaceLevelGc));
             Assert.Equal("x", Assert.Single(state.GcBarriers).BarrierId);
         }
 
-        Assert.NotNull(Ask<AdvanceTxnSafePointResponse>(new AdvanceTxnSafePointRequest { KeyspaceScope = inA, Target = 3 }).Header.Error);
+        Assert.NotNull(
+            Ask<AdvanceTxnSafePointResponse>(
+                new AdvanceTxnSafePointRequest { KeyspaceScope = inA, Target = 3 }
+            ).Header.Error
+        );
         var nowhere = new KeyspaceScope { KeyspaceId = 9 };
         Assert.All(
             new IPdResponse[]
             {
                 Ask<GetGCStateResponse>(new GetGCStateRequest { KeyspaceScope = nowhere }),
                 Ask<SetGCBarrierResponse>(
-                    new SetGCBarrierRequest { KeyspaceScope = nowhere, BarrierId = "y", BarrierTs = 5, TtlSeconds = 9 }),
+                    new SetGCBarrierRequest
+                    {
+                        KeyspaceScope = nowhere,
+                        BarrierId = "y",
+                        BarrierTs = 5,
+                        TtlSeconds = 9,
+                    }
+                ),
                 Ask<DeleteGCBarrierResponse>(new DeleteGCBarrierRequest { KeyspaceScope = nowhere, BarrierId = "x" }),
-                Ask<AdvanceTxnSafePointResponse>(new AdvanceTxnSafePointRequest { KeyspaceScope = nowhere, Target = 3 }),
+                Ask<AdvanceTxnSafePointResponse>(
+                    new AdvanceTxnSafePointRequest { KeyspaceScope = nowhere, Target = 3 }
+                ),
                 Ask<AdvanceGCSafePointResponse>(new AdvanceGCSafePointRequest { KeyspaceScope = nowhere, Target = 0 }),
             },
-            a => Assert.Contains("no keyspace with id 9", a.Header.Error.Message, StringComparison.Ordinal));
+            a => Assert.Contains("no keyspace with id 9", a.Header.Error.Message, StringComparison.Ordinal)
+        );
 
         Assert.Null(Ask<AdvanceTxnSafePointResponse>(new AdvanceTxnSafePointRequest { Target = 3 }).Header.Error);
         var all = Ask<GetAllKeyspacesGCStatesResponse>(new GetAllKeyspacesGCStatesRequest());
         Assert.Equal(
             [(uint.MaxValue, 3ul, 1), (0u, 0ul, 0), (1u, 0ul, 0)],
-            all.GcStates.Select(s => (s.KeyspaceScope.KeyspaceId, s.TxnSafePoint, s.GcBarriers.Count)));
-        Assert.Empty(Ask<GetAllKeyspacesGCStatesResponse>(
-            new GetAllKeyspacesGCStatesRequest { ExcludeGcBarriers = true }).GcStates[0].GcBarriers);
+            all.GcStates.Select(s => (s.KeyspaceScope.KeyspaceId, s.TxnSafePoint, s.GcBarriers.Count))
+        );
+        Assert.Empty(
+            Ask<GetAllKeyspacesGCStatesResponse>(new GetAllKeyspacesGCStatesRequest { ExcludeGcBarriers = true })
+                .GcStates[0]
+                .GcBarriers
+        );
     }
 }

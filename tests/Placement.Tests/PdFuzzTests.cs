@@ -45,10 +45,17 @@ public sealed class PdFuzzTests
         Assert.Superset(
             new HashSet<Type>
             {
-                typeof(RegionTableChanged), typeof(SettingChanged), typeof(SchedulerChanged), typeof(PlacementRuleChanged),
-                typeof(SafePointsChanged), typeof(KeyspaceChanged), typeof(KeyKindChosen), typeof(ReplicasChanged),
+                typeof(RegionTableChanged),
+                typeof(SettingChanged),
+                typeof(SchedulerChanged),
+                typeof(PlacementRuleChanged),
+                typeof(SafePointsChanged),
+                typeof(KeyspaceChanged),
+                typeof(KeyKindChosen),
+                typeof(ReplicasChanged),
             },
-            persisted);
+            persisted
+        );
         Console.WriteLine($"{seed - Fuzz.Seed} seeds from {Fuzz.Seed}");
     }
 
@@ -69,7 +76,11 @@ public sealed class PdFuzzTests
             _random = random;
             _config = new PdConfig(random.Next(1, 4), random.Next(2) == 0 ? APIVersion.V1 : APIVersion.V2, IdWindow: 10)
             {
-                Scheduling = new SchedulingConfig { SplitMergeInterval = TimeSpan.Zero, MaxStoreDownTime = TimeSpan.FromMinutes(1) },
+                Scheduling = new SchedulingConfig
+                {
+                    SplitMergeInterval = TimeSpan.Zero,
+                    MaxStoreDownTime = TimeSpan.FromMinutes(1),
+                },
                 Schedulers = [.. SchedulerTable.Initial.Where(_ => random.Next(2) == 0)],
                 SplitsKeyspaces = random.Next(2) == 0,
             };
@@ -86,7 +97,12 @@ public sealed class PdFuzzTests
             Persist(_pd.Start(Founding.New(_config, Cluster)));
             SendRandomRequests(10);
             foreach (var id in _alive)
-                Send(new PutStoreRequest { Store = new Store { Id = id, Address = $"host:{id}" } });
+                Send(
+                    new PutStoreRequest
+                    {
+                        Store = new Store { Id = id, Address = $"host:{id}" },
+                    }
+                );
             for (var sent = 0; sent < Requests; sent += 10)
             {
                 SendRandomRequests(10);
@@ -117,7 +133,14 @@ public sealed class PdFuzzTests
             _pd.ReplicationAt(_now);
             var silent = _pd.Stores.Select(s => s.Id).Except(_alive);
             if (_random.Next(3) == 0)
-                Send(new RecoverRegionsRequest { StoreIds = { silent }, Confirmed = _random.Next(2) == 0, FillsLostRanges = true });
+                Send(
+                    new RecoverRegionsRequest
+                    {
+                        StoreIds = { silent },
+                        Confirmed = _random.Next(2) == 0,
+                        FillsLostRanges = true,
+                    }
+                );
         }
 
         private long Wall => (long)_now.TotalMilliseconds;
@@ -147,19 +170,33 @@ public sealed class PdFuzzTests
         private void Answer(StoreCall call)
         {
             var requests = new RandomRequests(_random, _pd.Regions);
-            var regions = Enumerable.Range(0, _random.Next(3)).Select(_ => (Region)requests.Message(Region.Descriptor, 0)).ToList();
+            var regions = Enumerable
+                .Range(0, _random.Next(3))
+                .Select(_ => (Region)requests.Message(Region.Descriptor, 0))
+                .ToList();
             var number = ((StorePeersResponse)call.Message).Number;
             Send(
-                new StorePeersRequest { Number = number, Regions = { regions }, Total = (uint)regions.Count },
-                _pd.Stores.First(s => s.Address == call.Address).Id);
+                new StorePeersRequest
+                {
+                    Number = number,
+                    Regions = { regions },
+                    Total = (uint)regions.Count,
+                },
+                _pd.Stores.First(s => s.Address == call.Address).Id
+            );
         }
 
         private void AssertRegionsAreInOrder()
         {
             var all = _pd.Regions.All.Select(r => r.Region).ToList();
-            Assert.All(all, r => Assert.True(r.EndKey.IsEmpty || KeyRanges.Compare(r.StartKey, r.EndKey) < 0, $"{r} has no keys"));
+            Assert.All(all, r =>
+                Assert.True(r.EndKey.IsEmpty || KeyRanges.Compare(r.StartKey, r.EndKey) < 0, $"{r} has no keys")
+            );
             foreach (var (left, right) in all.Zip(all.Skip(1)))
-                Assert.True(!left.EndKey.IsEmpty && KeyRanges.Compare(left.EndKey, right.StartKey) <= 0, $"{left} overlaps {right}");
+                Assert.True(
+                    !left.EndKey.IsEmpty && KeyRanges.Compare(left.EndKey, right.StartKey) <= 0,
+                    $"{left} overlaps {right}"
+                );
         }
 
         /// <summary>Checks that both the journal and a snapshot lead to PD's state, and goes on with one of them.</summary>
@@ -186,7 +223,12 @@ public sealed class PdFuzzTests
             static void Sort<T>(IList<T> items)
                 where T : IMessage
             {
-                foreach (var (index, item) in items.OrderBy(i => i.ToByteString().ToBase64(), StringComparer.Ordinal).ToList().Index())
+                foreach (
+                    var (index, item) in items
+                        .OrderBy(i => i.ToByteString().ToBase64(), StringComparer.Ordinal)
+                        .ToList()
+                        .Index()
+                )
                     items[index] = item;
             }
         }

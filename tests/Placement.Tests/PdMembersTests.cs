@@ -32,7 +32,10 @@ public sealed class PdMembersTests
         for (var i = 0; i < 3; i++)
             Members(From("b:1", "http://b:7"));
         Members(From("b:1", "http://b:8"));
-        Assert.Equal(["http://b:7", "http://b:8"], _journal.OfType<MemberUrlsChanged>().Select(e => e.Member.ClientUrls.Single()));
+        Assert.Equal(
+            ["http://b:7", "http://b:8"],
+            _journal.OfType<MemberUrlsChanged>().Select(e => e.Member.ClientUrls.Single())
+        );
         Assert.Equal("3 a:1 http://a:2379*, 5 b:1 http://b:8", Members());
     }
 
@@ -51,7 +54,8 @@ public sealed class PdMembersTests
         Assert.Equal("5 b:1 , 6 a:1 http://a:2379*", Members());
     }
 
-    private static Member From(string address, string url) => new() { PeerUrls = { $"tcp://{address}" }, ClientUrls = { url } };
+    private static Member From(string address, string url) =>
+        new() { PeerUrls = { $"tcp://{address}" }, ClientUrls = { url } };
 
     /// <returns>Id, address and client URLs of each member, with a star at the leader.</returns>
     private string Members(Member? from = null)
@@ -59,9 +63,13 @@ public sealed class PdMembersTests
         var decision = _pd.Process(new GetMembersRequest { From = from }, default, wall: 0)!.Value;
         Persist(decision.Events);
         var answer = Assert.IsType<GetMembersResponse>(decision.Answer);
-        return string.Join(", ", answer.Members.Select(m =>
-            $"{m.MemberId} {m.PeerUrls.Single()["tcp://".Length..]} "
-                + $"{string.Join(' ', m.ClientUrls)}{(m.Equals(answer.Leader) ? "*" : "")}"));
+        return string.Join(
+            ", ",
+            answer.Members.Select(m =>
+                $"{m.MemberId} {m.PeerUrls.Single()["tcp://".Length..]} "
+                + $"{string.Join(' ', m.ClientUrls)}{(m.Equals(answer.Leader) ? "*" : "")}"
+            )
+        );
     }
 
     private void Move(bool throughSnapshot, string address, string url)

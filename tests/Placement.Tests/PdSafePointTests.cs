@@ -18,7 +18,12 @@ public sealed class PdSafePointTests
     public PdSafePointTests()
     {
         Persist(_pd.Start(Founding.New(_config, Cluster)));
-        Ask<PutStoreResponse>(new PutStoreRequest { Store = new Store { Id = 1, Address = "host:1" } });
+        Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Store = new Store { Id = 1, Address = "host:1" },
+            }
+        );
         Base = (ulong)TimestampLayout.Compose(_wall, 0) - 1_000_000;
     }
 
@@ -29,7 +34,8 @@ public sealed class PdSafePointTests
 
     private static PdState New(byte incarnation) => new(_config, ByteString.CopyFrom(incarnation));
 
-    private T Ask<T>(IPdRequest request) where T : IPdResponse
+    private T Ask<T>(IPdRequest request)
+        where T : IPdResponse
     {
         request.Header = _header;
         var decision = _pd.Process(request, default, _wall)!.Value;
@@ -37,7 +43,8 @@ public sealed class PdSafePointTests
         return Assert.IsType<T>(decision.Answer);
     }
 
-    private T Granted<T>(IPdRequest request) where T : IPdResponse
+    private T Granted<T>(IPdRequest request)
+        where T : IPdResponse
     {
         var answer = Ask<T>(request);
         Assert.Equal(new ResponseHeader { ClusterId = Cluster }, answer.Header);
@@ -57,7 +64,12 @@ public sealed class PdSafePointTests
 
     private (string Service, ulong Min, long Ttl) Service(string id, ulong safePoint, long ttl)
     {
-        var request = new UpdateServiceGCSafePointRequest { ServiceId = ByteString.CopyFromUtf8(id), SafePoint = safePoint, TTL = ttl };
+        var request = new UpdateServiceGCSafePointRequest
+        {
+            ServiceId = ByteString.CopyFromUtf8(id),
+            SafePoint = safePoint,
+            TTL = ttl,
+        };
         var answer = Granted<UpdateServiceGCSafePointResponse>(request);
         return (answer.ServiceId.ToStringUtf8(), answer.MinSafePoint, answer.TTL);
     }
@@ -66,8 +78,14 @@ public sealed class PdSafePointTests
     public void GC_safe_point_never_decreases()
     {
         Assert.Equal(0ul, Granted<GetGCSafePointResponse>(new GetGCSafePointRequest()).SafePoint);
-        Assert.Equal(Base, Granted<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = Base }).NewSafePoint);
-        Assert.Equal(Base, Granted<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = Base - 1 }).NewSafePoint);
+        Assert.Equal(
+            Base,
+            Granted<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = Base }).NewSafePoint
+        );
+        Assert.Equal(
+            Base,
+            Granted<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = Base - 1 }).NewSafePoint
+        );
         Assert.Equal(Base, Granted<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest()).NewSafePoint);
         Assert.Equal(Base, Granted<GetGCSafePointResponse>(new GetGCSafePointRequest()).SafePoint);
         Assert.Single(_journal.OfType<SafePointsChanged>());
@@ -78,15 +96,29 @@ public sealed class PdSafePointTests
     {
         // The response contains the lowest safe point of all services. That of gc_worker is never above another one.
         Assert.Equal(("gc_worker", 0ul, long.MaxValue), Service("br", Base, 60));
-        var barrier = new SetGCBarrierRequest { BarrierId = "cdc", BarrierTs = Base + 10, TtlSeconds = 10 };
+        var barrier = new SetGCBarrierRequest
+        {
+            BarrierId = "cdc",
+            BarrierTs = Base + 10,
+            TtlSeconds = 10,
+        };
         Assert.Equal(
-            new GCBarrierInfo { BarrierId = "cdc", BarrierTs = Base + 10, TtlSeconds = 10 },
-            Granted<SetGCBarrierResponse>(barrier).NewBarrierInfo);
+            new GCBarrierInfo
+            {
+                BarrierId = "cdc",
+                BarrierTs = Base + 10,
+                TtlSeconds = 10,
+            },
+            Granted<SetGCBarrierResponse>(barrier).NewBarrierInfo
+        );
         Assert.Equal(["br", "cdc"], State.GcBarriers.Select(b => b.BarrierId));
 
         // No request moves the safe point past the lowest barrier.
         Assert.Equal(("br", Base, 60L), Service("gc_worker", Base + 20, long.MaxValue));
-        Assert.Equal(Base, Granted<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = Base + 20 }).NewSafePoint);
+        Assert.Equal(
+            Base,
+            Granted<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = Base + 20 }).NewSafePoint
+        );
         _wall += 1_000;
         var advance = Granted<AdvanceTxnSafePointResponse>(new AdvanceTxnSafePointRequest { Target = Base + 20 });
         Assert.Equal((Base, Base), (advance.OldTxnSafePoint, advance.NewTxnSafePoint));
@@ -114,25 +146,43 @@ public sealed class PdSafePointTests
     [Fact]
     public void Deleted_barrier_is_returned_once()
     {
-        Granted<SetGCBarrierResponse>(new SetGCBarrierRequest { BarrierId = "b", BarrierTs = Base, TtlSeconds = long.MaxValue });
+        Granted<SetGCBarrierResponse>(
+            new SetGCBarrierRequest
+            {
+                BarrierId = "b",
+                BarrierTs = Base,
+                TtlSeconds = long.MaxValue,
+            }
+        );
         var delete = new DeleteGCBarrierRequest { BarrierId = "b" };
         Assert.Equal(
-            new GCBarrierInfo { BarrierId = "b", BarrierTs = Base, TtlSeconds = long.MaxValue },
-            Granted<DeleteGCBarrierResponse>(delete).DeletedBarrierInfo);
+            new GCBarrierInfo
+            {
+                BarrierId = "b",
+                BarrierTs = Base,
+                TtlSeconds = long.MaxValue,
+            },
+            Granted<DeleteGCBarrierResponse>(delete).DeletedBarrierInfo
+        );
         Assert.Null(Granted<DeleteGCBarrierResponse>(delete).DeletedBarrierInfo);
     }
 
     [Fact]
     public void GC_safe_point_cannot_pass_the_transaction_safe_point()
     {
-        Assert.Equal(ErrorType.Unknown, Ask<AdvanceGCSafePointResponse>(new AdvanceGCSafePointRequest { Target = Base }).Header.Error.Type);
+        Assert.Equal(
+            ErrorType.Unknown,
+            Ask<AdvanceGCSafePointResponse>(new AdvanceGCSafePointRequest { Target = Base }).Header.Error.Type
+        );
         Granted<AdvanceTxnSafePointResponse>(new AdvanceTxnSafePointRequest { Target = Base + 5 });
         var advance = Granted<AdvanceGCSafePointResponse>(new AdvanceGCSafePointRequest { Target = Base });
         Assert.Equal((0ul, Base), (advance.OldGcSafePoint, advance.NewGcSafePoint));
         Assert.Equal((Base + 5, Base), (State.TxnSafePoint, State.GcSafePoint));
         Assert.Equal(uint.MaxValue, State.KeyspaceScope.KeyspaceId);
         Service("br", Base + 5, 60);
-        Assert.Empty(Granted<GetGCStateResponse>(new GetGCStateRequest { ExcludeGcBarriers = true }).GcState.GcBarriers);
+        Assert.Empty(
+            Granted<GetGCStateResponse>(new GetGCStateRequest { ExcludeGcBarriers = true }).GcState.GcBarriers
+        );
     }
 
     [Fact]
@@ -145,12 +195,18 @@ public sealed class PdSafePointTests
             [
                 Ask<UpdateGCSafePointResponse>(new UpdateGCSafePointRequest { SafePoint = beyond }),
                 Ask<AdvanceTxnSafePointResponse>(new AdvanceTxnSafePointRequest { Target = beyond }),
-                Ask<UpdateServiceGCSafePointResponse>(new UpdateServiceGCSafePointRequest
-                {
-                    ServiceId = ByteString.CopyFromUtf8("gc_worker"), SafePoint = beyond, TTL = long.MaxValue,
-                }),
+                Ask<UpdateServiceGCSafePointResponse>(
+                    new UpdateServiceGCSafePointRequest
+                    {
+                        ServiceId = ByteString.CopyFromUtf8("gc_worker"),
+                        SafePoint = beyond,
+                        TTL = long.MaxValue,
+                    }
+                ),
             ];
-            Assert.All(answers, a => Assert.Contains("beyond every timestamp", a.Header.Error.Message, StringComparison.Ordinal));
+            Assert.All(answers, a =>
+                Assert.Contains("beyond every timestamp", a.Header.Error.Message, StringComparison.Ordinal)
+            );
         }
 
         Assert.Equal(0ul, State.TxnSafePoint);
@@ -164,7 +220,12 @@ public sealed class PdSafePointTests
     [Fact]
     public void Service_safe_point_with_an_invalid_id_or_TTL_is_refused()
     {
-        var request = new UpdateServiceGCSafePointRequest { ServiceId = ByteString.CopyFrom(0xFF), SafePoint = Base, TTL = 60 };
+        var request = new UpdateServiceGCSafePointRequest
+        {
+            ServiceId = ByteString.CopyFrom(0xFF),
+            SafePoint = Base,
+            TTL = 60,
+        };
         Assert.Contains("UTF-8", Ask<UpdateServiceGCSafePointResponse>(request).Header.Error.Message);
         request.ServiceId = ByteString.Empty;
         Assert.Contains("needs an id", Ask<UpdateServiceGCSafePointResponse>(request).Header.Error.Message);

@@ -56,7 +56,13 @@ public sealed class PdStateTests
     }
 
     private PutStoreResponse Register(ulong id, string? address = null) =>
-        Ask<PutStoreResponse>(new PutStoreRequest { Header = Header, Store = new Store { Id = id, Address = address ?? $"host:{id}" } });
+        Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Header = Header,
+                Store = new Store { Id = id, Address = address ?? $"host:{id}" },
+            }
+        );
 
     private void Bootstrap()
     {
@@ -64,23 +70,30 @@ public sealed class PdStateTests
             Assert.Null(Register(id).Header.Error);
     }
 
-    private static Region Part(ulong id, string start, string end, ulong version, ulong confVer = 1) => new()
-    {
-        Id = id,
-        StartKey = ByteString.CopyFromUtf8(start),
-        EndKey = ByteString.CopyFromUtf8(end),
-        RegionEpoch = new RegionEpoch { Version = version, ConfVer = confVer },
-        Peers = { new Peer { Id = id * 10, StoreId = 1 }, new Peer { Id = id * 10 + 1, StoreId = 2 } },
-    };
-
-    private void Heartbeat(Region region, ulong leader = 0, ulong term = 6) => Ask<RegionHeartbeatResponse>(
-        new RegionHeartbeatRequest
+    private static Region Part(ulong id, string start, string end, ulong version, ulong confVer = 1) =>
+        new()
         {
-            Header = Header,
-            Region = region,
-            Leader = region.Peers.First(p => leader == 0 || p.Id == leader),
-            Term = term
-        });
+            Id = id,
+            StartKey = ByteString.CopyFromUtf8(start),
+            EndKey = ByteString.CopyFromUtf8(end),
+            RegionEpoch = new RegionEpoch { Version = version, ConfVer = confVer },
+            Peers =
+            {
+                new Peer { Id = id * 10, StoreId = 1 },
+                new Peer { Id = id * 10 + 1, StoreId = 2 },
+            },
+        };
+
+    private void Heartbeat(Region region, ulong leader = 0, ulong term = 6) =>
+        Ask<RegionHeartbeatResponse>(
+            new RegionHeartbeatRequest
+            {
+                Header = Header,
+                Region = region,
+                Leader = region.Peers.First(p => leader == 0 || p.Id == leader),
+                Term = term,
+            }
+        );
 
     private GetRegionResponse At(string key) =>
         Ask<GetRegionResponse>(new GetRegionRequest { Header = Header, RegionKey = ByteString.CopyFromUtf8(key) });
@@ -93,27 +106,49 @@ public sealed class PdStateTests
         _journal.ForEach(next.Apply);
         Assert.False(next.IsServing);
         var unknown = new RequestHeader();
-        foreach (var request in new IPdRequest[]
-        {
-            new GetMembersRequest(), new GetClusterIdentityRequest { Header = unknown }, new AllocIDRequest { Header = Header },
-            new PutStoreRequest { Header = Header }, new IsBootstrappedRequest { Header = Header },
-            new StoreHeartbeatRequest { Header = Header }, new RegionHeartbeatRequest { Header = Header },
-            new GetStoreRequest { Header = Header }, new GetAllStoresRequest { Header = Header }, new GetRegionRequest { Header = Header },
-            new GetPrevRegionRequest { Header = Header }, new GetRegionByIDRequest { Header = Header },
-            new ScanRegionsRequest { Header = Header }, new AskBatchSplitRequest { Header = Header },
-            new ReportBatchSplitRequest { Header = Header }, new GetStoreStatusRequest { Header = Header },
-            new RemoveStoreRequest { Header = Header }, new CancelStoreRemovalRequest { Header = Header },
-            new RegionHeartbeatsRequest { Header = Header }, new GetGCStateRequest { Header = Header },
-            new AdvanceTxnSafePointRequest { Header = Header }, new AdvanceGCSafePointRequest { Header = Header },
-            new SetGCBarrierRequest { Header = Header }, new DeleteGCBarrierRequest { Header = Header },
-            new GetGCSafePointRequest { Header = Header }, new UpdateGCSafePointRequest { Header = Header },
-            new UpdateServiceGCSafePointRequest { Header = Header }, new GetAllKeyspacesGCStatesRequest { Header = Header },
-            new LoadKeyspaceRequest { Header = Header }, new LoadKeyspaceByIDRequest { Header = Header },
-            new GetAllKeyspacesRequest { Header = Header }, new CreateKeyspaceRequest { Header = Header },
-            new UpdateKeyspaceStateRequest { Header = Header }, new BatchScanRegionsRequest { Header = Header },
-            new GetClusterConfigRequest { Header = Header }, new ScatterRegionRequest { Header = Header },
-            new GetOperatorRequest { Header = Header }, new QueryRegionRequest { Header = Header },
-        })
+        foreach (
+            var request in new IPdRequest[]
+            {
+                new GetMembersRequest(),
+                new GetClusterIdentityRequest { Header = unknown },
+                new AllocIDRequest { Header = Header },
+                new PutStoreRequest { Header = Header },
+                new IsBootstrappedRequest { Header = Header },
+                new StoreHeartbeatRequest { Header = Header },
+                new RegionHeartbeatRequest { Header = Header },
+                new GetStoreRequest { Header = Header },
+                new GetAllStoresRequest { Header = Header },
+                new GetRegionRequest { Header = Header },
+                new GetPrevRegionRequest { Header = Header },
+                new GetRegionByIDRequest { Header = Header },
+                new ScanRegionsRequest { Header = Header },
+                new AskBatchSplitRequest { Header = Header },
+                new ReportBatchSplitRequest { Header = Header },
+                new GetStoreStatusRequest { Header = Header },
+                new RemoveStoreRequest { Header = Header },
+                new CancelStoreRemovalRequest { Header = Header },
+                new RegionHeartbeatsRequest { Header = Header },
+                new GetGCStateRequest { Header = Header },
+                new AdvanceTxnSafePointRequest { Header = Header },
+                new AdvanceGCSafePointRequest { Header = Header },
+                new SetGCBarrierRequest { Header = Header },
+                new DeleteGCBarrierRequest { Header = Header },
+                new GetGCSafePointRequest { Header = Header },
+                new UpdateGCSafePointRequest { Header = Header },
+                new UpdateServiceGCSafePointRequest { Header = Header },
+                new GetAllKeyspacesGCStatesRequest { Header = Header },
+                new LoadKeyspaceRequest { Header = Header },
+                new LoadKeyspaceByIDRequest { Header = Header },
+                new GetAllKeyspacesRequest { Header = Header },
+                new CreateKeyspaceRequest { Header = Header },
+                new UpdateKeyspaceStateRequest { Header = Header },
+                new BatchScanRegionsRequest { Header = Header },
+                new GetClusterConfigRequest { Header = Header },
+                new ScatterRegionRequest { Header = Header },
+                new GetOperatorRequest { Header = Header },
+                new QueryRegionRequest { Header = Header },
+            }
+        )
         {
             var decision = next.Process(request, default, wall: 0)!.Value;
             Assert.Empty(decision.Events);
@@ -135,7 +170,15 @@ public sealed class PdStateTests
         Persist([_pd.ExtendTimestamps(1000, TimeSpan.FromSeconds(2))]);
         Restart(throughSnapshot);
         Assert.NotEqual(first, _pd.Incarnation!.Id);
-        Assert.Equal(new TimestampWindowExtended { End = 1000, LeaseMillis = 2000, IncarnationId = first }, _pd.TimestampWindow);
+        Assert.Equal(
+            new TimestampWindowExtended
+            {
+                End = 1000,
+                LeaseMillis = 2000,
+                IncarnationId = first,
+            },
+            _pd.TimestampWindow
+        );
 
         // This PD has issued no timestamps, so its release must not end the lease of the PD before it.
         Persist([_pd.Release()]);
@@ -194,10 +237,20 @@ public sealed class PdStateTests
     [Fact]
     public void Request_for_another_cluster_is_refused_with_both_cluster_ids()
     {
-        var answer = Ask<AllocIDResponse>(new AllocIDRequest { Header = new RequestHeader { ClusterId = 7 }, Count = 1 });
+        var answer = Ask<AllocIDResponse>(
+            new AllocIDRequest
+            {
+                Header = new RequestHeader { ClusterId = 7 },
+                Count = 1,
+            }
+        );
         Assert.Equal("mismatch cluster id, need 42 but got 7", answer.Header.Error.Message);
         Assert.Equal(
-            Cluster, Ask<GetClusterIdentityResponse>(new GetClusterIdentityRequest { Header = new RequestHeader() }).Header.ClusterId);
+            Cluster,
+            Ask<GetClusterIdentityResponse>(
+                new GetClusterIdentityRequest { Header = new RequestHeader() }
+            ).Header.ClusterId
+        );
     }
 
     [Fact]
@@ -223,7 +276,8 @@ public sealed class PdStateTests
     public void Error_for_an_unknown_store_has_the_text_that_clients_match() =>
         Assert.Equal(
             "invalid store ID 9, not found",
-            Ask<GetStoreResponse>(new GetStoreRequest { Header = Header, StoreId = 9 }).Header.Error.Message);
+            Ask<GetStoreResponse>(new GetStoreRequest { Header = Header, StoreId = 9 }).Header.Error.Message
+        );
 
     [Fact]
     public void Region_table_ignores_heartbeats_with_an_older_epoch()
@@ -264,22 +318,47 @@ public sealed class PdStateTests
     {
         Bootstrap();
         Heartbeat(Part(4, "", "", 2));
-        Ask<ReportBatchSplitResponse>(new ReportBatchSplitRequest
-        {
-            Header = Header,
-            Regions = { Part(30, "", "g", 4), Part(31, "g", "m", 4), Part(4, "m", "", 4) }
-        });
+        Ask<ReportBatchSplitResponse>(
+            new ReportBatchSplitRequest
+            {
+                Header = Header,
+                Regions = { Part(30, "", "g", 4), Part(31, "g", "m", 4), Part(4, "m", "", 4) },
+            }
+        );
         var scan = Ask<ScanRegionsResponse>(new ScanRegionsRequest { Header = Header });
         Assert.Equal([30ul, 31, 4], scan.Regions.Select(r => r.Region_.Id));
-        Assert.Equal([31ul, 4], Ask<ScanRegionsResponse>(
-            new ScanRegionsRequest { Header = Header, StartKey = ByteString.CopyFromUtf8("h") }).RegionMetas.Select(r => r.Id));
-        Assert.Equal([30ul, 31], Ask<ScanRegionsResponse>(
-            new ScanRegionsRequest { Header = Header, EndKey = ByteString.CopyFromUtf8("m") }).RegionMetas.Select(r => r.Id));
-        Assert.Equal([30ul], Ask<ScanRegionsResponse>(new ScanRegionsRequest { Header = Header, Limit = 1 }).RegionMetas.Select(r => r.Id));
         Assert.Equal(
-            30ul, Ask<GetRegionResponse>(new GetPrevRegionRequest { Header = Header, RegionKey = ByteString.CopyFromUtf8("h") }).Region.Id);
-        Assert.Null(Ask<GetRegionResponse>(new GetPrevRegionRequest { Header = Header, RegionKey = ByteString.CopyFromUtf8("a") }).Region);
-        Assert.Equal(31ul, Ask<GetRegionResponse>(new GetRegionByIDRequest { Header = Header, RegionId = 31 }).Region.Id);
+            [31ul, 4],
+            Ask<ScanRegionsResponse>(
+                new ScanRegionsRequest { Header = Header, StartKey = ByteString.CopyFromUtf8("h") }
+            )
+                .RegionMetas.Select(r => r.Id)
+        );
+        Assert.Equal(
+            [30ul, 31],
+            Ask<ScanRegionsResponse>(new ScanRegionsRequest { Header = Header, EndKey = ByteString.CopyFromUtf8("m") })
+                .RegionMetas.Select(r => r.Id)
+        );
+        Assert.Equal(
+            [30ul],
+            Ask<ScanRegionsResponse>(new ScanRegionsRequest { Header = Header, Limit = 1 })
+                .RegionMetas.Select(r => r.Id)
+        );
+        Assert.Equal(
+            30ul,
+            Ask<GetRegionResponse>(
+                new GetPrevRegionRequest { Header = Header, RegionKey = ByteString.CopyFromUtf8("h") }
+            ).Region.Id
+        );
+        Assert.Null(
+            Ask<GetRegionResponse>(
+                new GetPrevRegionRequest { Header = Header, RegionKey = ByteString.CopyFromUtf8("a") }
+            ).Region
+        );
+        Assert.Equal(
+            31ul,
+            Ask<GetRegionResponse>(new GetRegionByIDRequest { Header = Header, RegionId = 31 }).Region.Id
+        );
     }
 
     [Fact]
@@ -290,13 +369,15 @@ public sealed class PdStateTests
         // No store has reported a region between m and t.
         Heartbeat(Part(30, "g", "m", 3));
         Heartbeat(Part(32, "t", "", 3));
-        var answer = Ask<QueryRegionResponse>(new QueryRegionRequest
-        {
-            Header = Header,
-            Keys = { Keys("a", "h", "b", "n", "") },
-            PrevKeys = { Keys("h", "a", "z") },
-            Ids = { 32, 77, 4 },
-        });
+        var answer = Ask<QueryRegionResponse>(
+            new QueryRegionRequest
+            {
+                Header = Header,
+                Keys = { Keys("a", "h", "b", "n", "") },
+                PrevKeys = { Keys("h", "a", "z") },
+                Ids = { 32, 77, 4 },
+            }
+        );
         Assert.Null(answer.Header.Error);
         Assert.Equal([4ul, 30, 4, 0, 4], answer.KeyIdMap);
         Assert.Equal([4ul, 0, 0], answer.PrevKeyIdMap);
@@ -311,10 +392,21 @@ public sealed class PdStateTests
     public void Regions_are_not_found_before_bootstrap_or_for_another_cluster()
     {
         Register(1);
-        Assert.Equal(ErrorType.NotBootstrapped, Ask<QueryRegionResponse>(new QueryRegionRequest { Header = Header }).Header.Error.Type);
+        Assert.Equal(
+            ErrorType.NotBootstrapped,
+            Ask<QueryRegionResponse>(new QueryRegionRequest { Header = Header }).Header.Error.Type
+        );
         Bootstrap();
-        var stranger = new QueryRegionRequest { Header = new RequestHeader { ClusterId = Cluster + 1 }, Ids = { 4 } };
-        Assert.StartsWith("mismatch cluster id", Ask<QueryRegionResponse>(stranger).Header.Error.Message, StringComparison.Ordinal);
+        var stranger = new QueryRegionRequest
+        {
+            Header = new RequestHeader { ClusterId = Cluster + 1 },
+            Ids = { 4 },
+        };
+        Assert.StartsWith(
+            "mismatch cluster id",
+            Ask<QueryRegionResponse>(stranger).Header.Error.Message,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -324,7 +416,8 @@ public sealed class PdStateTests
         Heartbeat(Part(4, "", "", 2), leader: 41);
         var reporter = new RequestHeader { ClusterId = Cluster, SenderId = 2 };
         Ask<ReportBatchSplitResponse>(
-            new ReportBatchSplitRequest { Header = reporter, Regions = { Part(30, "", "g", 3), Part(4, "g", "", 3) } });
+            new ReportBatchSplitRequest { Header = reporter, Regions = { Part(30, "", "g", 3), Part(4, "g", "", 3) } }
+        );
         Assert.Equal((301ul, 41ul), (At("a").Leader.Id, At("z").Leader.Id));
         Heartbeat(Part(30, "", "g", 3), leader: 300);
         Assert.Equal(300ul, At("a").Leader.Id);
@@ -342,18 +435,30 @@ public sealed class PdStateTests
     [InlineData("c-a", 0, "InvalidValue")]
     [InlineData("a-d c-e", 0, "InvalidValue")]
     [InlineData("a- c-e", 0, "InvalidValue")]
-    public void Region_scan_fails_on_uncovered_ranges_if_full_coverage_is_requested(string ranges, int limit, string expected)
+    public void Region_scan_fails_on_uncovered_ranges_if_full_coverage_is_requested(
+        string ranges,
+        int limit,
+        string expected
+    )
     {
         Bootstrap();
         Heartbeat(Part(4, "", "g", 3));
         Heartbeat(Part(30, "g", "m", 3));
         // No store has reported a region between m and t.
         Heartbeat(Part(32, "t", "", 3));
-        var request = new BatchScanRegionsRequest { Header = Header, Limit = limit, ContainAllKeyRange = true };
+        var request = new BatchScanRegionsRequest
+        {
+            Header = Header,
+            Limit = limit,
+            ContainAllKeyRange = true,
+        };
         foreach (var range in ranges.Split(' ').Select(r => r.Split('-').Select(ByteString.CopyFromUtf8).ToList()))
             request.Ranges.Add(new Protocol.Pdpb.KeyRange { StartKey = range[0], EndKey = range[1] });
         var answer = Ask<BatchScanRegionsResponse>(request);
-        Assert.Equal(expected, answer.Header.Error?.Type.ToString() ?? string.Join(' ', answer.Regions.Select(r => r.Region_.Id)));
+        Assert.Equal(
+            expected,
+            answer.Header.Error?.Type.ToString() ?? string.Join(' ', answer.Regions.Select(r => r.Region_.Id))
+        );
         request.ContainAllKeyRange = false;
         if (answer.Header.Error is { Type: ErrorType.RegionsNotContainAllKeyRange })
             Assert.Null(Ask<BatchScanRegionsResponse>(request).Header.Error);
@@ -370,13 +475,22 @@ public sealed class PdStateTests
         var operatorOfRegion = new GetOperatorRequest { Header = Header, RegionId = 4 };
         Assert.Equal(ErrorType.RegionNotFound, Ask<GetOperatorResponse>(operatorOfRegion).Header.Error.Type);
         var answer = Ask<ScatterRegionResponse>(new ScatterRegionRequest { Header = Header, RegionsId = { 4, 77 } });
-        Assert.Equal((null, 50ul, 77ul), (answer.Header.Error, answer.FinishedPercentage, answer.FailedRegionsId.Single()));
+        Assert.Equal(
+            (null, 50ul, 77ul),
+            (answer.Header.Error, answer.FinishedPercentage, answer.FailedRegionsId.Single())
+        );
         Assert.Equal(
             ErrorType.RegionNotFound,
-            Ask<ScatterRegionResponse>(new ScatterRegionRequest { Header = Header, RegionsId = { 77 } }).Header.Error.Type);
+            Ask<ScatterRegionResponse>(
+                new ScatterRegionRequest { Header = Header, RegionsId = { 77 } }
+            ).Header.Error.Type
+        );
         var begun = Ask<GetOperatorResponse>(operatorOfRegion);
         Assert.Equal(("scatter-region", 4ul), (begun.Desc.ToStringUtf8(), begun.RegionId));
-        Assert.Equal(3u, Ask<GetClusterConfigResponse>(new GetClusterConfigRequest { Header = Header }).Cluster.MaxPeerCount);
+        Assert.Equal(
+            3u,
+            Ask<GetClusterConfigResponse>(new GetClusterConfigRequest { Header = Header }).Cluster.MaxPeerCount
+        );
     }
 
     [Fact]
@@ -384,12 +498,28 @@ public sealed class PdStateTests
     {
         Bootstrap();
         Heartbeat(Part(4, "", "", 2));
-        var answer = Ask<AskBatchSplitResponse>(new AskBatchSplitRequest { Header = Header, Region = Part(4, "", "", 2), SplitCount = 3 });
+        var answer = Ask<AskBatchSplitResponse>(
+            new AskBatchSplitRequest
+            {
+                Header = Header,
+                Region = Part(4, "", "", 2),
+                SplitCount = 3,
+            }
+        );
         var all = answer.Ids.SelectMany(i => i.NewPeerIds.Append(i.NewRegionId)).ToList();
         Assert.Equal(3, answer.Ids.Count);
         Assert.Equal(9, all.Distinct().Count());
-        Assert.Equal(ErrorType.RegionNotFound, Ask<AskBatchSplitResponse>(
-            new AskBatchSplitRequest { Header = Header, Region = Part(77, "", "", 2), SplitCount = 1 }).Header.Error.Type);
+        Assert.Equal(
+            ErrorType.RegionNotFound,
+            Ask<AskBatchSplitResponse>(
+                new AskBatchSplitRequest
+                {
+                    Header = Header,
+                    Region = Part(77, "", "", 2),
+                    SplitCount = 1,
+                }
+            ).Header.Error.Type
+        );
     }
 
     [Fact]
@@ -397,7 +527,10 @@ public sealed class PdStateTests
     {
         Bootstrap();
         Persist([_pd.ExtendTimestamps(end: 9_000, TimeSpan.FromSeconds(2))]);
-        var (issued, first) = (Ask<AllocIDResponse>(new AllocIDRequest { Header = Header }).Id, _pd.ToSnapshot().FirstRegion);
+        var (issued, first) = (
+            Ask<AllocIDResponse>(new AllocIDRequest { Header = Header }).Id,
+            _pd.ToSnapshot().FirstRegion
+        );
         Persist([Reset(new Store { Id = 3, Address = "old:3" }, new Store { Id = 77, Address = "host:77" })]);
         Restart();
         Assert.True(Ask<AllocIDResponse>(new AllocIDRequest { Header = Header }).Id > issued + 1_000_000);
@@ -419,17 +552,21 @@ public sealed class PdStateTests
         Assert.Equal((Cluster, 0, 5_000 + 3_000), (_pd.ClusterId, _pd.Regions.Count, _pd.TimestampWindow!.End));
         Heartbeat(Part(4, "", "", 2));
         Assert.Equal(4ul, Ask<GetRegionResponse>(new GetRegionRequest { Header = Header }).Region.Id);
-        Assert.Equal(5u, Ask<GetClusterConfigResponse>(new GetClusterConfigRequest { Header = Header }).Cluster.MaxPeerCount);
+        Assert.Equal(
+            5u,
+            Ask<GetClusterConfigResponse>(new GetClusterConfigRequest { Header = Header }).Cluster.MaxPeerCount
+        );
         Assert.True(Ask<AllocIDResponse>(new AllocIDRequest { Header = Header }).Id > 500 + 1_000_000);
     }
 
-    private static PdStateReset Reset(params Store[] stores) => new()
-    {
-        Identity = new ClusterIdentityDecided { ClusterId = Cluster, ApiVersion = APIVersion.V2 },
-        Stores = { stores },
-        Replicas = 5,
-        HighestId = 500,
-        TimeMillis = 5_000,
-        SkippedMillis = 3_000,
-    };
+    private static PdStateReset Reset(params Store[] stores) =>
+        new()
+        {
+            Identity = new ClusterIdentityDecided { ClusterId = Cluster, ApiVersion = APIVersion.V2 },
+            Stores = { stores },
+            Replicas = 5,
+            HighestId = 500,
+            TimeMillis = 5_000,
+            SkippedMillis = 3_000,
+        };
 }

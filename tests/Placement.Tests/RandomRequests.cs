@@ -23,27 +23,62 @@ internal sealed class RandomRequests(Random random, RegionTable regions)
 
     private static readonly MessageDescriptor[] _types =
     [
-        .. typeof(IPdRequest).Assembly.GetTypes().Where(t => t.IsClass && t.IsAssignableTo(typeof(IPdRequest))).OrderBy(t => t.FullName)
+        .. typeof(IPdRequest)
+            .Assembly.GetTypes()
+            .Where(t => t.IsClass && t.IsAssignableTo(typeof(IPdRequest)))
+            .OrderBy(t => t.FullName)
             .Select(t => ((IMessage)Activator.CreateInstance(t)!).Descriptor),
     ];
 
     /// <summary>The requests that change the most.</summary>
     private static readonly MessageDescriptor[] _frequent =
     [
-        RegionHeartbeatRequest.Descriptor, ReportBatchSplitRequest.Descriptor, AddOperatorRequest.Descriptor, PutStoreRequest.Descriptor,
-        ChangeSettingRequest.Descriptor, ChangeSchedulerRequest.Descriptor, ChangePlacementRuleRequest.Descriptor,
+        RegionHeartbeatRequest.Descriptor,
+        ReportBatchSplitRequest.Descriptor,
+        AddOperatorRequest.Descriptor,
+        PutStoreRequest.Descriptor,
+        ChangeSettingRequest.Descriptor,
+        ChangeSchedulerRequest.Descriptor,
+        ChangePlacementRuleRequest.Descriptor,
     ];
 
     private static readonly string[] _names =
     [
-        .. SchedulerTable.Names, .. SchedulingSettings.OfPd.Select(s => s.Name), .. SchedulingSettings.OfStore.Select(s => s.Name),
-        SchedulingSettings.MaxReplicas, "label.zone", "label.", "a",
+        .. SchedulerTable.Names,
+        .. SchedulingSettings.OfPd.Select(s => s.Name),
+        .. SchedulingSettings.OfStore.Select(s => s.Name),
+        SchedulingSettings.MaxReplicas,
+        "label.zone",
+        "label.",
+        "a",
     ];
 
     private static readonly string[] _texts =
     [
-        "", "a", "b", "zone", "zone,host", "0", "1", "2", "-1", "1e-320", "1e308", "NaN", "2147483647", "0s", "1m", "1h30m", "0.0001ms",
-        "999999d", "99999999999999999999h", "1MiB", "4294967295GiB", "off", "gc_worker", "default",
+        "",
+        "a",
+        "b",
+        "zone",
+        "zone,host",
+        "0",
+        "1",
+        "2",
+        "-1",
+        "1e-320",
+        "1e308",
+        "NaN",
+        "2147483647",
+        "0s",
+        "1m",
+        "1h30m",
+        "0.0001ms",
+        "999999d",
+        "99999999999999999999h",
+        "1MiB",
+        "4294967295GiB",
+        "off",
+        "gc_worker",
+        "default",
     ];
 
     private static readonly ulong[] _extremes = [int.MaxValue, uint.MaxValue, long.MaxValue, ulong.MaxValue];
@@ -67,7 +102,9 @@ internal sealed class RandomRequests(Random random, RegionTable regions)
             if (field.IsRepeated)
                 for (var i = random.Next(4); i > 0; i--)
                     ((IList)field.Accessor.GetValue(message)).Add(Value(field, depth));
-            else if (!OneIn(field.FieldType == FieldType.Message || field.Name is "region_id" or "name" or "id" ? 8 : 2))
+            else if (
+                !OneIn(field.FieldType == FieldType.Message || field.Name is "region_id" or "name" or "id" ? 8 : 2)
+            )
                 field.Accessor.SetValue(message, Value(field, depth));
         }
 
@@ -98,7 +135,14 @@ internal sealed class RandomRequests(Random random, RegionTable regions)
         if (OneIn(3))
             region.Id = (ulong)random.Next(30);
         if (OneIn(5))
-            region.Peers.Add(new Peer { Id = (ulong)random.Next(100), StoreId = Number(), Role = (PeerRole)random.Next(2) });
+            region.Peers.Add(
+                new Peer
+                {
+                    Id = (ulong)random.Next(100),
+                    StoreId = Number(),
+                    Role = (PeerRole)random.Next(2),
+                }
+            );
         if (OneIn(8) && region.Peers.Count > 0)
             region.Peers.Remove(Pick(region.Peers));
         if (OneIn(8) && region.Peers.Count > 0)
@@ -108,23 +152,27 @@ internal sealed class RandomRequests(Random random, RegionTable regions)
         return region;
     }
 
-    private object Value(FieldDescriptor field, int depth) => field.FieldType switch
-    {
-        FieldType.Message => Message(field.MessageType, depth + 1),
-        FieldType.Enum => Enum.ToObject(field.EnumType.ClrType, OneIn(20) ? 99 : Pick(field.EnumType.Values).Number),
-        FieldType.Bytes => Key(),
-        FieldType.String when field.Name == "name" => Pick(_names),
-        FieldType.String when field.Name == "address" && !OneIn(4) => $"host:{Number()}",
-        FieldType.String => Pick(_texts),
-        FieldType.Bool => true,
-        FieldType.UInt64 when field.Name.Contains("region") && regions.Count > 0 && !OneIn(8) => KnownRegion().Id,
-        FieldType.UInt64 or FieldType.Fixed64 => Number(),
-        FieldType.UInt32 => (uint)Number(),
-        FieldType.Int64 => (long)Number(),
-        FieldType.Int32 => (int)Number(),
-        FieldType.Double => OneIn(4) ? double.NaN : Number(),
-        var type => throw new NotSupportedException($"{field.FullName}: {type}"),
-    };
+    private object Value(FieldDescriptor field, int depth) =>
+        field.FieldType switch
+        {
+            FieldType.Message => Message(field.MessageType, depth + 1),
+            FieldType.Enum => Enum.ToObject(
+                field.EnumType.ClrType,
+                OneIn(20) ? 99 : Pick(field.EnumType.Values).Number
+            ),
+            FieldType.Bytes => Key(),
+            FieldType.String when field.Name == "name" => Pick(_names),
+            FieldType.String when field.Name == "address" && !OneIn(4) => $"host:{Number()}",
+            FieldType.String => Pick(_texts),
+            FieldType.Bool => true,
+            FieldType.UInt64 when field.Name.Contains("region") && regions.Count > 0 && !OneIn(8) => KnownRegion().Id,
+            FieldType.UInt64 or FieldType.Fixed64 => Number(),
+            FieldType.UInt32 => (uint)Number(),
+            FieldType.Int64 => (long)Number(),
+            FieldType.Int32 => (int)Number(),
+            FieldType.Double => OneIn(4) ? double.NaN : Number(),
+            var type => throw new NotSupportedException($"{field.FullName}: {type}"),
+        };
 
     private Region KnownRegion() => regions.All.ElementAt(random.Next(regions.Count)).Region;
 

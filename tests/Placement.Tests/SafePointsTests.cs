@@ -29,7 +29,10 @@ public sealed class SafePointsTests
         var blocked = Take(_points.AdvanceTxn(100, Noon));
         Assert.Equal((30ul, "feed"), (blocked.Txn, blocked.Blocker!.Id));
         Take(_points.RemoveBarrier("feed"));
-        Assert.Equal((50ul, "backup"), (Take(_points.AdvanceTxn(100, Noon)).Txn, Take(_points.AdvanceTxn(100, Noon)).Blocker!.Id));
+        Assert.Equal(
+            (50ul, "backup"),
+            (Take(_points.AdvanceTxn(100, Noon)).Txn, Take(_points.AdvanceTxn(100, Noon)).Blocker!.Id)
+        );
         // A barrier at the target does not hold it back: a read at the safe point is allowed.
         Assert.Null(Take(_points.AdvanceTxn(50, Noon)).Blocker);
         var free = Take(_points.AdvanceTxn(100, Noon + 10_001));
@@ -41,7 +44,10 @@ public sealed class SafePointsTests
     public void Barrier_expires_after_its_TTL()
     {
         var barrier = Take(_points.SetBarrier("b", 5, 10, Noon)).Event!.Barriers[0];
-        Assert.Equal([10L, 9, 0], new[] { Noon, Noon + 1, Noon + 10_000 }.Select(wall => SafePointTable.TtlSeconds(barrier, wall)));
+        Assert.Equal(
+            [10L, 9, 0],
+            new[] { Noon, Noon + 1, Noon + 10_000 }.Select(wall => SafePointTable.TtlSeconds(barrier, wall))
+        );
         Assert.Single(_points.Barriers(Noon + 10_000));
         Assert.Empty(_points.Barriers(Noon + 10_001));
         // Setting the barrier again before it expires restarts its TTL.
@@ -182,7 +188,10 @@ public sealed class SafePointsTests
                 foreach (var (name, (ts, until)) in promised.Where(p => p.Value.Until >= latest))
                 {
                     Assert.True(ts >= txn, $"{at}: the safe point {txn} has passed {name} at {ts}");
-                    Assert.True(_points.Barriers(wall).Any(b => b.Id == name && b.Ts == ts), $"{at}: {name} is not there");
+                    Assert.True(
+                        _points.Barriers(wall).Any(b => b.Id == name && b.Ts == ts),
+                        $"{at}: {name} is not there"
+                    );
                 }
             }
         }

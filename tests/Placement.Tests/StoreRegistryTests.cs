@@ -55,13 +55,23 @@ public sealed class StoreRegistryTests
     {
         for (ulong id = 1; id <= 3; id++)
             Register(id);
-        Assert.Equal([0, 1_000, 1_002, 1_010], (ulong[])[Report(1, 9_999), Report(2, 1_000), Report(3, 1_002), Report(2, 1_010)]);
+        Assert.Equal(
+            [0, 1_000, 1_002, 1_010],
+            (ulong[])[Report(1, 9_999), Report(2, 1_000), Report(3, 1_002), Report(2, 1_010)]
+        );
 
-        ulong Report(ulong id, ulong seconds) => Ask<StoreHeartbeatResponse>(new StoreHeartbeatRequest
-        {
-            Header = Header,
-            Stats = new StoreStats { StoreId = id, Interval = new TimeInterval { EndTimestamp = seconds } },
-        }).MajoritySeconds;
+        ulong Report(ulong id, ulong seconds) =>
+            Ask<StoreHeartbeatResponse>(
+                new StoreHeartbeatRequest
+                {
+                    Header = Header,
+                    Stats = new StoreStats
+                    {
+                        StoreId = id,
+                        Interval = new TimeInterval { EndTimestamp = seconds },
+                    },
+                }
+            ).MajoritySeconds;
     }
 
     [Theory]
@@ -116,7 +126,11 @@ public sealed class StoreRegistryTests
             _pd.StoreAnswered(1, "a:1", _now);
             var refused = Ask<PutStoreResponse>(Registration(1, "b:1", copy));
             Assert.Equal((ErrorType.DuplicatedEntry, "a:1"), (refused.Header.Error.Type, refused.ServedAt));
-            Assert.Contains("served by another process, at a:1", refused.Header.Error.Message, StringComparison.Ordinal);
+            Assert.Contains(
+                "served by another process, at a:1",
+                refused.Header.Error.Message,
+                StringComparison.Ordinal
+            );
         }
 
         Assert.Equal("a:1", Status(1).Store.Address);
@@ -215,7 +229,10 @@ public sealed class StoreRegistryTests
         Assert.Null(Cancel(2).Error);
         Assert.Contains("is alive", Remove(2, destroyed: true).Error.Message);
         Register(3);
-        Assert.Contains("3 replicas need as many stores, and only 2 would be left. Add one first", Remove(3).Error.Message);
+        Assert.Contains(
+            "3 replicas need as many stores, and only 2 would be left. Add one first",
+            Remove(3).Error.Message
+        );
     }
 
     [Fact]
@@ -271,7 +288,10 @@ public sealed class StoreRegistryTests
 
         // No store is left that could take the peer.
         Assert.Null(Report(region, one).ChangePeerV2);
-        Assert.Contains($"region {region.Id}: every store that is up already has a peer of the region", Status(3).WaitsFor);
+        Assert.Contains(
+            $"region {region.Id}: every store that is up already has a peer of the region",
+            Status(3).WaitsFor
+        );
 
         Register(5);
         var added = Assert.Single(Report(region, one).ChangePeerV2.Changes);
@@ -287,7 +307,8 @@ public sealed class StoreRegistryTests
         var swap = Report(region, one).ChangePeerV2.Changes;
         Assert.Equal(
             [(ConfChangeType.AddNode, added.Peer.Id), (ConfChangeType.AddLearnerNode, three.Id)],
-            swap.Select(c => (c.ChangeType, c.Peer.Id)));
+            swap.Select(c => (c.ChangeType, c.Peer.Id))
+        );
 
         // The region's leader leaves a joint configuration by itself.
         region = region.Clone();
@@ -348,7 +369,8 @@ public sealed class StoreRegistryTests
         Assert.Contains(
             "its node is member 7 of the meta group: "
                 + "first use AdminApi.ReplaceMemberAsync(7, NEW-ID, HOST:PORT), or AdminApi.RemoveMemberAsync(7)",
-            Status(4).WaitsFor);
+            Status(4).WaitsFor
+        );
 
         _members.Remove("host:4");
         Assert.Equal("", Status(4).WaitsFor);
@@ -366,7 +388,12 @@ public sealed class StoreRegistryTests
     public void Number_of_regions_that_move_at_once_is_limited()
     {
         _pd = new PdState(
-            Config with { Scheduling = new SchedulingConfig { ReplicaScheduleLimit = 1 } }, ByteString.CopyFromUtf8("limited"));
+            Config with
+            {
+                Scheduling = new SchedulingConfig { ReplicaScheduleLimit = 1 },
+            },
+            ByteString.CopyFromUtf8("limited")
+        );
         _journal.ForEach(_pd.Apply);
         Persist(_pd.Start([]));
         var region = Bootstrap(4);
@@ -391,7 +418,14 @@ public sealed class StoreRegistryTests
     public void Unneeded_learner_is_removed()
     {
         var region = Bootstrap(4).Clone();
-        region.Peers.Add(new Peer { Id = 77, StoreId = 4, Role = PeerRole.Learner });
+        region.Peers.Add(
+            new Peer
+            {
+                Id = 77,
+                StoreId = 4,
+                Role = PeerRole.Learner,
+            }
+        );
         region.RegionEpoch.ConfVer++;
         var change = Assert.Single(Report(region, region.Peers[0]).ChangePeerV2.Changes);
         Assert.Equal((ConfChangeType.RemoveNode, 77ul), (change.ChangeType, change.Peer.Id));
@@ -402,11 +436,20 @@ public sealed class StoreRegistryTests
     {
         var region = Bootstrap(4);
         var leader = region.Peers[0];
-        var heartbeat = new RegionHeartbeat { RegionId = region.Id, Epoch = region.RegionEpoch, LeaderId = leader.Id, Term = 6 };
+        var heartbeat = new RegionHeartbeat
+        {
+            RegionId = region.Id,
+            Epoch = region.RegionEpoch,
+            LeaderId = leader.Id,
+            Term = 6,
+        };
         Assert.Equal([region.Id], Heartbeats(heartbeat).Wanted);
         Report(region, leader);
         var events = _journal.Count;
-        Assert.Equal(new RegionHeartbeatsResponse { Header = new ResponseHeader { ClusterId = Cluster } }, Heartbeats(heartbeat));
+        Assert.Equal(
+            new RegionHeartbeatsResponse { Header = new ResponseHeader { ClusterId = Cluster } },
+            Heartbeats(heartbeat)
+        );
         Assert.Equal(events, _journal.Count);
 
         Remove(3);
@@ -414,13 +457,18 @@ public sealed class StoreRegistryTests
         Assert.Equal((region.Id, leader, region.RegionEpoch), (step.RegionId, step.TargetPeer, step.RegionEpoch));
         Assert.Equal(4ul, step.ChangePeerV2.Changes.Single().Peer.StoreId);
 
-        foreach (var other in new[]
-        {
-            new RegionHeartbeat(heartbeat) { Term = 7 },
-            new RegionHeartbeat(heartbeat) { LeaderId = region.Peers[1].Id },
-            new RegionHeartbeat(heartbeat) { Epoch = new RegionEpoch { ConfVer = 2, Version = 1 } },
-            new RegionHeartbeat(heartbeat) { RegionId = 99 },
-        })
+        foreach (
+            var other in new[]
+            {
+                new RegionHeartbeat(heartbeat) { Term = 7 },
+                new RegionHeartbeat(heartbeat) { LeaderId = region.Peers[1].Id },
+                new RegionHeartbeat(heartbeat)
+                {
+                    Epoch = new RegionEpoch { ConfVer = 2, Version = 1 },
+                },
+                new RegionHeartbeat(heartbeat) { RegionId = 99 },
+            }
+        )
         {
             var answer = Heartbeats(heartbeat, other);
             Assert.Equal([other.RegionId], answer.Wanted);
@@ -436,8 +484,10 @@ public sealed class StoreRegistryTests
     private RegionHeartbeatsResponse Heartbeats(params IEnumerable<RegionHeartbeat> heartbeats) =>
         Ask<RegionHeartbeatsResponse>(new RegionHeartbeatsRequest { Header = Header, Heartbeats = { heartbeats } });
 
-    private PdState New() => new(
-        Config, ByteString.CopyFrom(_incarnations++), () => [.. _members.Select(m => new MetaMember { Id = m.Value, Address = m.Key })]);
+    private PdState New() =>
+        new(Config, ByteString.CopyFrom(_incarnations++), () =>
+            [.. _members.Select(m => new MetaMember { Id = m.Value, Address = m.Key })]
+        );
 
     private void Persist(IEnumerable<IMessage> events)
     {
@@ -473,7 +523,13 @@ public sealed class StoreRegistryTests
 
     private ResponseHeader Register(ulong id, string? address = null, params IEnumerable<StoreLabel> labels)
     {
-        var store = new Store { Id = id, Address = address ?? $"host:{id}", NodeState = NodeState.Serving, Labels = { labels } };
+        var store = new Store
+        {
+            Id = id,
+            Address = address ?? $"host:{id}",
+            NodeState = NodeState.Serving,
+            Labels = { labels },
+        };
         return Ask<PutStoreResponse>(new PutStoreRequest { Header = Header, Store = store }).Header;
     }
 
@@ -481,12 +537,18 @@ public sealed class StoreRegistryTests
     private ResponseHeader Register(ulong id, string address, ulong process) =>
         Ask<PutStoreResponse>(Registration(id, address, process)).Header;
 
-    private static PutStoreRequest Registration(ulong id, string address, ulong process) => new()
-    {
-        Header = Header,
-        Store = new Store { Id = id, Address = address, NodeState = NodeState.Serving },
-        Incarnation = process,
-    };
+    private static PutStoreRequest Registration(ulong id, string address, ulong process) =>
+        new()
+        {
+            Header = Header,
+            Store = new Store
+            {
+                Id = id,
+                Address = address,
+                NodeState = NodeState.Serving,
+            },
+            Incarnation = process,
+        };
 
     /// <summary>Registers this many stores, with ids from 1.</summary>
     /// <returns>The first region, with peers on the first three stores.</returns>
@@ -497,11 +559,25 @@ public sealed class StoreRegistryTests
         return Ask<IsBootstrappedResponse>(new IsBootstrappedRequest { Header = Header }).FirstRegion;
     }
 
-    private ResponseHeader Heartbeat(ulong id, string address = "") => Ask<StoreHeartbeatResponse>(
-        new StoreHeartbeatRequest { Header = Header, Stats = new StoreStats { StoreId = id }, Address = address }).Header;
+    private ResponseHeader Heartbeat(ulong id, string address = "") =>
+        Ask<StoreHeartbeatResponse>(
+            new StoreHeartbeatRequest
+            {
+                Header = Header,
+                Stats = new StoreStats { StoreId = id },
+                Address = address,
+            }
+        ).Header;
 
-    private ResponseHeader Remove(ulong id, bool destroyed = false) => Ask<RemoveStoreResponse>(
-        new RemoveStoreRequest { Header = Header, StoreId = id, PhysicallyDestroyed = destroyed }).Header;
+    private ResponseHeader Remove(ulong id, bool destroyed = false) =>
+        Ask<RemoveStoreResponse>(
+            new RemoveStoreRequest
+            {
+                Header = Header,
+                StoreId = id,
+                PhysicallyDestroyed = destroyed,
+            }
+        ).Header;
 
     private ResponseHeader Cancel(ulong id) =>
         Ask<CancelStoreRemovalResponse>(new CancelStoreRemovalRequest { Header = Header, StoreId = id }).Header;
@@ -510,12 +586,14 @@ public sealed class StoreRegistryTests
         Ask<GetStoreStatusResponse>(new GetStoreStatusRequest { Header = Header, StoreId = id }).Stores.Single();
 
     private RegionHeartbeatResponse Report(Region region, Peer leader, params IEnumerable<Peer> pending) =>
-        Ask<RegionHeartbeatResponse>(new RegionHeartbeatRequest
-        {
-            Header = Header,
-            Region = region,
-            Leader = leader,
-            Term = 6,
-            PendingPeers = { pending },
-        });
+        Ask<RegionHeartbeatResponse>(
+            new RegionHeartbeatRequest
+            {
+                Header = Header,
+                Region = region,
+                Leader = leader,
+                Term = 6,
+                PendingPeers = { pending },
+            }
+        );
 }

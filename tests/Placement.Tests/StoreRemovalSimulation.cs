@@ -57,7 +57,9 @@ internal sealed class StoreRemovalSimulation
         Persist(_pd.Start(Founding.New(Config, Cluster)));
         for (var i = _replicas + _random.Next(4); i > 0; i--)
             StartStore();
-        _regions.Add(new ModelRegion(Ask<IsBootstrappedResponse>(new IsBootstrappedRequest { Header = Header }).FirstRegion));
+        _regions.Add(
+            new ModelRegion(Ask<IsBootstrappedResponse>(new IsBootstrappedRequest { Header = Header }).FirstRegion)
+        );
         _peerIds.UnionWith(_regions[0].Config.Peers.Select(p => p.Id));
     }
 
@@ -66,16 +68,20 @@ internal sealed class StoreRemovalSimulation
 
     private static RequestHeader Header => new() { ClusterId = Cluster };
 
-    private PdConfig Config => new(_firstReplicas, APIVersion.V2, 10)
-    {
-        Scheduling = new SchedulingConfig { ReplicaScheduleLimit = 2 },
-        // The regions of this model cannot merge.
-        Schedulers = _isCalm ? ["balance-leader", "balance-region"] : [.. SchedulerTable.Initial.Except([RandomMerge.Name])],
-    };
+    private PdConfig Config =>
+        new(_firstReplicas, APIVersion.V2, 10)
+        {
+            Scheduling = new SchedulingConfig { ReplicaScheduleLimit = 2 },
+            // The regions of this model cannot merge.
+            Schedulers = _isCalm
+                ? ["balance-leader", "balance-region"]
+                : [.. SchedulerTable.Initial.Except([RandomMerge.Name])],
+        };
 
     private TimeSpan Now => TimeSpan.FromSeconds(1000 + _second);
 
-    private IReadOnlyList<StoreStatus> Statuses => Ask<GetStoreStatusResponse>(new GetStoreStatusRequest { Header = Header }).Stores;
+    private IReadOnlyList<StoreStatus> Statuses =>
+        Ask<GetStoreStatusResponse>(new GetStoreStatusRequest { Header = Header }).Stores;
 
     public void Run(int seconds)
     {
@@ -127,7 +133,9 @@ internal sealed class StoreRemovalSimulation
                 Split(Any(_regions));
                 break;
             case 7 when _replicas < 4:
-                var more = Ask<SetReplicasResponse>(new SetReplicasRequest { Header = Header, Replicas = (uint)_replicas + 1 });
+                var more = Ask<SetReplicasResponse>(
+                    new SetReplicasRequest { Header = Header, Replicas = (uint)_replicas + 1 }
+                );
                 _replicas += more.Header.Error is null ? 1 : 0;
                 break;
             default:
@@ -154,12 +162,18 @@ internal sealed class StoreRemovalSimulation
 
     private bool IsAtGoal() =>
         Statuses.All(s => s.Condition != StoreCondition.Removing)
-        && _regions.All(r => r.Config.Peers.Count == _replicas && r.Config.Peers.All(p => p.Role == PeerRole.Voter && IsKept(p.StoreId)));
+        && _regions.All(r =>
+            r.Config.Peers.Count == _replicas && r.Config.Peers.All(p => p.Role == PeerRole.Voter && IsKept(p.StoreId))
+        );
 
     private bool IsKept(ulong storeId) => _pd.Stores.Single(s => s.Id == storeId).State == StoreState.Up;
 
-    private string Describe() => string.Join("; ", _regions.Select(r => $"{r.Config} led by {r.Leader}"))
-        + string.Join("; ", Statuses.Select(s => $"store {s.Store.Id} {s.Condition} alive {_isAlive[s.Store.Id]} {s.WaitsFor}"));
+    private string Describe() =>
+        string.Join("; ", _regions.Select(r => $"{r.Config} led by {r.Leader}"))
+        + string.Join(
+            "; ",
+            Statuses.Select(s => $"store {s.Store.Id} {s.Condition} alive {_isAlive[s.Store.Id]} {s.WaitsFor}")
+        );
 
     // ---- One second
 
@@ -172,7 +186,11 @@ internal sealed class StoreRemovalSimulation
         {
             if (isAlive && (_second + (int)id) % 10 == 0)
             {
-                var heartbeat = new StoreHeartbeatRequest { Header = Header, Stats = new StoreStats { StoreId = id } };
+                var heartbeat = new StoreHeartbeatRequest
+                {
+                    Header = Header,
+                    Stats = new StoreStats { StoreId = id },
+                };
                 Send(() => Ask<StoreHeartbeatResponse>(heartbeat));
             }
         }
@@ -223,8 +241,9 @@ internal sealed class StoreRemovalSimulation
 
     private void Elect(ModelRegion region)
     {
-        var able = region.Config.Peers
-            .Where(p => p.Role != PeerRole.Learner && _isAlive[p.StoreId] && !region.Empty.Contains(p.Id)).ToList();
+        var able = region
+            .Config.Peers.Where(p => p.Role != PeerRole.Learner && _isAlive[p.StoreId] && !region.Empty.Contains(p.Id))
+            .ToList();
         if (able.Count > 0 && HasQuorum(region.Config))
             Lead(region, Any(able).Id);
     }
@@ -236,7 +255,14 @@ internal sealed class StoreRemovalSimulation
     {
         if (Leader(region) is null || !HasQuorum(region.Config))
             return;
-        var ids = Ask<AskBatchSplitResponse>(new AskBatchSplitRequest { Header = Header, Region = region.Config, SplitCount = 1 });
+        var ids = Ask<AskBatchSplitResponse>(
+            new AskBatchSplitRequest
+            {
+                Header = Header,
+                Region = region.Config,
+                SplitCount = 1,
+            }
+        );
         if (ids.Header.Error is not null)
             return;
         var request = new Protocol.RaftCmdpb.SplitRequest
@@ -245,13 +271,20 @@ internal sealed class StoreRemovalSimulation
             NewRegionId = ids.Ids[0].NewRegionId,
             NewPeerIds = { ids.Ids[0].NewPeerIds },
         };
-        var (error, regions, _) = RegionState.Split(region.Config, new BatchSplitRequest { RightDerive = true, Requests = { request } });
+        var (error, regions, _) = RegionState.Split(
+            region.Config,
+            new BatchSplitRequest { RightDerive = true, Requests = { request } }
+        );
         if (error is not null)
             return;
         var left = new ModelRegion(regions[0]);
         _peerIds.UnionWith(left.Config.Peers.Select(p => p.Id));
-        left.Empty.UnionWith(left.Config.Peers
-            .Where(p => region.Config.Peers.Any(q => q.StoreId == p.StoreId && region.Empty.Contains(q.Id))).Select(p => p.Id));
+        left.Empty.UnionWith(
+            left.Config.Peers.Where(p =>
+                    region.Config.Peers.Any(q => q.StoreId == p.StoreId && region.Empty.Contains(q.Id))
+                )
+                .Select(p => p.Id)
+        );
         (region.Config, region.MustReport) = (regions[1], true);
         _regions.Add(left);
     }
@@ -289,7 +322,9 @@ internal sealed class StoreRemovalSimulation
         };
         Send(() =>
         {
-            var answer = Ask<RegionHeartbeatsResponse>(new RegionHeartbeatsRequest { Header = Header, Heartbeats = { heartbeat } });
+            var answer = Ask<RegionHeartbeatsResponse>(
+                new RegionHeartbeatsRequest { Header = Header, Heartbeats = { heartbeat } }
+            );
             foreach (var step in answer.Steps)
             {
                 CheckTarget(step);
@@ -306,8 +341,13 @@ internal sealed class StoreRemovalSimulation
         var statuses = Statuses.ToDictionary(s => s.Store.Id, s => s.Condition);
         foreach (var change in step.ChangePeerV2?.Changes ?? [])
         {
-            var isNew = step.ChangePeerV2!.Changes.Count == 1 && change.ChangeType == Protocol.Eraftpb.ConfChangeType.AddLearnerNode;
-            Assert.True(!isNew || statuses[change.Peer.StoreId] == StoreCondition.Up, $"a peer is put on a store that is not up: {step}");
+            var isNew =
+                step.ChangePeerV2!.Changes.Count == 1
+                && change.ChangeType == Protocol.Eraftpb.ConfChangeType.AddLearnerNode;
+            Assert.True(
+                !isNew || statuses[change.Peer.StoreId] == StoreCondition.Up,
+                $"a peer is put on a store that is not up: {step}"
+            );
             Assert.True(!isNew || _peerIds.Add(change.Peer.Id), $"a peer id is used again: {step}");
         }
     }
@@ -325,10 +365,16 @@ internal sealed class StoreRemovalSimulation
         }
         else if (step.ChangePeerV2 is { } changes && step.RegionEpoch.Equals(region.Config.RegionEpoch))
         {
-            Change(region, new ChangePeerV2Request
-            {
-                Changes = { changes.Changes.Select(c => new ChangePeerRequest { ChangeType = c.ChangeType, Peer = c.Peer }) },
-            });
+            Change(
+                region,
+                new ChangePeerV2Request
+                {
+                    Changes =
+                    {
+                        changes.Changes.Select(c => new ChangePeerRequest { ChangeType = c.ChangeType, Peer = c.Peer }),
+                    },
+                }
+            );
         }
     }
 
@@ -348,11 +394,20 @@ internal sealed class StoreRemovalSimulation
         foreach (var region in _regions.Select(r => r.Config))
         {
             Assert.Equal(region.Peers.Count, region.Peers.Select(p => p.StoreId).Distinct().Count());
-            Assert.InRange(region.Peers.Count(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter), _firstReplicas, _replicas);
-            Assert.InRange(region.Peers.Count(p => p.Role is PeerRole.Voter or PeerRole.DemotingVoter), _firstReplicas, _replicas);
+            Assert.InRange(
+                region.Peers.Count(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter),
+                _firstReplicas,
+                _replicas
+            );
+            Assert.InRange(
+                region.Peers.Count(p => p.Role is PeerRole.Voter or PeerRole.DemotingVoter),
+                _firstReplicas,
+                _replicas
+            );
             Assert.True(
                 region.Peers.All(p => p.Role == PeerRole.Learner || !tombstones.Contains(p.StoreId)),
-                $"a voter is on a tombstone: {region}");
+                $"a voter is on a tombstone: {region}"
+            );
         }
     }
 

@@ -73,7 +73,8 @@ public sealed class TimelineTests
 
     private static ulong At(long second) => Timeline.FirstTimestampOf(second * 1000);
 
-    private TimelineMark Mark() => _pd.Ask<GetTimelineResponse>(new GetTimelineRequest { Marks = true }).Timeline.LastMark;
+    private TimelineMark Mark() =>
+        _pd.Ask<GetTimelineResponse>(new GetTimelineRequest { Marks = true }).Timeline.LastMark;
 
     private void Issue(long second, long lead = 0)
     {

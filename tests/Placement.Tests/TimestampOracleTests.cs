@@ -7,11 +7,14 @@ public sealed class TimestampOracleTests
 {
     private const long Epoch = 1_000_000;
     private static readonly TimeSpan _lease = TimeSpan.FromSeconds(2);
-    private readonly TimestampOracle<string> _oracle = new(new TimestampOracleConfig(TimeSpan.FromSeconds(3), _lease, 0.1, 5));
+    private readonly TimestampOracle<string> _oracle = new(
+        new TimestampOracleConfig(TimeSpan.FromSeconds(3), _lease, 0.1, 5)
+    );
     private TimeSpan _now = TimeSpan.FromSeconds(100);
     private long _wall = Epoch;
 
-    private static string Show(long timestamp) => $"{TimestampLayout.Physical(timestamp) - Epoch}.{TimestampLayout.Logical(timestamp)}";
+    private static string Show(long timestamp) =>
+        $"{TimestampLayout.Physical(timestamp) - Epoch}.{TimestampLayout.Logical(timestamp)}";
 
     private void Pass(double seconds)
     {

@@ -23,11 +23,23 @@ public sealed class TimestampRaiseTests
     public void Stores_are_told_the_new_time()
     {
         var call = Assert.Single(_pd.State.AnnounceTime(default, 1234));
-        Assert.True(call is { Address: "host:1", Message: GetGCStateResponse { Header.Error: null, GcState: not null, NowMillis: 1234 } });
+        Assert.True(
+            call
+                is {
+                    Address: "host:1",
+                    Message: GetGCStateResponse { Header.Error: null, GcState: not null, NowMillis: 1234 }
+                }
+        );
     }
 
-    private ulong DaysAhead(int days) => (ulong)TimestampLayout.Compose(_pd.Time.AddDays(days).ToUnixTimeMilliseconds(), 0);
+    private ulong DaysAhead(int days) =>
+        (ulong)TimestampLayout.Compose(_pd.Time.AddDays(days).ToUnixTimeMilliseconds(), 0);
 
     private string? Refusal(ulong timestamp) =>
-        _pd.State.CheckRaise(new RaiseTimestampsRequest { Header = JournaledPd.Header, Timestamp = timestamp }, _pd.Wall)?.Error.Message;
+        _pd
+            .State.CheckRaise(
+                new RaiseTimestampsRequest { Header = JournaledPd.Header, Timestamp = timestamp },
+                _pd.Wall
+            )
+            ?.Error.Message;
 }

@@ -9,7 +9,8 @@ public class BatchCommandsCasesTests
 {
     private static readonly Random Random = new(11);
 
-    public static TheoryData<string> Cases => [.. BatchCommandsRequest.Types.Request.Descriptor.Oneofs[0].Fields.Select(f => f.Name)];
+    public static TheoryData<string> Cases =>
+        [.. BatchCommandsRequest.Types.Request.Descriptor.Oneofs[0].Fields.Select(f => f.Name)];
 
     [Theory, MemberData(nameof(Cases))]
     public void Every_batch_command_is_wrapped_and_unwrapped(string name)
@@ -30,7 +31,7 @@ public class BatchCommandsCasesTests
         Assert.False(BatchCommandsCases.HasCase(new RawCASRequest()));
         Assert.Throws<ArgumentException>(() => BatchCommandsCases.ToRequest(new RawCASRequest()));
         Assert.Throws<ArgumentException>(() => BatchCommandsCases.ToResponse(new RawCASResponse()));
-        Assert.Null(BatchCommandsRequest.Types.Request.Parser.ParseFrom([0x2A, 0x00]).Message());   // Import
+        Assert.Null(BatchCommandsRequest.Types.Request.Parser.ParseFrom([0x2A, 0x00]).Message()); // Import
         Assert.Null(new BatchCommandsResponse.Types.Response().Message());
     }
 
@@ -39,15 +40,23 @@ public class BatchCommandsCasesTests
     {
         // These requests go to a store, not to a region.
         string[] ofStores = ["CheckLeaderRequest", "CheckLeaderResponse", "StoreSafeTSRequest", "StoreSafeTSResponse"];
-        foreach (var message in WireFactsTests.Messages.Where(m => m.File.Package == "kvrpcpb" && !ofStores.Contains(m.Name)))
+        foreach (
+            var message in WireFactsTests.Messages.Where(m => m.File.Package == "kvrpcpb" && !ofStores.Contains(m.Name))
+        )
         {
             Assert.Equal(
-                message.Name.EndsWith("Request", StringComparison.Ordinal), typeof(IRegionRequest).IsAssignableFrom(message.ClrType));
+                message.Name.EndsWith("Request", StringComparison.Ordinal),
+                typeof(IRegionRequest).IsAssignableFrom(message.ClrType)
+            );
             Assert.Equal(
-                message.Name.EndsWith("Response", StringComparison.Ordinal), typeof(IRegionResponse).IsAssignableFrom(message.ClrType));
+                message.Name.EndsWith("Response", StringComparison.Ordinal),
+                typeof(IRegionResponse).IsAssignableFrom(message.ClrType)
+            );
             Assert.Equal(
-                message.FindFieldByName("region_error") is not null && message.FindFieldByName("error")?.FieldType == FieldType.String,
-                typeof(IErrorTextResponse).IsAssignableFrom(message.ClrType));
+                message.FindFieldByName("region_error") is not null
+                    && message.FindFieldByName("error")?.FieldType == FieldType.String,
+                typeof(IErrorTextResponse).IsAssignableFrom(message.ClrType)
+            );
         }
     }
 
@@ -57,9 +66,12 @@ public class BatchCommandsCasesTests
         var all = WireFactsTests.Messages.Where(m => m.FindFieldByName("header")?.MessageType.File.Package == "pdpb");
         foreach (var message in all.Where(m => !ManifestsTests.OfGrpcAlone.Contains(m.Name)))
             Assert.True(
-                typeof(Pdpb.IPdRequest).IsAssignableFrom(message.ClrType) != typeof(Pdpb.IPdResponse).IsAssignableFrom(message.ClrType),
-                message.FullName);
+                typeof(Pdpb.IPdRequest).IsAssignableFrom(message.ClrType)
+                    != typeof(Pdpb.IPdResponse).IsAssignableFrom(message.ClrType),
+                message.FullName
+            );
     }
 
-    private static FieldDescriptor Case(MessageDescriptor envelope, string name) => envelope.Oneofs[0].Fields.Single(f => f.Name == name);
+    private static FieldDescriptor Case(MessageDescriptor envelope, string name) =>
+        envelope.Oneofs[0].Fields.Single(f => f.Name == name);
 }

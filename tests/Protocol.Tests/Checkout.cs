@@ -9,7 +9,8 @@ internal static class Checkout
     {
         var folder = new DirectoryInfo(AppContext.BaseDirectory);
         while (!File.Exists(Path.Combine(folder.FullName, "TiKvActors.sln")))
-            folder = folder.Parent ?? throw new DirectoryNotFoundException($"no TiKvActors.sln above {AppContext.BaseDirectory}");
+            folder = folder.Parent
+                ?? throw new DirectoryNotFoundException($"no TiKvActors.sln above {AppContext.BaseDirectory}");
         return folder.FullName;
     }
 }

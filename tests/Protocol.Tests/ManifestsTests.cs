@@ -21,17 +21,25 @@ public partial class ManifestsTests
     public void Documentation_lists_every_field_added_to_kvproto()
     {
         var documented = OwnFieldRow().Matches(WirePage).Select(m => $"{m.Groups[1]} {m.Groups[2]}");
-        Assert.Equal(documented.Order(), WireFactsTests.OwnFieldsOfKvproto.Select(f => $"{f.FullName} {f.FieldNumber}").Order());
+        Assert.Equal(
+            documented.Order(),
+            WireFactsTests.OwnFieldsOfKvproto.Select(f => $"{f.FullName} {f.FieldNumber}").Order()
+        );
     }
 
     [Fact]
     public void Every_request_and_response_has_a_manifest()
     {
         var listed = Manifests.All.Select(row => row.Message).ToHashSet();
-        var missing = WireFactsTests.Files.Where(f => f.Package is "kvrpcpb" or "pdpb" or "keyspacepb" or "tikvactors")
+        var missing = WireFactsTests
+            .Files.Where(f => f.Package is "kvrpcpb" or "pdpb" or "keyspacepb" or "tikvactors")
             .SelectMany(f => f.MessageTypes)
-            .Where(m => m.Name.EndsWith("Request", StringComparison.Ordinal) || m.Name.EndsWith("Response", StringComparison.Ordinal))
-            .Where(m => !listed.Contains(m)).Select(m => m.Name);
+            .Where(m =>
+                m.Name.EndsWith("Request", StringComparison.Ordinal)
+                || m.Name.EndsWith("Response", StringComparison.Ordinal)
+            )
+            .Where(m => !listed.Contains(m))
+            .Select(m => m.Name);
         Assert.Equal(OfGrpcAlone, missing.Order());
     }
 
@@ -41,17 +49,31 @@ public partial class ManifestsTests
     /// </summary>
     internal static readonly string[] OfGrpcAlone =
     [
-        "ClusterReportRequest", "GetClusterInfoRequest", "GetClusterInfoResponse", "GetExternalTimestampRequest",
-        "GetExternalTimestampResponse", "LoadGlobalConfigRequest", "LoadGlobalConfigResponse",
-        "PutRowsRequest", "RegionResponse", "SlowRequest", "SplitAndScatterRegionsRequest", "SplitAndScatterRegionsResponse",
-        "SplitRegionsRequest", "SplitRegionsResponse",
-        "WatchGlobalConfigRequest", "WatchGlobalConfigResponse",
+        "ClusterReportRequest",
+        "GetClusterInfoRequest",
+        "GetClusterInfoResponse",
+        "GetExternalTimestampRequest",
+        "GetExternalTimestampResponse",
+        "LoadGlobalConfigRequest",
+        "LoadGlobalConfigResponse",
+        "PutRowsRequest",
+        "RegionResponse",
+        "SlowRequest",
+        "SplitAndScatterRegionsRequest",
+        "SplitAndScatterRegionsResponse",
+        "SplitRegionsRequest",
+        "SplitRegionsResponse",
+        "WatchGlobalConfigRequest",
+        "WatchGlobalConfigResponse",
     ];
 
     [Fact]
     public void Every_manifest_belongs_to_one_message()
     {
-        Assert.Equal(Manifests.All.Count, Manifests.All.Select(row => row.Manifest).Distinct(StringComparer.OrdinalIgnoreCase).Count());
+        Assert.Equal(
+            Manifests.All.Count,
+            Manifests.All.Select(row => row.Manifest).Distinct(StringComparer.OrdinalIgnoreCase).Count()
+        );
         Assert.Equal(Manifests.All.Count, Manifests.All.Select(row => row.Message).Distinct().Count());
     }
 
@@ -72,7 +94,7 @@ public partial class ManifestsTests
     [Fact]
     public void Unknown_fields_survive_a_round_trip()
     {
-        var newer = new byte[] { 0x08, 0x07, 0xF8, 0xE1, 0x30, 0x2A };  // id 7, then field 99999 = 42
+        var newer = new byte[] { 0x08, 0x07, 0xF8, 0xE1, 0x30, 0x2A }; // id 7, then field 99999 = 42
         var store = Store.Parser.ParseFrom(newer);
         Assert.Equal(7ul, store.Id);
         Assert.Equal(newer, store.ToByteArray());
@@ -81,7 +103,10 @@ public partial class ManifestsTests
     [Fact]
     public void A_message_without_manifest_is_refused_by_name()
     {
-        Assert.Contains("TiKvActors.Protocol.Metapb.Store", Assert.Throws<ArgumentException>(() => Manifests.Of(new Store())).Message);
+        Assert.Contains(
+            "TiKvActors.Protocol.Metapb.Store",
+            Assert.Throws<ArgumentException>(() => Manifests.Of(new Store())).Message
+        );
         Assert.Contains("\"nope\"", Assert.Throws<ArgumentException>(() => Manifests.MessageOf("nope")).Message);
     }
 

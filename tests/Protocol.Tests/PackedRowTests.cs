@@ -6,7 +6,8 @@ namespace TiKvActors.Protocol.Tests;
 public sealed class PackedRowTests
 {
     [Fact]
-    public void Row_has_the_documented_bytes() => Assert.Equal("0102AC026B7676", Convert.ToHexString(Pack("k"u8, "vv"u8, 300)));
+    public void Row_has_the_documented_bytes() =>
+        Assert.Equal("0102AC026B7676", Convert.ToHexString(Pack("k"u8, "vv"u8, 300)));
 
     [Theory]
     [InlineData(1, 0, 0)]

@@ -16,31 +16,34 @@ public class RegionErrorsTests
         RegionEpoch = new RegionEpoch { ConfVer = 2, Version = 5 },
     };
 
-    public static TheoryData<RegionErrorKind, Error> Made => new()
-    {
-        { RegionErrorKind.StoreNotMatch, RegionErrors.StoreNotMatch(1, 2) },
-        { RegionErrorKind.RegionNotFound, RegionErrors.RegionNotFound(7) },
-        { RegionErrorKind.MismatchPeerId, RegionErrors.MismatchPeerId(8, 9) },
-        { RegionErrorKind.NotLeader, RegionErrors.NotLeader(7, new Peer { Id = 8, StoreId = 2 }) },
-        { RegionErrorKind.NotLeader, RegionErrors.NotLeader(7, null) },
-        { RegionErrorKind.NotLeader, RegionErrors.LeaderTransferring(7) },
-        { RegionErrorKind.StaleCommand, RegionErrors.StaleCommand("term 5, now 7") },
-        { RegionErrorKind.EpochNotMatch, RegionErrors.EpochNotMatch(null, []) },
-        { RegionErrorKind.KeyNotInRegion, RegionErrors.KeyNotInRegion(ByteString.CopyFromUtf8("z"), Region) },
-        { RegionErrorKind.ServerIsBusy, RegionErrors.ServerIsBusy("full", TimeSpan.FromMilliseconds(50)) },
-        { RegionErrorKind.RaftEntryTooLarge, RegionErrors.RaftEntryTooLarge(7, 10, 8) },
-        { RegionErrorKind.ReadIndexNotReady, RegionErrors.ReadIndexNotReady(7, "new leader") },
-        { RegionErrorKind.ProposalInMergingMode, RegionErrors.ProposalInMergingMode(7) },
-        { RegionErrorKind.RegionNotInitialized, RegionErrors.RegionNotInitialized(7) },
-        { RegionErrorKind.UndeterminedResult, RegionErrors.UndeterminedResult("the peer stopped") },
-    };
+    public static TheoryData<RegionErrorKind, Error> Made =>
+        new()
+        {
+            { RegionErrorKind.StoreNotMatch, RegionErrors.StoreNotMatch(1, 2) },
+            { RegionErrorKind.RegionNotFound, RegionErrors.RegionNotFound(7) },
+            { RegionErrorKind.MismatchPeerId, RegionErrors.MismatchPeerId(8, 9) },
+            { RegionErrorKind.NotLeader, RegionErrors.NotLeader(7, new Peer { Id = 8, StoreId = 2 }) },
+            { RegionErrorKind.NotLeader, RegionErrors.NotLeader(7, null) },
+            { RegionErrorKind.NotLeader, RegionErrors.LeaderTransferring(7) },
+            { RegionErrorKind.StaleCommand, RegionErrors.StaleCommand("term 5, now 7") },
+            { RegionErrorKind.EpochNotMatch, RegionErrors.EpochNotMatch(null, []) },
+            { RegionErrorKind.KeyNotInRegion, RegionErrors.KeyNotInRegion(ByteString.CopyFromUtf8("z"), Region) },
+            { RegionErrorKind.ServerIsBusy, RegionErrors.ServerIsBusy("full", TimeSpan.FromMilliseconds(50)) },
+            { RegionErrorKind.RaftEntryTooLarge, RegionErrors.RaftEntryTooLarge(7, 10, 8) },
+            { RegionErrorKind.ReadIndexNotReady, RegionErrors.ReadIndexNotReady(7, "new leader") },
+            { RegionErrorKind.ProposalInMergingMode, RegionErrors.ProposalInMergingMode(7) },
+            { RegionErrorKind.RegionNotInitialized, RegionErrors.RegionNotInitialized(7) },
+            { RegionErrorKind.UndeterminedResult, RegionErrors.UndeterminedResult("the peer stopped") },
+        };
 
     [Theory, MemberData(nameof(Made))]
     public void Every_region_error_sets_one_field_and_a_message(RegionErrorKind kind, Error error)
     {
         Assert.Equal(kind, error.Kind());
         Assert.NotEmpty(error.Message);
-        Assert.Single(Error.Descriptor.Fields.InDeclarationOrder(), f => f.Name != "message" && f.Accessor.HasValue(error));
+        Assert.Single(Error.Descriptor.Fields.InDeclarationOrder(), f =>
+            f.Name != "message" && f.Accessor.HasValue(error)
+        );
     }
 
     [Theory]
@@ -69,6 +72,8 @@ public class RegionErrorsTests
         Assert.Equal(Region, Assert.Single(error.EpochNotMatch.CurrentRegions));
         Assert.Equal(50ul, RegionErrors.ServerIsBusy("full", TimeSpan.FromMilliseconds(50)).ServerIsBusy.BackoffMs);
         Assert.Equal(
-            "key \"z\" is not in region 7 [\"a\", \"m\")", RegionErrors.KeyNotInRegion(ByteString.CopyFromUtf8("z"), Region).Message);
+            "key \"z\" is not in region 7 [\"a\", \"m\")",
+            RegionErrors.KeyNotInRegion(ByteString.CopyFromUtf8("z"), Region).Message
+        );
     }
 }

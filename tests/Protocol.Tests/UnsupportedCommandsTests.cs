@@ -13,7 +13,9 @@ public class UnsupportedCommandsTests
         get
         {
             var cases = new TheoryData<int, string, string>();
-            foreach (var row in WireFactsTests.Csv("fields.csv").Where(r => r[1] == "tikvpb.BatchCommandsResponse.Response"))
+            foreach (
+                var row in WireFactsTests.Csv("fields.csv").Where(r => r[1] == "tikvpb.BatchCommandsResponse.Response")
+            )
             {
                 var number = int.Parse(row[2], CultureInfo.InvariantCulture);
                 if (BatchCommandsResponse.Types.Response.Descriptor.FindFieldByNumber(number) is null)
@@ -25,7 +27,11 @@ public class UnsupportedCommandsTests
     }
 
     [Theory, MemberData(nameof(Cases))]
-    public void Unsupported_command_is_answered_in_its_own_case_with_an_error_that_is_not_retried(int number, string name, string type)
+    public void Unsupported_command_is_answered_in_its_own_case_with_an_error_that_is_not_retried(
+        int number,
+        string name,
+        string type
+    )
     {
         var (answered, body) = OnlyField(UnsupportedCommands.Answer(Request(number)).ToByteString());
         Assert.Equal(number, answered);

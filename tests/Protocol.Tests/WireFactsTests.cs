@@ -13,21 +13,28 @@ public partial class WireFactsTests
 
     internal static IReadOnlyList<FileDescriptor> Files { get; } =
     [
-        .. typeof(RaftAdvanced).Assembly.GetTypes()
+        .. typeof(RaftAdvanced)
+            .Assembly.GetTypes()
             .Where(t => t.Name.EndsWith("Reflection", StringComparison.Ordinal))
-            .Select(t => t.GetProperty("Descriptor")?.GetValue(null)).OfType<FileDescriptor>()
+            .Select(t => t.GetProperty("Descriptor")?.GetValue(null))
+            .OfType<FileDescriptor>()
             .OrderBy(f => f.Name, StringComparer.Ordinal),
     ];
 
-    internal static IEnumerable<MessageDescriptor> Messages => Files.SelectMany(f => f.MessageTypes).SelectMany(WithNested);
+    internal static IEnumerable<MessageDescriptor> Messages =>
+        Files.SelectMany(f => f.MessageTypes).SelectMany(WithNested);
 
     internal static IEnumerable<FieldDescriptor> OwnFieldsOfKvproto =>
-        Messages.Where(IsKvproto).SelectMany(m => m.Fields.InDeclarationOrder()).Where(f => f.FieldNumber >= FirstOwnField);
+        Messages
+            .Where(IsKvproto)
+            .SelectMany(m => m.Fields.InDeclarationOrder())
+            .Where(f => f.FieldNumber >= FirstOwnField);
 
     [Fact]
     public void Messages_and_fields_match_kvproto()
     {
-        var facts = Csv("fields.csv").Where(r => r[2] != "")
+        var facts = Csv("fields.csv")
+            .Where(r => r[2] != "")
             .ToDictionary(r => (Message: r[1], Number: int.Parse(r[2], CultureInfo.InvariantCulture)));
         var known = Csv("fields.csv").Select(r => r[1]).ToHashSet();
         var wrong = new List<string>();
@@ -38,15 +45,21 @@ public partial class WireFactsTests
                 wrong.Add($"{message.FullName}: kvproto has no such message");
             foreach (var field in message.Fields.InDeclarationOrder().Where(f => f.FieldNumber < FirstOwnField))
             {
-                var label = field.IsMap ? "map" : field.IsRepeated ? "repeated" : "optional";
+                var label =
+                    field.IsMap ? "map"
+                    : field.IsRepeated ? "repeated"
+                    : "optional";
                 var ours = $"{field.Name} {TypeName(field)} {label} {field.ContainingOneof?.Name}";
                 var theirs = facts.TryGetValue((message.FullName, field.FieldNumber), out var r)
                     ? $"{r[3]} {r[4]} {r[5]} {r[6]}"
                     : "nothing";
                 if (ours != theirs)
                     wrong.Add($"{message.FullName} {field.FieldNumber}: {ours}; kvproto has {theirs}");
-                if (field.IsRepeated && !field.IsPacked
-                    && field.FieldType is not (FieldType.Message or FieldType.Bytes or FieldType.String))
+                if (
+                    field.IsRepeated
+                    && !field.IsPacked
+                    && field.FieldType is not (FieldType.Message or FieldType.Bytes or FieldType.String)
+                )
                     wrong.Add($"{field.FullName}: not packed");
                 compared++;
             }
@@ -60,15 +73,21 @@ public partial class WireFactsTests
     {
         var packages = Csv("fields.csv").Select(r => r[1].Split('.')[0]).ToHashSet();
         Assert.DoesNotContain("tikvactors", packages);
-        Assert.True(Csv("fields.csv").Where(r => r[2] != "").Max(r => int.Parse(r[2], CultureInfo.InvariantCulture)) < FirstOwnField);
+        Assert.True(
+            Csv("fields.csv").Where(r => r[2] != "").Max(r => int.Parse(r[2], CultureInfo.InvariantCulture))
+                < FirstOwnField
+        );
     }
 
     [Fact]
     public void Enums_match_kvproto()
     {
         var facts = Csv("enums.csv").ToLookup(r => r[1], r => $"{r[2]} = {r[3]}");
-        foreach (var type in Files.Where(f => f.Package != "tikvactors")
-            .SelectMany(f => f.EnumTypes.Concat(f.MessageTypes.SelectMany(WithNested).SelectMany(m => m.EnumTypes))))
+        foreach (
+            var type in Files
+                .Where(f => f.Package != "tikvactors")
+                .SelectMany(f => f.EnumTypes.Concat(f.MessageTypes.SelectMany(WithNested).SelectMany(m => m.EnumTypes)))
+        )
         {
             var shared = type.Values.Where(v => v.Number < FirstOwnField);
             Assert.Equal(facts[type.FullName].Order(), shared.Select(v => $"{v.Name} = {v.Number}").Order());
@@ -87,7 +106,10 @@ public partial class WireFactsTests
                 Assert.Contains(row[4], message.ReservedName);
                 continue;
             }
-            var (from, to) = (int.Parse(row[2], CultureInfo.InvariantCulture), int.Parse(row[3], CultureInfo.InvariantCulture));
+            var (from, to) = (
+                int.Parse(row[2], CultureInfo.InvariantCulture),
+                int.Parse(row[3], CultureInfo.InvariantCulture)
+            );
             Assert.Contains(message.ReservedRange, r => r.Start == from && r.End == to + 1);
         }
     }
@@ -97,16 +119,19 @@ public partial class WireFactsTests
     private static IEnumerable<MessageDescriptor> WithNested(MessageDescriptor message) =>
         message.NestedTypes.SelectMany(WithNested).Prepend(message);
 
-    private static string TypeName(FieldDescriptor field) => field.FieldType switch
-    {
-        FieldType.Message when field.IsMap => $"map<{string.Join(',', field.MessageType.Fields.InFieldNumberOrder().Select(TypeName))}>",
-        FieldType.Message => field.MessageType.FullName,
-        FieldType.Enum => field.EnumType.FullName,
-        var type => type.ToString().ToLowerInvariant(),
-    };
+    private static string TypeName(FieldDescriptor field) =>
+        field.FieldType switch
+        {
+            FieldType.Message when field.IsMap =>
+                $"map<{string.Join(',', field.MessageType.Fields.InFieldNumberOrder().Select(TypeName))}>",
+            FieldType.Message => field.MessageType.FullName,
+            FieldType.Enum => field.EnumType.FullName,
+            var type => type.ToString().ToLowerInvariant(),
+        };
 
     internal static IEnumerable<string[]> Csv(string file) =>
-        File.ReadLines(Path.Combine(Checkout.Root, "tests/Protocol.Tests/kvproto", file)).Skip(1)
+        File.ReadLines(Path.Combine(Checkout.Root, "tests/Protocol.Tests/kvproto", file))
+            .Skip(1)
             .Select(line => Cell().Matches(line).Select(m => m.Value.Trim('"')).ToArray());
 
     [GeneratedRegex("(?<=^|,)(\"[^\"]*\"|[^,]*)")]

@@ -44,7 +44,11 @@ public class FoundBySimulationTests
         group[1].Process();
         group.Propose(1, "longer");
         group.Stabilize(
-            (id, _) => group.InTransit.RemoveAll(m => m.From == 1 && (m.Commit >= removal || m.Entries.Any(e => e.Index > removal))));
+            (id, _) =>
+                group.InTransit.RemoveAll(m =>
+                    m.From == 1 && (m.Commit >= removal || m.Entries.Any(e => e.Index > removal))
+                )
+        );
         Assert.Equal([2UL], group[1].Node.ConfState.Voters);
         Assert.True(group[2].Node.CommittedIndex < removal);
         Assert.True(group[2].Node.LastIndex < group[1].Node.LastIndex);
@@ -90,7 +94,10 @@ public class FoundBySimulationTests
 
         foreach (var id in new ulong[] { 2, 3 })
         {
-            Assert.Equal((TestGroup.InitialIndex, TestGroup.InitialTerm), (group[id].Node.AppliedIndex, group[id].Node.Term));
+            Assert.Equal(
+                (TestGroup.InitialIndex, TestGroup.InitialTerm),
+                (group[id].Node.AppliedIndex, group[id].Node.Term)
+            );
             Assert.Equal(0UL, group[id].Node.LeaderId);
         }
         group.Elect(2);
@@ -133,7 +140,9 @@ public class FoundBySimulationTests
         // A response to an earlier campaign of peer 2, which now follows peer 1.
         var noData = new List<Message>();
         group[2].Node.Step(NoDataFrom(3, to: 2), group.Now);
-        group.Stabilize((id, ready) => noData.AddRange(ready.Messages.Where(m => id == 2 && m.MsgType == MessageType.MsgSnapshot)));
+        group.Stabilize(
+            (id, ready) => noData.AddRange(ready.Messages.Where(m => id == 2 && m.MsgType == MessageType.MsgSnapshot))
+        );
         Assert.Empty(noData);
 
         var before = (group[2].Node.Term, group[2].Node.LeaderId, group[2].Node.CommittedIndex);
@@ -143,7 +152,8 @@ public class FoundBySimulationTests
     }
 
     private static bool IsVote(Message message) =>
-        message.MsgType is MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse && !message.Reject;
+        message.MsgType is MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse
+        && !message.Reject;
 
     private static Message NoDataFrom(ulong from, ulong to) =>
         new()
@@ -155,16 +165,22 @@ public class FoundBySimulationTests
             Context = ByteString.CopyFromUtf8("NoData"),
         };
 
-    private static Message PassedOnFrom(ulong from, ulong to, ulong index) => new()
-    {
-        MsgType = MessageType.MsgSnapshot,
-        From = from,
-        To = to,
-        Term = 9,
-        Context = ByteString.CopyFromUtf8("PassedOn"),
-        Snapshot = new Snapshot
+    private static Message PassedOnFrom(ulong from, ulong to, ulong index) =>
+        new()
         {
-            Metadata = new SnapshotMetadata { Index = index, Term = 9, ConfState = new ConfState { Voters = { 1, 2, 3 } } },
-        },
-    };
+            MsgType = MessageType.MsgSnapshot,
+            From = from,
+            To = to,
+            Term = 9,
+            Context = ByteString.CopyFromUtf8("PassedOn"),
+            Snapshot = new Snapshot
+            {
+                Metadata = new SnapshotMetadata
+                {
+                    Index = index,
+                    Term = 9,
+                    ConfState = new ConfState { Voters = { 1, 2, 3 } },
+                },
+            },
+        };
 }

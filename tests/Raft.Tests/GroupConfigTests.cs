@@ -10,18 +10,24 @@ public class GroupConfigTests
         GroupConfig.From(new ConfState { Voters = { voters }, Learners = { learners ?? [] } });
 
     /// <summary><c>v4</c> makes 4 a voter, <c>l4</c> a learner, <c>r4</c> removes it.</summary>
-    private static ConfChangeV2 Change(string changes, ConfChangeTransition transition = ConfChangeTransition.Auto) => new()
-    {
-        Transition = transition,
-        Changes =
+    private static ConfChangeV2 Change(string changes, ConfChangeTransition transition = ConfChangeTransition.Auto) =>
+        new()
         {
-            changes.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(c => new ConfChangeSingle
+            Transition = transition,
+            Changes =
             {
-                ChangeType = c[0] == 'v' ? ConfChangeType.AddNode : c[0] == 'l' ? ConfChangeType.AddLearnerNode : ConfChangeType.RemoveNode,
-                NodeId = ulong.Parse(c[1..]),
-            }),
-        },
-    };
+                changes
+                    .Split(' ', StringSplitOptions.RemoveEmptyEntries)
+                    .Select(c => new ConfChangeSingle
+                    {
+                        ChangeType =
+                            c[0] == 'v' ? ConfChangeType.AddNode
+                            : c[0] == 'l' ? ConfChangeType.AddLearnerNode
+                            : ConfChangeType.RemoveNode,
+                        NodeId = ulong.Parse(c[1..]),
+                    }),
+            },
+        };
 
     private static GroupConfig Apply(GroupConfig group, ConfChangeV2 change) =>
         group.With(change, out var problem) ?? throw new InvalidOperationException(problem);
@@ -100,22 +106,29 @@ public class GroupConfigTests
     // next one, and the state survives a round trip.
     [Fact]
     public void Random_changes_keep_the_configuration_valid() =>
-        Check.One(Config.QuickThrowOnFailure.WithMaxTest(500), Prop.ForAll<byte[]>(draws =>
-        {
-            var group = Group([1, 2, 3]);
-            for (var i = 0; i + 3 < draws.Length; i += 4)
+        Check.One(
+            Config.QuickThrowOnFailure.WithMaxTest(500),
+            Prop.ForAll<byte[]>(draws =>
             {
-                var changes = string.Join(
-                    ' ', Enumerable.Range(0, draws[i] % 4).Select(j => $"{"vlr"[draws[i + 1] / (j + 1) % 3]}{1 + (draws[i + 2] + j) % 6}"));
-                var next = group.With(Change(changes, (ConfChangeTransition)(draws[i + 3] % 3)), out _);
-                if (next is null)
-                    continue;
-                if (!IsSound(next) || !MajoritiesMeet(group, next))
-                    return false;
-                group = next;
-            }
-            return true;
-        }));
+                var group = Group([1, 2, 3]);
+                for (var i = 0; i + 3 < draws.Length; i += 4)
+                {
+                    var changes = string.Join(
+                        ' ',
+                        Enumerable
+                            .Range(0, draws[i] % 4)
+                            .Select(j => $"{"vlr"[draws[i + 1] / (j + 1) % 3]}{1 + (draws[i + 2] + j) % 6}")
+                    );
+                    var next = group.With(Change(changes, (ConfChangeTransition)(draws[i + 3] % 3)), out _);
+                    if (next is null)
+                        continue;
+                    if (!IsSound(next) || !MajoritiesMeet(group, next))
+                        return false;
+                    group = next;
+                }
+                return true;
+            })
+        );
 
     private static bool IsSound(GroupConfig group) =>
         !group.Learners.Intersect(group.Voters.Concat(group.Outgoing)).Any()
@@ -128,10 +141,12 @@ public class GroupConfigTests
     private static bool MajoritiesMeet(GroupConfig a, GroupConfig b)
     {
         var all = a.Members.Union(b.Members).ToArray();
-        return Enumerable.Range(0, 1 << all.Length).All(set =>
-        {
-            bool In(ulong id) => (set >> Array.IndexOf(all, id) & 1) == 1;
-            return a.Count(id => In(id)) != VoteOutcome.Won || b.Count(id => !In(id)) != VoteOutcome.Won;
-        });
+        return Enumerable
+            .Range(0, 1 << all.Length)
+            .All(set =>
+            {
+                bool In(ulong id) => (set >> Array.IndexOf(all, id) & 1) == 1;
+                return a.Count(id => In(id)) != VoteOutcome.Won || b.Count(id => !In(id)) != VoteOutcome.Won;
+            });
     }
 }

@@ -8,17 +8,26 @@ namespace TiKvActors.Raft.Tests;
 public class LogTests
 {
     private static Entry Entry(ulong index, ulong term, int bytes = 0) =>
-        new() { Index = index, Term = term, Data = ByteString.CopyFrom(new byte[bytes]) };
+        new()
+        {
+            Index = index,
+            Term = term,
+            Data = ByteString.CopyFrom(new byte[bytes]),
+        };
 
     /// <summary>Returns a log of durable entries with these terms, from index 6.</summary>
-    private static RaftLog Log(params ulong[] terms) => new("test", new RaftInitialState
-    {
-        HardState = new HardState { Term = 9, Commit = 5 },
-        AppliedIndex = 5,
-        TruncatedIndex = 5,
-        TruncatedTerm = 5,
-        Entries = [.. terms.Select((t, i) => Entry(6 + (ulong)i, t))],
-    });
+    private static RaftLog Log(params ulong[] terms) =>
+        new(
+            "test",
+            new RaftInitialState
+            {
+                HardState = new HardState { Term = 9, Commit = 5 },
+                AppliedIndex = 5,
+                TruncatedIndex = 5,
+                TruncatedTerm = 5,
+                Entries = [.. terms.Select((t, i) => Entry(6 + (ulong)i, t))],
+            }
+        );
 
     private static void Write(RaftLog log)
     {
@@ -66,7 +75,12 @@ public class LogTests
         var log = Log(6);
         log.Merge(6, [Entry(7, 6)]);
         log.BeginWrite();
-        log.Restore(new Snapshot { Metadata = new SnapshotMetadata { Index = 20, Term = 8 } });
+        log.Restore(
+            new Snapshot
+            {
+                Metadata = new SnapshotMetadata { Index = 20, Term = 8 },
+            }
+        );
         log.EndWrite(snapshot: false);
         Assert.Equal((0UL, 20UL, 20UL), (log.DurableIndex, log.LastIndex, log.Committed));
 
@@ -84,23 +98,35 @@ public class LogTests
         var log = Log(6, 6);
         log.CommitTo(7);
         var e = Assert.Throws<InvariantViolationException>(() => log.Merge(6, [Entry(7, 7)]));
-        Assert.Contains("a leader replaces the committed entry 7 of term 6 by one of term 7 (committed index 7", e.Message);
+        Assert.Contains(
+            "a leader replaces the committed entry 7 of term 6 by one of term 7 (committed index 7",
+            e.Message
+        );
     }
 
     [Fact]
     public void Commit_beyond_the_log_is_an_invariant_violation()
     {
         var e = Assert.Throws<InvariantViolationException>(() => Log(6, 6).CommitTo(12));
-        Assert.Equal("commit index 12 is above the last log index 7 (test): the log may have lost its last entries", e.Message);
+        Assert.Equal(
+            "commit index 12 is above the last log index 7 (test): the log may have lost its last entries",
+            e.Message
+        );
     }
 
     [Fact]
     public void Journal_without_its_committed_entries_is_refused()
     {
-        var initial = new RaftInitialState { HardState = new HardState { Commit = 9 }, AppliedIndex = 5, TruncatedIndex = 5 };
+        var initial = new RaftInitialState
+        {
+            HardState = new HardState { Commit = 9 },
+            AppliedIndex = 5,
+            TruncatedIndex = 5,
+        };
         Assert.Contains(
             "committed index 9 is above the last log index 5",
-            Assert.Throws<InvariantViolationException>(() => new RaftLog("test", initial)).Message);
+            Assert.Throws<InvariantViolationException>(() => new RaftLog("test", initial)).Message
+        );
     }
 
     // Paper 5.3, end: both sides skip whole terms when they look for the place where their logs agree.
@@ -178,42 +204,46 @@ public class LogTests
     // The table stores runs of equal terms. It agrees with a plain list of terms after random appends and truncations at either end.
     [Fact]
     public void Term_table_agrees_with_a_list_of_terms() =>
-        Check.One(Config.QuickThrowOnFailure.WithMaxTest(500), Prop.ForAll<byte[]>(draws =>
-        {
-            var table = new TermTable();
-            var terms = new List<ulong>();
-            ulong first = 1, term = 1;
-            foreach (var draw in draws)
+        Check.One(
+            Config.QuickThrowOnFailure.WithMaxTest(500),
+            Prop.ForAll<byte[]>(draws =>
             {
-                var last = first + (ulong)terms.Count - 1;
-                if (draw % 8 == 0 && terms.Count > 1)
+                var table = new TermTable();
+                var terms = new List<ulong>();
+                ulong first = 1,
+                    term = 1;
+                foreach (var draw in draws)
                 {
-                    var cut = first + 1 + draw % ((ulong)terms.Count - 1);
-                    table.RemoveFrom(cut);
-                    terms.RemoveRange((int)(cut - first), (int)(last + 1 - cut));
-                }
-                else if (draw % 8 == 1 && terms.Count > 1)
-                {
-                    var keep = first + draw % (ulong)terms.Count;
-                    table.RemoveBefore(keep);
-                    terms.RemoveRange(0, (int)(keep - first));
-                    first = keep;
-                }
-                else
-                {
-                    term = Math.Max(term, terms.LastOrDefault()) + (ulong)(draw / 100);
-                    table.Append(first + (ulong)terms.Count, term);
-                    terms.Add(term);
-                }
-                term = terms[^1];
-                for (var i = 0; i < terms.Count; i++)
-                    if (table.At(first + (ulong)i) != terms[i])
+                    var last = first + (ulong)terms.Count - 1;
+                    if (draw % 8 == 0 && terms.Count > 1)
+                    {
+                        var cut = first + 1 + draw % ((ulong)terms.Count - 1);
+                        table.RemoveFrom(cut);
+                        terms.RemoveRange((int)(cut - first), (int)(last + 1 - cut));
+                    }
+                    else if (draw % 8 == 1 && terms.Count > 1)
+                    {
+                        var keep = first + draw % (ulong)terms.Count;
+                        table.RemoveBefore(keep);
+                        terms.RemoveRange(0, (int)(keep - first));
+                        first = keep;
+                    }
+                    else
+                    {
+                        term = Math.Max(term, terms.LastOrDefault()) + (ulong)(draw / 100);
+                        table.Append(first + (ulong)terms.Count, term);
+                        terms.Add(term);
+                    }
+                    term = terms[^1];
+                    for (var i = 0; i < terms.Count; i++)
+                        if (table.At(first + (ulong)i) != terms[i])
+                            return false;
+                    var found = table.LastWithTermAtMost(first + (ulong)terms.Count - 1, draw);
+                    var expected = terms.FindLastIndex(t => t <= draw);
+                    if (expected >= 0 ? found != first + (ulong)expected : found >= first)
                         return false;
-                var found = table.LastWithTermAtMost(first + (ulong)terms.Count - 1, draw);
-                var expected = terms.FindLastIndex(t => t <= draw);
-                if (expected >= 0 ? found != first + (ulong)expected : found >= first)
-                    return false;
-            }
-            return true;
-        }));
+                }
+                return true;
+            })
+        );
 }

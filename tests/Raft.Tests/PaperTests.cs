@@ -10,10 +10,26 @@ namespace TiKvActors.Raft.Tests;
 public class PaperTests
 {
     private static Message VoteRequest(ulong from, ulong to, ulong term, ulong lastIndex, ulong lastTerm) =>
-        new() { MsgType = MessageType.MsgRequestVote, From = from, To = to, Term = term, Index = lastIndex, LogTerm = lastTerm };
+        new()
+        {
+            MsgType = MessageType.MsgRequestVote,
+            From = from,
+            To = to,
+            Term = term,
+            Index = lastIndex,
+            LogTerm = lastTerm,
+        };
 
     private static Message Append(
-        ulong from, ulong to, ulong term, ulong previous, ulong previousTerm, ulong commit, params ulong[] entryTerms) => new()
+        ulong from,
+        ulong to,
+        ulong term,
+        ulong previous,
+        ulong previousTerm,
+        ulong commit,
+        params ulong[] entryTerms
+    ) =>
+        new()
         {
             MsgType = MessageType.MsgAppend,
             From = from,
@@ -73,18 +89,30 @@ public class PaperTests
         group[2].Process();
 
         Assert.Equal((RaftRole.Candidate, 6UL), (group[2].Node.Role, group[2].Node.Term));
-        Assert.Equal([1, 3], group.InTransit.Where(m => m.MsgType == MessageType.MsgRequestVote && m.Term == 6).Select(m => m.To));
+        Assert.Equal(
+            [1, 3],
+            group.InTransit.Where(m => m.MsgType == MessageType.MsgRequestVote && m.Term == 6).Select(m => m.To)
+        );
     }
 
     // 5.2: timeouts are drawn at random from a fixed interval, so that split votes are rare and resolved quickly.
     [Fact]
     public void Election_timeouts_are_spread_over_the_interval()
     {
-        var timeouts = Enumerable.Range(1, 200).Select(seed =>
-        {
-            var initial = new RaftInitialState { ConfState = new ConfState { Voters = { 1, 2 } }, NeverRan = true };
-            return TicksUntilCampaign(new RaftNode(new RaftConfig { Id = 2 }, initial, new Random(seed), TimeSpan.Zero));
-        }).ToHashSet();
+        var timeouts = Enumerable
+            .Range(1, 200)
+            .Select(seed =>
+            {
+                var initial = new RaftInitialState
+                {
+                    ConfState = new ConfState { Voters = { 1, 2 } },
+                    NeverRan = true,
+                };
+                return TicksUntilCampaign(
+                    new RaftNode(new RaftConfig { Id = 2 }, initial, new Random(seed), TimeSpan.Zero)
+                );
+            })
+            .ToHashSet();
 
         Assert.Equal(Enumerable.Range(10, 10), timeouts.Order());
     }
@@ -209,14 +237,25 @@ public class PaperTests
         var rejections = 0;
         group.Tick(3, 2);
         group.Stabilize(
-            (_, ready) => rejections += ready.Messages.Count(m => m.MsgType == MessageType.MsgAppendResponse && m.Reject && m.Index > 0));
+            (_, ready) =>
+                rejections += ready.Messages.Count(m =>
+                    m.MsgType == MessageType.MsgAppendResponse && m.Reject && m.Index > 0
+                )
+        );
 
         Assert.Equal(group[3].Journal.Select(e => e.Term), group[1].Journal.Select(e => e.Term));
         Assert.Equal(1, rejections);
     }
 
     // 5.4.1: a voter refuses a candidate whose log is less up to date: a lower last term, or a shorter log with the same.
-    [Theory, InlineData(7, 6, true), InlineData(6, 7, true), InlineData(8, 6, false), InlineData(7, 7, false), InlineData(99, 5, true)]
+    [
+        Theory,
+        InlineData(7, 6, true),
+        InlineData(6, 7, true),
+        InlineData(8, 6, false),
+        InlineData(7, 7, false),
+        InlineData(99, 5, true)
+    ]
     public void Voter_refuses_a_candidate_with_an_older_log(ulong lastIndex, ulong lastTerm, bool isRejected)
     {
         var group = new TestGroup(3);
@@ -250,10 +289,30 @@ public class PaperTests
         group.Stabilize((_, _) => group.InTransit.RemoveAll(m => m.MsgType == MessageType.MsgAppend));
         Assert.True(group[1].Node.IsLeader);
 
-        Step(group, new Message { MsgType = MessageType.MsgAppendResponse, From = 2, To = 1, Term = group[1].Node.Term, Index = old });
+        Step(
+            group,
+            new Message
+            {
+                MsgType = MessageType.MsgAppendResponse,
+                From = 2,
+                To = 1,
+                Term = group[1].Node.Term,
+                Index = old,
+            }
+        );
         Assert.True(group[1].Node.CommittedIndex < old);
 
-        Step(group, new Message { MsgType = MessageType.MsgAppendResponse, From = 2, To = 1, Term = group[1].Node.Term, Index = old + 1 });
+        Step(
+            group,
+            new Message
+            {
+                MsgType = MessageType.MsgAppendResponse,
+                From = 2,
+                To = 1,
+                Term = group[1].Node.Term,
+                Index = old + 1,
+            }
+        );
         Assert.Equal(old + 1, group[1].Node.CommittedIndex);
     }
 
@@ -341,10 +400,11 @@ public class PaperTests
             group.Stabilize();
         }
         var change = new ConfChangeV2 { Transition = ConfChangeTransition.Explicit };
-        change.Changes.AddRange(
-        [
-            Single(ConfChangeType.AddNode, 4), Single(ConfChangeType.AddNode, 5),
-            Single(ConfChangeType.RemoveNode, 2), Single(ConfChangeType.RemoveNode, 3)
+        change.Changes.AddRange([
+            Single(ConfChangeType.AddNode, 4),
+            Single(ConfChangeType.AddNode, 5),
+            Single(ConfChangeType.RemoveNode, 2),
+            Single(ConfChangeType.RemoveNode, 3),
         ]);
         group[1].Node.ProposeConfChange(change);
         group.Stabilize();
@@ -506,7 +566,9 @@ public class PaperTests
         for (var i = 0; i < 20; i++)
         {
             group.Tick(1, ticks - 1);
-            Assert.DoesNotContain(group[1].Node.TakeReady(group.Now).Messages, m => m.MsgType == MessageType.MsgHeartbeat);
+            Assert.DoesNotContain(group[1].Node.TakeReady(group.Now).Messages, m =>
+                m.MsgType == MessageType.MsgHeartbeat
+            );
             group.Propose(1, "x");
             group.Stabilize();
             Assert.True(group[1].Node.HasLease(group.Now + group[1].Config.LeaseDuration - TimeSpan.FromTicks(1)));

@@ -23,7 +23,10 @@ public class ProgressTests
 
         peer.Acknowledge(12);
 
-        Assert.Equal((ReplicationState.Replicate, 12UL, 13UL, false), (peer.State, peer.Match, peer.Next, peer.IsPaused));
+        Assert.Equal(
+            (ReplicationState.Replicate, 12UL, 13UL, false),
+            (peer.State, peer.Match, peer.Next, peer.IsPaused)
+        );
     }
 
     [Fact]

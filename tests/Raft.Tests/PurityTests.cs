@@ -8,9 +8,15 @@ namespace TiKvActors.Raft.Tests;
 /// </summary>
 public class PurityTests
 {
-    private static string Sources => Path.Combine(
-        typeof(PurityTests).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>().Single(a => a.Key == "RepositoryRoot").Value!,
-        "src", "Raft");
+    private static string Sources =>
+        Path.Combine(
+            typeof(PurityTests)
+                .Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
+                .Single(a => a.Key == "RepositoryRoot")
+                .Value!,
+            "src",
+            "Raft"
+        );
 
     [Theory]
     [InlineData("DateTime")]
@@ -37,8 +43,8 @@ public class PurityTests
 
     [Fact]
     public void Raft_core_references_only_the_protocol() =>
-        Assert.DoesNotContain(
-            typeof(RaftNode).Assembly.GetReferencedAssemblies(),
-            a => a.Name!.StartsWith("Akka", StringComparison.Ordinal)
-                || a.Name.StartsWith("TiKvActors.", StringComparison.Ordinal) && a.Name != "TiKvActors.Protocol");
+        Assert.DoesNotContain(typeof(RaftNode).Assembly.GetReferencedAssemblies(), a =>
+            a.Name!.StartsWith("Akka", StringComparison.Ordinal)
+            || a.Name.StartsWith("TiKvActors.", StringComparison.Ordinal) && a.Name != "TiKvActors.Protocol"
+        );
 }

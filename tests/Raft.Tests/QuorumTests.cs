@@ -28,40 +28,61 @@ public class QuorumTests
 
     // The definition: the largest value that more than half of the voters have reached.
     [Fact]
-    public void Reached_index_agrees_with_its_definition_for_random_values() => Check.One(_many, Prop.ForAll<byte[]>(values =>
-    {
-        var voters = Enumerable.Range(0, values.Length).Select(i => (ulong)i).ToArray();
-        if (voters.Length == 0)
-            return true;
-        var expected = values.Where(v => values.Count(w => w >= v) > values.Length / 2).Max();
-        return Quorum.Reached(voters, v => values[v]) == expected;
-    }));
+    public void Reached_index_agrees_with_its_definition_for_random_values() =>
+        Check.One(
+            _many,
+            Prop.ForAll<byte[]>(values =>
+            {
+                var voters = Enumerable.Range(0, values.Length).Select(i => (ulong)i).ToArray();
+                if (voters.Length == 0)
+                    return true;
+                var expected = values.Where(v => values.Count(w => w >= v) > values.Length / 2).Max();
+                return Quorum.Reached(voters, v => values[v]) == expected;
+            })
+        );
 
     [Fact]
-    public void A_vote_is_decided_exactly_when_no_answer_can_change_it() => Check.One(_many, Prop.ForAll<bool?[]>(votes =>
-    {
-        if (votes.Length == 0)
-            return true;
-        var voters = Enumerable.Range(0, votes.Length).Select(i => (ulong)i).ToArray();
-        var majority = votes.Length / 2 + 1;
-        var canWin = votes.Count(v => v != false) >= majority;
-        var canLose = votes.Count(v => v != true) > votes.Length - majority;
-        var expected = !canWin ? VoteOutcome.Lost : !canLose ? VoteOutcome.Won : VoteOutcome.Pending;
-        return Quorum.Count(voters, v => votes[v]) == expected;
-    }));
+    public void A_vote_is_decided_exactly_when_no_answer_can_change_it() =>
+        Check.One(
+            _many,
+            Prop.ForAll<bool?[]>(votes =>
+            {
+                if (votes.Length == 0)
+                    return true;
+                var voters = Enumerable.Range(0, votes.Length).Select(i => (ulong)i).ToArray();
+                var majority = votes.Length / 2 + 1;
+                var canWin = votes.Count(v => v != false) >= majority;
+                var canLose = votes.Count(v => v != true) > votes.Length - majority;
+                var expected =
+                    !canWin ? VoteOutcome.Lost
+                    : !canLose ? VoteOutcome.Won
+                    : VoteOutcome.Pending;
+                return Quorum.Count(voters, v => votes[v]) == expected;
+            })
+        );
 
     // Paper, section 6: "agreement requires separate majorities from both the old and new configurations".
     [Fact]
     public void Joint_configuration_decides_only_what_both_halves_decide() =>
-        Check.One(_many, Prop.ForAll<byte[], bool?[]>((values, votes) =>
-        {
-            var config = GroupConfig.From(new Protocol.Eraftpb.ConfState { Voters = { 1, 2, 3 }, VotersOutgoing = { 3, 4, 5, 6 } });
-            ulong Value(ulong id) => (int)id < values.Length ? values[id] : 0UL;
-            bool? Vote(ulong id) => (int)id < votes.Length ? votes[id] : null;
-            var halves = new[] { Quorum.Count(config.Voters, Vote), Quorum.Count(config.Outgoing, Vote) };
-            var outcome = halves.Contains(VoteOutcome.Lost) ? VoteOutcome.Lost
-                : halves.Contains(VoteOutcome.Pending) ? VoteOutcome.Pending : VoteOutcome.Won;
-            return config.Reached(Value) == Math.Min(Quorum.Reached(config.Voters, Value), Quorum.Reached(config.Outgoing, Value))
-                && config.Count(Vote) == outcome;
-        }));
+        Check.One(
+            _many,
+            Prop.ForAll<byte[], bool?[]>(
+                (values, votes) =>
+                {
+                    var config = GroupConfig.From(
+                        new Protocol.Eraftpb.ConfState { Voters = { 1, 2, 3 }, VotersOutgoing = { 3, 4, 5, 6 } }
+                    );
+                    ulong Value(ulong id) => (int)id < values.Length ? values[id] : 0UL;
+                    bool? Vote(ulong id) => (int)id < votes.Length ? votes[id] : null;
+                    var halves = new[] { Quorum.Count(config.Voters, Vote), Quorum.Count(config.Outgoing, Vote) };
+                    var outcome =
+                        halves.Contains(VoteOutcome.Lost) ? VoteOutcome.Lost
+                        : halves.Contains(VoteOutcome.Pending) ? VoteOutcome.Pending
+                        : VoteOutcome.Won;
+                    return config.Reached(Value)
+                            == Math.Min(Quorum.Reached(config.Voters, Value), Quorum.Reached(config.Outgoing, Value))
+                        && config.Count(Vote) == outcome;
+                }
+            )
+        );
 }

@@ -28,7 +28,8 @@ public class RaftEventTests
             group.Elect(1);
             Step(group, VoteRequest(from: 3, to: 2, term: 7));
         },
-        [(RaftEventKind.VoteRefused, "the message is of an earlier term")] = group => Step(group, VoteRequest(from: 3, to: 2, term: 4)),
+        [(RaftEventKind.VoteRefused, "the message is of an earlier term")] = group =>
+            Step(group, VoteRequest(from: 3, to: 2, term: 4)),
         [(RaftEventKind.VoteRefused, "it has voted for another peer in this term")] = group =>
         {
             Step(group, VoteRequest(from: 1, to: 2, term: 6));
@@ -42,21 +43,31 @@ public class RaftEventTests
         },
         [(RaftEventKind.VoteRefused, "the candidate's log is behind")] = group =>
             Step(group, VoteRequest(from: 3, to: 2, term: 6, lastIndex: 4)),
-        [(RaftEventKind.VoteRefused, "the candidate has a lower priority")] = group => Step(group, VoteRequest(from: 3, to: 1, term: 6)),
+        [(RaftEventKind.VoteRefused, "the candidate has a lower priority")] = group =>
+            Step(group, VoteRequest(from: 3, to: 1, term: 6)),
         [(RaftEventKind.MessageIgnored, "the message is of an earlier term")] = group =>
             Step(group, Append(from: 3, to: 2, term: 4, previous: 5, previousTerm: 4)),
-        [(RaftEventKind.CampaignRefused, "it is not a voter")] = group => Assert.False(group[4].Node.Campaign(group.Now)),
+        [(RaftEventKind.CampaignRefused, "it is not a voter")] = group =>
+            Assert.False(group[4].Node.Campaign(group.Now)),
         [(RaftEventKind.CampaignRefused, "it is still installing a snapshot")] = group =>
         {
-            var metadata = new SnapshotMetadata { Index = 9, Term = 6, ConfState = group[2].Node.ConfState };
-            Step(group, new Message
+            var metadata = new SnapshotMetadata
             {
-                MsgType = MessageType.MsgSnapshot,
-                From = 1,
-                To = 2,
+                Index = 9,
                 Term = 6,
-                Snapshot = new Snapshot { Metadata = metadata },
-            });
+                ConfState = group[2].Node.ConfState,
+            };
+            Step(
+                group,
+                new Message
+                {
+                    MsgType = MessageType.MsgSnapshot,
+                    From = 1,
+                    To = 2,
+                    Term = 6,
+                    Snapshot = new Snapshot { Metadata = metadata },
+                }
+            );
             Assert.False(group[2].Node.Campaign(group.Now));
         },
         [(RaftEventKind.CampaignRefused, "it has not applied a committed configuration change yet")] = group =>
@@ -82,7 +93,10 @@ public class RaftEventTests
             Step(group, Append(from: 1, to: 2, term: 6, previous: 9, previousTerm: 6)),
         [(RaftEventKind.AppendRejected, "its log has another entry there")] = group =>
         {
-            Step(group, Append(from: 1, to: 2, term: 6, previous: 5, previousTerm: 5, new Entry { Index = 6, Term = 6 }));
+            Step(
+                group,
+                Append(from: 1, to: 2, term: 6, previous: 5, previousTerm: 5, new Entry { Index = 6, Term = 6 })
+            );
             Step(group, Append(from: 3, to: 2, term: 7, previous: 6, previousTerm: 7));
         },
         [(RaftEventKind.SteppedDown, "another peer has a higher term")] = group =>
@@ -101,9 +115,19 @@ public class RaftEventTests
             Step(group, Refusal(from: 2, to: 1, term: 5));
             Step(group, Refusal(from: 3, to: 1, term: 5));
         },
-        [(RaftEventKind.SteppedDown, "it has learned of a committed configuration change that it has not applied yet")] = group =>
+        [
+            (
+                RaftEventKind.SteppedDown,
+                "it has learned of a committed configuration change that it has not applied yet"
+            )
+        ] = group =>
         {
-            var change = new Entry { Index = 6, Term = 6, EntryType = EntryType.EntryConfChangeV2 };
+            var change = new Entry
+            {
+                Index = 6,
+                Term = 6,
+                EntryType = EntryType.EntryConfChangeV2,
+            };
             Step(group, Append(from: 1, to: 2, term: 6, previous: 5, previousTerm: 5, change));
             group.PassElectionTimeout();
             Assert.True(group[2].Node.Campaign(group.Now));
@@ -175,8 +199,15 @@ public class RaftEventTests
         var message = Append(from: 2, to: 1, term: 9, previous: 5, previousTerm: 5);
         Step(group, message);
         Assert.Equal(
-            new RaftEvent(RaftEventKind.SteppedDown, "another peer has a higher term", new SoftState(1, RaftRole.Leader, 6), 2, message),
-            events[^1]);
+            new RaftEvent(
+                RaftEventKind.SteppedDown,
+                "another peer has a higher term",
+                new SoftState(1, RaftRole.Leader, 6),
+                2,
+                message
+            ),
+            events[^1]
+        );
     }
 
     [Fact]
@@ -195,20 +226,43 @@ public class RaftEventTests
     private static void Step(TestGroup group, Message message) => group[message.To].Node.Step(message, group.Now);
 
     private static Message VoteRequest(ulong from, ulong to, ulong term, ulong lastIndex = 5) =>
-        new() { MsgType = MessageType.MsgRequestVote, From = from, To = to, Term = term, Index = lastIndex, LogTerm = 5 };
+        new()
+        {
+            MsgType = MessageType.MsgRequestVote,
+            From = from,
+            To = to,
+            Term = term,
+            Index = lastIndex,
+            LogTerm = 5,
+        };
 
     private static Message Refusal(ulong from, ulong to, ulong term) =>
-        new() { MsgType = MessageType.MsgRequestPreVoteResponse, From = from, To = to, Term = term, Reject = true };
+        new()
+        {
+            MsgType = MessageType.MsgRequestPreVoteResponse,
+            From = from,
+            To = to,
+            Term = term,
+            Reject = true,
+        };
 
-    private static Message Append(ulong from, ulong to, ulong term, ulong previous, ulong previousTerm, params Entry[] entries) => new()
-    {
-        MsgType = MessageType.MsgAppend,
-        From = from,
-        To = to,
-        Term = term,
-        Index = previous,
-        LogTerm = previousTerm,
-        Commit = 5,
-        Entries = { entries },
-    };
+    private static Message Append(
+        ulong from,
+        ulong to,
+        ulong term,
+        ulong previous,
+        ulong previousTerm,
+        params Entry[] entries
+    ) =>
+        new()
+        {
+            MsgType = MessageType.MsgAppend,
+            From = from,
+            To = to,
+            Term = term,
+            Index = previous,
+            LogTerm = previousTerm,
+            Commit = 5,
+            Entries = { entries },
+        };
 }

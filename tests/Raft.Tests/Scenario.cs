@@ -31,7 +31,10 @@ internal sealed class Scenario
     public string Execute(string line)
     {
         var words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
-        var options = words.Skip(1).Where(w => w.Contains('=')).Select(w => w.Split('=', 2))
+        var options = words
+            .Skip(1)
+            .Where(w => w.Contains('='))
+            .Select(w => w.Split('=', 2))
             .ToDictionary(w => w[0], w => w[1].Trim('(', ')'));
         var arguments = words.Skip(1).Where(w => !w.Contains('=')).ToList();
         _output = new StringBuilder();
@@ -142,21 +145,25 @@ internal sealed class Scenario
 
     private void CreateGroup(int voters, Dictionary<string, string> options)
     {
-        int Option(string name, int otherwise) => options.TryGetValue(name, out var value) ? int.Parse(value) : otherwise;
-        var priorities = Ids(options, "priority", pair => pair.Split(':')).ToDictionary(p => ulong.Parse(p[0]), p => long.Parse(p[1]));
+        int Option(string name, int otherwise) =>
+            options.TryGetValue(name, out var value) ? int.Parse(value) : otherwise;
+        var priorities = Ids(options, "priority", pair => pair.Split(':'))
+            .ToDictionary(p => ulong.Parse(p[0]), p => long.Parse(p[1]));
         _group = new TestGroup(
             voters,
-            c => c with
-            {
-                MaxMessageBytes = Option("max-message", c.MaxMessageBytes),
-                MaxInflightMessages = Option("inflight", c.MaxInflightMessages),
-                MaxCachedLogBytes = Option("cached", (int)c.MaxCachedLogBytes),
-                MaxPendingBytes = Option("pending", (int)c.MaxPendingBytes),
-                MaxEntryBytes = Option("entry", c.MaxEntryBytes),
-                Priority = priorities.GetValueOrDefault(c.Id),
-                PreVote = options.GetValueOrDefault("pre-vote") != "no",
-            },
-            Ids(options, "learners", ulong.Parse));
+            c =>
+                c with
+                {
+                    MaxMessageBytes = Option("max-message", c.MaxMessageBytes),
+                    MaxInflightMessages = Option("inflight", c.MaxInflightMessages),
+                    MaxCachedLogBytes = Option("cached", (int)c.MaxCachedLogBytes),
+                    MaxPendingBytes = Option("pending", (int)c.MaxPendingBytes),
+                    MaxEntryBytes = Option("entry", c.MaxEntryBytes),
+                    Priority = priorities.GetValueOrDefault(c.Id),
+                    PreVote = options.GetValueOrDefault("pre-vote") != "no",
+                },
+            Ids(options, "learners", ulong.Parse)
+        );
     }
 
     private static List<T> Ids<T>(Dictionary<string, string> options, string name, Func<string, T> parse) =>
@@ -171,10 +178,16 @@ internal sealed class Scenario
 
     private void Change(ulong id, IEnumerable<string> words, Dictionary<string, string> options)
     {
-        var change = new ConfChangeV2 { Transition = Enum.Parse<ConfChangeTransition>(options.GetValueOrDefault("transition", "Auto")) };
+        var change = new ConfChangeV2
+        {
+            Transition = Enum.Parse<ConfChangeTransition>(options.GetValueOrDefault("transition", "Auto")),
+        };
         foreach (var word in words.Where(w => w != "leave"))
         {
-            var type = word[0] == 'v' ? ConfChangeType.AddNode : word[0] == 'l' ? ConfChangeType.AddLearnerNode : ConfChangeType.RemoveNode;
+            var type =
+                word[0] == 'v' ? ConfChangeType.AddNode
+                : word[0] == 'l' ? ConfChangeType.AddLearnerNode
+                : ConfChangeType.RemoveNode;
             change.Changes.Add(new ConfChangeSingle { ChangeType = type, NodeId = ulong.Parse(word[1..]) });
         }
         Print(Group[id].Node.ProposeConfChange(change));
@@ -200,16 +213,23 @@ internal sealed class Scenario
             Print($"{id} is {soft.Role} in term {soft.Term}, leader {soft.LeaderId}");
         PrintList(id, "sends", ready.Messages.Select(Describe));
         if (ready.Snapshot is { } snapshot)
-            Print($"{id} installs snapshot {snapshot.Metadata.Term}/{snapshot.Metadata.Index} {Describe(snapshot.Metadata.ConfState)}");
+            Print(
+                $"{id} installs snapshot {snapshot.Metadata.Term}/{snapshot.Metadata.Index} {Describe(snapshot.Metadata.ConfState)}"
+            );
         if (ready.HardState is { } hard)
             Print(
                 $"{id} writes term {hard.Term} vote {hard.Vote} "
-                    + $"commit {hard.Commit}{string.Concat(ready.Entries.Select(e => " " + Describe(e)))}");
+                    + $"commit {hard.Commit}{string.Concat(ready.Entries.Select(e => " " + Describe(e)))}"
+            );
         PrintList(id, "sends after the write", ready.MessagesAfterPersist.Select(Describe));
         PrintList(id, "applies", ready.CommittedEntries.Select(Describe));
         PrintList(id, "may read", ready.ReadStates.Select(r => $"{r.RequestId} at {r.Index}"));
         PrintList(id, "drops reads", ready.DroppedReads.Select(r => $"{r}"));
-        PrintList(id, "wants from the journal", ready.LogReads.Select(r => $"{r.FirstIndex}..{r.LastIndex} for {r.For}"));
+        PrintList(
+            id,
+            "wants from the journal",
+            ready.LogReads.Select(r => $"{r.FirstIndex}..{r.LastIndex} for {r.For}")
+        );
         PrintList(id, "wants a snapshot", ready.SnapshotRequests.Select(r => $"for {r.To} of {r.MinIndex} or later"));
     }
 
@@ -227,7 +247,8 @@ internal sealed class Scenario
             Print(
                 $"{id}: {node.Role} term {node.Term} leader {node.LeaderId} log ({node.TruncatedIndex}, {node.LastIndex}] "
                     + $"durable {node.DurableIndex} committed {node.CommittedIndex} "
-                    + $"applied {node.AppliedIndex} {Describe(node.ConfState)}{(node.HasLease(Group.Now) ? " lease" : "")}");
+                    + $"applied {node.AppliedIndex} {Describe(node.ConfState)}{(node.HasLease(Group.Now) ? " lease" : "")}"
+            );
         }
     }
 
@@ -245,7 +266,8 @@ internal sealed class Scenario
             Print(
                 $"{f.Id}{(f.IsLearner ? " (learner)" : "")}: {f.State} match {f.MatchIndex} next {f.NextIndex}"
                     + (f.PendingSnapshotIndex > 0 ? $" snapshot {f.PendingSnapshotIndex}" : "")
-                    + (f.RecentlyActive ? "" : " silent"));
+                    + (f.RecentlyActive ? "" : " silent")
+            );
     }
 
     private static string Describe(ConfState state) =>
@@ -257,14 +279,17 @@ internal sealed class Scenario
 
     private static string Describe(Entry entry)
     {
-        var what = entry.EntryType == EntryType.EntryConfChangeV2
-            ? Describe(ConfChangeV2.Parser.ParseFrom(entry.Data))
-            : $"\"{entry.Data.ToStringUtf8()}\"";
+        var what =
+            entry.EntryType == EntryType.EntryConfChangeV2
+                ? Describe(ConfChangeV2.Parser.ParseFrom(entry.Data))
+                : $"\"{entry.Data.ToStringUtf8()}\"";
         return $"{entry.Term}/{entry.Index}:{what}";
     }
 
     private static string Describe(ConfChangeV2 change) =>
-        change.Changes.Count == 0 ? "leave joint" : string.Join(",", change.Changes.Select(c => $"{"vrl"[(int)c.ChangeType]}{c.NodeId}"));
+        change.Changes.Count == 0
+            ? "leave joint"
+            : string.Join(",", change.Changes.Select(c => $"{"vrl"[(int)c.ChangeType]}{c.NodeId}"));
 
     private static string Describe(Message m)
     {

@@ -9,17 +9,25 @@ namespace TiKvActors.Raft.Tests;
 /// </summary>
 internal sealed class TestGroup
 {
-    public const ulong InitialIndex = 5, InitialTerm = 5;
+    public const ulong InitialIndex = 5,
+        InitialTerm = 5;
 
     private readonly HashSet<(ulong From, ulong To)> _cut = [];
 
     /// <param name="withoutData">The members that have no data yet.</param>
     public TestGroup(
-        int voters, Func<RaftConfig, RaftConfig>? configure = null, IEnumerable<ulong>? learners = null,
-        IEnumerable<ulong>? withoutData = null)
+        int voters,
+        Func<RaftConfig, RaftConfig>? configure = null,
+        IEnumerable<ulong>? learners = null,
+        IEnumerable<ulong>? withoutData = null
+    )
     {
         Configure = configure ?? (c => c);
-        var confState = new ConfState { Voters = { Enumerable.Range(1, voters).Select(i => (ulong)i) }, Learners = { learners ?? [] } };
+        var confState = new ConfState
+        {
+            Voters = { Enumerable.Range(1, voters).Select(i => (ulong)i) },
+            Learners = { learners ?? [] },
+        };
         foreach (var id in confState.Voters.Concat(confState.Learners).Except(withoutData ?? []))
             Add(id, confState, InitialIndex, InitialTerm);
         foreach (var id in withoutData ?? [])
@@ -53,7 +61,8 @@ internal sealed class TestGroup
 
     public void Heal() => _cut.Clear();
 
-    public void Send(IEnumerable<Message> messages) => InTransit.AddRange(messages.Where(m => !_cut.Contains((m.From, m.To))));
+    public void Send(IEnumerable<Message> messages) =>
+        InTransit.AddRange(messages.Where(m => !_cut.Contains((m.From, m.To))));
 
     public void Tick(ulong id, int times = 1)
     {
@@ -89,8 +98,14 @@ internal sealed class TestGroup
 
     public ProposeResult Propose(ulong id, string data) => this[id].Node.Propose(ByteString.CopyFromUtf8(data));
 
-    public ProposeResult ProposeConfChange(ulong id, params (ConfChangeType Type, ulong Peer)[] changes) => this[id].Node.ProposeConfChange(
-        new ConfChangeV2 { Changes = { changes.Select(c => new ConfChangeSingle { ChangeType = c.Type, NodeId = c.Peer }) } });
+    public ProposeResult ProposeConfChange(ulong id, params (ConfChangeType Type, ulong Peer)[] changes) =>
+        this[id]
+            .Node.ProposeConfChange(
+                new ConfChangeV2
+                {
+                    Changes = { changes.Select(c => new ConfChangeSingle { ChangeType = c.Type, NodeId = c.Peer }) },
+                }
+            );
 
     /// <summary>Processes all peers and delivers their messages until nothing is left to do.</summary>
     public void Stabilize(Action<ulong, Ready>? seen = null)

@@ -70,7 +70,10 @@ internal sealed class TestPeer
         Reads.AddRange(ready.ReadStates);
         DroppedReads.AddRange(ready.DroppedReads);
         foreach (var read in ready.LogReads)
-            Node.ProvideEntries(read, [.. _journal.Where(e => e.Index >= read.FirstIndex && e.Index <= read.LastIndex)]);
+            Node.ProvideEntries(
+                read,
+                [.. _journal.Where(e => e.Index >= read.FirstIndex && e.Index <= read.LastIndex)]
+            );
         foreach (var request in ready.SnapshotRequests)
             Node.ProvideSnapshot(request.To, MakeSnapshot());
         return ready;
@@ -113,10 +116,16 @@ internal sealed class TestPeer
         _journal.RemoveAll(e => e.Index <= index);
     }
 
-    private Snapshot MakeSnapshot() => new()
-    {
-        Metadata = new SnapshotMetadata { Index = _appliedIndex, Term = Node.TermAt(_appliedIndex)!.Value, ConfState = _confState },
-    };
+    private Snapshot MakeSnapshot() =>
+        new()
+        {
+            Metadata = new SnapshotMetadata
+            {
+                Index = _appliedIndex,
+                Term = Node.TermAt(_appliedIndex)!.Value,
+                ConfState = _confState,
+            },
+        };
 
     private void Install(SnapshotMetadata metadata)
     {
@@ -125,18 +134,20 @@ internal sealed class TestPeer
         (_appliedIndex, _confState) = (metadata.Index, metadata.ConfState);
     }
 
-    private RaftNode Create() => new(
-        Config,
-        new RaftInitialState
-        {
-            HardState = _hardState,
-            ConfState = _confState,
-            AppliedIndex = _appliedIndex,
-            TruncatedIndex = _truncatedIndex,
-            TruncatedTerm = _truncatedTerm,
-            Entries = [.. _journal],
-            NeverRan = !_hasWritten,
-        },
-        new Random((int)Config.Id),
-        _group.Now);
+    private RaftNode Create() =>
+        new(
+            Config,
+            new RaftInitialState
+            {
+                HardState = _hardState,
+                ConfState = _confState,
+                AppliedIndex = _appliedIndex,
+                TruncatedIndex = _truncatedIndex,
+                TruncatedTerm = _truncatedTerm,
+                Entries = [.. _journal],
+                NeverRan = !_hasWritten,
+            },
+            new Random((int)Config.Id),
+            _group.Now
+        );
 }

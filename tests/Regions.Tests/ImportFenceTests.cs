@@ -21,15 +21,31 @@ public sealed class ImportFenceTests
     [InlineData(true, Change.Open, 6, "unchanged")]
     [InlineData(true, Change.Discard, 4, "unchanged")]
     [InlineData(true, Change.Discard, 5, "opened by 5", true)]
-    public void Region_obeys_only_its_import_or_a_later_one(bool isClosed, Change change, ulong id, string expected, bool discards = false)
+    public void Region_obeys_only_its_import_or_a_later_one(
+        bool isClosed,
+        Change change,
+        ulong id,
+        string expected,
+        bool discards = false
+    )
     {
-        var region = new Region { RegionEpoch = new RegionEpoch { Version = 1 }, ImportId = 5, IsImporting = isClosed };
+        var region = new Region
+        {
+            RegionEpoch = new RegionEpoch { Version = 1 },
+            ImportId = 5,
+            IsImporting = isClosed,
+        };
         var fence = new Fence { ImportId = id, Change = change };
 
         var (next, refusal) = ImportFence.Apply(region, fence);
 
         var changed = $"{(next.IsImporting ? "closed" : "opened")} by {next.ImportId}";
-        Assert.Equal(expected, refusal is not null ? "refused" : ReferenceEquals(next, region) ? "unchanged" : changed);
+        Assert.Equal(
+            expected,
+            refusal is not null ? "refused"
+                : ReferenceEquals(next, region) ? "unchanged"
+                : changed
+        );
         Assert.Equal(expected == changed ? 2ul : 1, next.RegionEpoch.Version);
         Assert.Equal((discards, discards ? id : 0), (ImportFence.Discards(region, fence), next.GcSafePoint));
     }
@@ -38,6 +54,8 @@ public sealed class ImportFenceTests
     public void Region_in_a_flashback_is_not_closed()
     {
         var region = RegionState.WithFlashback(new Region { RegionEpoch = new RegionEpoch() }, 3);
-        Assert.NotNull(ImportFence.Apply(region, new Fence { ImportId = 5, Change = Change.Close }).Refusal?.FlashbackInProgress);
+        Assert.NotNull(
+            ImportFence.Apply(region, new Fence { ImportId = 5, Change = Change.Close }).Refusal?.FlashbackInProgress
+        );
     }
 }

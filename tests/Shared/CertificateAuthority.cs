@@ -21,7 +21,9 @@ internal sealed class CertificateAuthority
     {
         using var key = NewKey();
         var request = RequestOf(name, key, isAuthority: true);
-        return new CertificateAuthority(request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-10), DateTimeOffset.UtcNow.AddDays(10)));
+        return new CertificateAuthority(
+            request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-10), DateTimeOffset.UtcNow.AddDays(10))
+        );
     }
 
     /// <summary>Creates an intermediate authority, whose certificate this authority signs.</summary>
@@ -36,7 +38,12 @@ internal sealed class CertificateAuthority
     /// <param name="firstDay">The first day of its validity, in days from now.</param>
     /// <param name="lastDay">The last day of its validity, in days from now.</param>
     public X509Certificate2 Certificate(
-        string name, IEnumerable<string> hosts, int firstDay = -1, double lastDay = 1, bool onlyForServers = false)
+        string name,
+        IEnumerable<string> hosts,
+        int firstDay = -1,
+        double lastDay = 1,
+        bool onlyForServers = false
+    )
     {
         using var key = NewKey();
         var request = RequestOf(name, key, isAuthority: false);

@@ -12,16 +12,19 @@ internal static class Eventually
 
     /// <param name="condition">Called repeatedly, so it must have no side effects.</param>
     /// <param name="what">Returns the error message. Called only on failure, so it can describe the actual state.</param>
-    public static Task TrueAsync(Func<bool> condition, Func<string> what) => TrueAsync(() => Task.FromResult(condition()), what);
+    public static Task TrueAsync(Func<bool> condition, Func<string> what) =>
+        TrueAsync(() => Task.FromResult(condition()), what);
 
     public static Task TrueAsync(Func<Task<bool>> condition, string what) => TrueAsync(condition, () => what);
 
-    public static Task<T> NotNullAsync<T>(Func<Task<T?>> find, string what) where T : class => NotNullAsync(find, () => what);
+    public static Task<T> NotNullAsync<T>(Func<Task<T?>> find, string what)
+        where T : class => NotNullAsync(find, () => what);
 
     public static Task TrueAsync(Func<Task<bool>> condition, Func<string> what) =>
         NotNullAsync(async () => await condition() ? condition : null, what);
 
-    public static async Task<T> NotNullAsync<T>(Func<Task<T?>> find, Func<string> what) where T : class
+    public static async Task<T> NotNullAsync<T>(Func<Task<T?>> find, Func<string> what)
+        where T : class
     {
         var watch = Stopwatch.StartNew();
         while (true)

@@ -16,7 +16,12 @@ internal sealed class GoldenFile
     /// <summary>Returns the paths of all golden files in a folder.</summary>
     /// <param name="folder">The path of the folder, relative to the repository.</param>
     public static TheoryData<string> In(string folder) =>
-        [.. Directory.GetFiles(PathOf(folder), "*.txt").Select(f => Path.GetRelativePath(PathOf(""), f)).Order(StringComparer.Ordinal)];
+        [
+            .. Directory
+                .GetFiles(PathOf(folder), "*.txt")
+                .Select(f => Path.GetRelativePath(PathOf(""), f))
+                .Order(StringComparer.Ordinal),
+        ];
 
     public static GoldenFile Open(string file) => new(PathOf(file));
 
@@ -54,6 +59,12 @@ internal sealed class GoldenFile
         return output.ToString();
     }
 
-    private static string PathOf(string file) => Path.Combine(
-        typeof(GoldenFile).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>().Single(a => a.Key == "RepositoryRoot").Value!, file);
+    private static string PathOf(string file) =>
+        Path.Combine(
+            typeof(GoldenFile)
+                .Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
+                .Single(a => a.Key == "RepositoryRoot")
+                .Value!,
+            file
+        );
 }

@@ -5,9 +5,12 @@ namespace TiKvActors.Tests.Shared;
 /// <summary>The meta group's rows in memory.</summary>
 internal sealed class MemoryMetaRows : IMetaRows, IMetaView
 {
-    private readonly SortedDictionary<byte[], byte[]> _rows = new(Comparer<byte[]>.Create((a, b) => a.AsSpan().SequenceCompareTo(b)));
+    private readonly SortedDictionary<byte[], byte[]> _rows = new(
+        Comparer<byte[]>.Create((a, b) => a.AsSpan().SequenceCompareTo(b))
+    );
 
-    public IEnumerable<(string Key, string Value)> All => _rows.Select(r => (Convert.ToHexString(r.Key), Convert.ToHexString(r.Value)));
+    public IEnumerable<(string Key, string Value)> All =>
+        _rows.Select(r => (Convert.ToHexString(r.Key), Convert.ToHexString(r.Value)));
 
     public byte[]? Get(byte[] key) => _rows.GetValueOrDefault(key);
 
@@ -24,5 +27,7 @@ internal sealed class MemoryMetaRows : IMetaRows, IMetaView
     public IEnumerable<byte[]> Values(byte[] start, byte[] end) => Keys(start, end).Select(k => _rows[k]);
 
     private List<byte[]> Keys(byte[] start, byte[] end) =>
-        _rows.Keys.Where(k => k.AsSpan().SequenceCompareTo(start) >= 0 && k.AsSpan().SequenceCompareTo(end) < 0).ToList();
+        _rows
+            .Keys.Where(k => k.AsSpan().SequenceCompareTo(start) >= 0 && k.AsSpan().SequenceCompareTo(end) < 0)
+            .ToList();
 }

@@ -11,7 +11,10 @@ internal static class MetaAssert
     {
         foreach (var id in MetaModel.Ids)
         {
-            var askHighest = new MetaQuery { ReadHighestSequenceNr = new Query.ReadHighestSequenceNr { PersistenceId = id } };
+            var askHighest = new MetaQuery
+            {
+                ReadHighestSequenceNr = new Query.ReadHighestSequenceNr { PersistenceId = id },
+            };
             Assert.Equal(model.Highest(id), Ask(view, askHighest).HighestSequenceNr);
             Assert.Equal(model.Events(id), Read(view, id, 0, long.MaxValue, long.MaxValue, long.MaxValue).Events);
             var (highest, first) = (model.Highest(id), model.Highest(id) - model.Events(id).Count + 1);
@@ -34,7 +37,9 @@ internal static class MetaAssert
             {
                 SnapshotBounds[] all =
                 [
-                    MetaModel.Bounds(0, max), MetaModel.Bounds(max - 2, long.MaxValue), MetaModel.Bounds(0, max, 2),
+                    MetaModel.Bounds(0, max),
+                    MetaModel.Bounds(max - 2, long.MaxValue),
+                    MetaModel.Bounds(0, max, 2),
                     MetaModel.Bounds(0, max, 0, 1),
                 ];
                 foreach (var bounds in all)
@@ -45,13 +50,21 @@ internal static class MetaAssert
                 }
             }
 
-            Assert.Equal(model.Record(id), Ask(view, new MetaQuery { ReadRecord = new Query.ReadRecord { Name = id } }).Record);
+            Assert.Equal(
+                model.Record(id),
+                Ask(view, new MetaQuery { ReadRecord = new Query.ReadRecord { Name = id } }).Record
+            );
         }
     }
 
     public static MetaAnswer Read(IMetaView view, string id, long from, long to, long max, long maxBytes)
     {
-        var read = new Query.ReadEvents { PersistenceId = id, MaxEvents = max, MaxBytes = maxBytes };
+        var read = new Query.ReadEvents
+        {
+            PersistenceId = id,
+            MaxEvents = max,
+            MaxBytes = maxBytes,
+        };
         (read.FromSequenceNr, read.ToSequenceNr) = (from, to);
         return Ask(view, new MetaQuery { ReadEvents = read });
     }

@@ -30,10 +30,15 @@ internal sealed class MetaModel
 
     private static readonly string[] Writers = ["first", "second", ""];
 
-    private readonly Dictionary<string, List<MetaEvent>> _accepted = Ids.ToDictionary(i => i, _ => new List<MetaEvent>());
+    private readonly Dictionary<string, List<MetaEvent>> _accepted = Ids.ToDictionary(
+        i => i,
+        _ => new List<MetaEvent>()
+    );
     private readonly Dictionary<string, long> _deletedTo = Ids.ToDictionary(i => i, _ => 0L);
-    private readonly Dictionary<string, SortedDictionary<long, MetaSnapshot>> _snapshots =
-        Ids.ToDictionary(i => i, _ => new SortedDictionary<long, MetaSnapshot>());
+    private readonly Dictionary<string, SortedDictionary<long, MetaSnapshot>> _snapshots = Ids.ToDictionary(
+        i => i,
+        _ => new SortedDictionary<long, MetaSnapshot>()
+    );
     private readonly Dictionary<string, MetaRecord> _records = [];
     private int _payloads;
 
@@ -57,7 +62,10 @@ internal sealed class MetaModel
             {
                 DeleteEvents = new Command.DeleteEvents { PersistenceId = id, ToSequenceNr = Highest(id) + 2 - step.A },
             },
-            3 => new MetaCommand { SaveSnapshot = new Command.SaveSnapshot { PersistenceId = id, Snapshot = Snapshot(step.A, step.B) } },
+            3 => new MetaCommand
+            {
+                SaveSnapshot = new Command.SaveSnapshot { PersistenceId = id, Snapshot = Snapshot(step.A, step.B) },
+            },
             4 => new MetaCommand
             {
                 DeleteSnapshots = new Command.DeleteSnapshots
@@ -78,18 +86,30 @@ internal sealed class MetaModel
         };
     }
 
-    public static SnapshotBounds Bounds(long min, long max, long minTime = long.MinValue, long maxTime = long.MaxValue) =>
-        new() { MinSequenceNr = min, MaxSequenceNr = max, MinTimestamp = minTime, MaxTimestamp = maxTime };
+    public static SnapshotBounds Bounds(
+        long min,
+        long max,
+        long minTime = long.MinValue,
+        long maxTime = long.MaxValue
+    ) =>
+        new()
+        {
+            MinSequenceNr = min,
+            MaxSequenceNr = max,
+            MinTimestamp = minTime,
+            MaxTimestamp = maxTime,
+        };
 
     /// <returns>The expected answer.</returns>
-    public MetaResult Execute(MetaCommand command) => command.KindCase switch
-    {
-        MetaCommand.KindOneofCase.AppendEvents => Execute(command.AppendEvents),
-        MetaCommand.KindOneofCase.DeleteEvents => Execute(command.DeleteEvents),
-        MetaCommand.KindOneofCase.SaveSnapshot => Execute(command.SaveSnapshot),
-        MetaCommand.KindOneofCase.DeleteSnapshots => Execute(command.DeleteSnapshots),
-        _ => Execute(command.PutRecord),
-    };
+    public MetaResult Execute(MetaCommand command) =>
+        command.KindCase switch
+        {
+            MetaCommand.KindOneofCase.AppendEvents => Execute(command.AppendEvents),
+            MetaCommand.KindOneofCase.DeleteEvents => Execute(command.DeleteEvents),
+            MetaCommand.KindOneofCase.SaveSnapshot => Execute(command.SaveSnapshot),
+            MetaCommand.KindOneofCase.DeleteSnapshots => Execute(command.DeleteSnapshots),
+            _ => Execute(command.PutRecord),
+        };
 
     private MetaResult Execute(Command.AppendEvents append)
     {
@@ -104,7 +124,11 @@ internal sealed class MetaModel
         MetaEvent? Held(long n) => Events(id).FirstOrDefault(e => e.SequenceNr == n);
         if (append.Events.All(e => e.Writer != "" && Held(e.SequenceNr)?.Writer == e.Writer))
             return Done(true);
-        var fenced = new MetaResult.Types.Fenced { HighestSequenceNr = accepted.Count, Writer = Held(first)?.Writer ?? "" };
+        var fenced = new MetaResult.Types.Fenced
+        {
+            HighestSequenceNr = accepted.Count,
+            Writer = Held(first)?.Writer ?? "",
+        };
         return new MetaResult { Fenced = fenced };
     }
 
@@ -130,8 +154,10 @@ internal sealed class MetaModel
     }
 
     public static bool Fits(MetaSnapshot s, SnapshotBounds b) =>
-        b.MinSequenceNr <= s.SequenceNr && s.SequenceNr <= b.MaxSequenceNr
-        && b.MinTimestamp <= s.Timestamp && s.Timestamp <= b.MaxTimestamp;
+        b.MinSequenceNr <= s.SequenceNr
+        && s.SequenceNr <= b.MaxSequenceNr
+        && b.MinTimestamp <= s.Timestamp
+        && s.Timestamp <= b.MaxTimestamp;
 
     private MetaResult Execute(Command.PutRecord put)
     {
@@ -151,33 +177,37 @@ internal sealed class MetaModel
         return new MetaResult { Conflict = conflict };
     }
 
-    private static MetaResult Done(bool duplicate) => new() { Done = new MetaResult.Types.Done { Duplicate = duplicate } };
+    private static MetaResult Done(bool duplicate) =>
+        new() { Done = new MetaResult.Types.Done { Duplicate = duplicate } };
 
     private Command.AppendEvents Append(string id, long first, int count, string writer)
     {
         var append = new Command.AppendEvents { PersistenceId = id };
         for (var i = 0; i < count; i++)
         {
-            append.Events.Add(new MetaEvent
-            {
-                SequenceNr = first + i,
-                SerializerId = 1000,
-                SerializerManifest = "dIW",
-                Writer = writer,
-                Timestamp = first,
-                Payload = ByteString.CopyFromUtf8($"payload {++_payloads}"),
-            });
+            append.Events.Add(
+                new MetaEvent
+                {
+                    SequenceNr = first + i,
+                    SerializerId = 1000,
+                    SerializerManifest = "dIW",
+                    Writer = writer,
+                    Timestamp = first,
+                    Payload = ByteString.CopyFromUtf8($"payload {++_payloads}"),
+                }
+            );
         }
 
         return append;
     }
 
-    private MetaSnapshot Snapshot(long sequenceNr, long timestamp) => new()
-    {
-        SequenceNr = sequenceNr,
-        Timestamp = timestamp,
-        SerializerId = 1000,
-        SerializerManifest = "dPS",
-        Payload = ByteString.CopyFromUtf8($"snapshot {++_payloads}"),
-    };
+    private MetaSnapshot Snapshot(long sequenceNr, long timestamp) =>
+        new()
+        {
+            SequenceNr = sequenceNr,
+            Timestamp = timestamp,
+            SerializerId = 1000,
+            SerializerManifest = "dPS",
+            Payload = ByteString.CopyFromUtf8($"snapshot {++_payloads}"),
+        };
 }

@@ -15,7 +15,8 @@ internal sealed class MvccRows : IDisposable
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("mvcc-rows-");
     private readonly StoreEngines _engines;
 
-    public MvccRows() => _engines = StoreEngines.Open(Path.Combine(_folder.FullName, "store"), new StoreEnginesOptions());
+    public MvccRows() =>
+        _engines = StoreEngines.Open(Path.Combine(_folder.FullName, "store"), new StoreEnginesOptions());
 
     public static byte[] Key(string userKey) => Memcomparable.Encode(Encoding.UTF8.GetBytes(userKey));
 
@@ -27,7 +28,16 @@ internal sealed class MvccRows : IDisposable
     {
         var isShort = value.Length <= WriteRecord.MaxShortValueBytes;
         var shortValue = isShort ? ByteString.CopyFromUtf8(value) : null;
-        Write(key, commitTs, new WriteRecord { Kind = WriteKind.Put, StartTs = startTs, ShortValue = shortValue });
+        Write(
+            key,
+            commitTs,
+            new WriteRecord
+            {
+                Kind = WriteKind.Put,
+                StartTs = startTs,
+                ShortValue = shortValue,
+            }
+        );
         if (!isShort)
             Store(ColumnFamily.Default, MvccKeys.Versioned(Key(key), startTs), Encoding.UTF8.GetBytes(value));
     }

@@ -15,40 +15,59 @@ internal sealed class RandomEtcdRequests(Random random)
     /// <summary>The current revision. Requests name revisions near it.</summary>
     public long Revision { get; set; } = 1;
 
-    public EtcdRequest Next() => random.Next(40) switch
-    {
-        0 or 1 => new() { Grant = new() { ID = Lease(), TTL = OneIn(10) ? long.MaxValue : 3600 } },
-        2 => new() { Revoke = new() { ID = Lease() } },
-        3 => new() { KeepAlive = new() { ID = Lease() } },
-        4 => OneIn(3) ? new() { Leases = new() } : new() { TimeToLive = new() { ID = Lease(), Keys = OneIn(2) } },
-        _ => new() { Operation = Operation(depth: 0) },
-    };
+    public EtcdRequest Next() =>
+        random.Next(40) switch
+        {
+            0 or 1 => new()
+            {
+                Grant = new() { ID = Lease(), TTL = OneIn(10) ? long.MaxValue : 3600 },
+            },
+            2 => new() { Revoke = new() { ID = Lease() } },
+            3 => new() { KeepAlive = new() { ID = Lease() } },
+            4 => OneIn(3)
+                ? new() { Leases = new() }
+                : new()
+                {
+                    TimeToLive = new() { ID = Lease(), Keys = OneIn(2) },
+                },
+            _ => new() { Operation = Operation(depth: 0) },
+        };
 
     public EtcdRequest Compaction() => new() { Compact = new() { Revision = NearRevision() } };
 
-    public WatchCreateRequest Watch() => new()
-    {
-        Key = Key(),
-        RangeEnd = End(),
-        PrevKv = OneIn(2),
-        Filters = { OneIn(4) ? [(WatchCreateRequest.Types.FilterType)random.Next(2)] : [] },
-    };
-
-    private RequestOp Operation(int depth) => random.Next(depth < 2 ? 10 : 8) switch
-    {
-        < 3 => new() { RequestRange = Range(depth) },
-        < 7 => new() { RequestPut = Put(depth) },
-        7 => new() { RequestDeleteRange = new() { Key = Key(), RangeEnd = End(), PrevKv = OneIn(2) } },
-        _ => new()
+    public WatchCreateRequest Watch() =>
+        new()
         {
-            RequestTxn = new()
+            Key = Key(),
+            RangeEnd = End(),
+            PrevKv = OneIn(2),
+            Filters = { OneIn(4) ? [(WatchCreateRequest.Types.FilterType)random.Next(2)] : [] },
+        };
+
+    private RequestOp Operation(int depth) =>
+        random.Next(depth < 2 ? 10 : 8) switch
+        {
+            < 3 => new() { RequestRange = Range(depth) },
+            < 7 => new() { RequestPut = Put(depth) },
+            7 => new()
             {
-                Compare = { Some(2, Comparison) },
-                Success = { Some(3, () => Operation(depth + 1)) },
-                Failure = { Some(2, () => Operation(depth + 1)) },
+                RequestDeleteRange = new()
+                {
+                    Key = Key(),
+                    RangeEnd = End(),
+                    PrevKv = OneIn(2),
+                },
             },
-        },
-    };
+            _ => new()
+            {
+                RequestTxn = new()
+                {
+                    Compare = { Some(2, Comparison) },
+                    Success = { Some(3, () => Operation(depth + 1)) },
+                    Failure = { Some(2, () => Operation(depth + 1)) },
+                },
+            },
+        };
 
     private RangeRequest Range(int depth)
     {
@@ -60,7 +79,10 @@ internal sealed class RandomEtcdRequests(Random random)
             RangeEnd = End(),
             Limit = limit,
             // Only its leases can make a valid transaction fail, because etcd chooses another one of several errors.
-            Revision = !OneIn(3) ? 0 : depth == 0 ? NearRevision() : Revision,
+            Revision =
+                !OneIn(3) ? 0
+                : depth == 0 ? NearRevision()
+                : Revision,
             SortOrder = order,
             // Without an order, etcd applies the limit before it sorts.
             SortTarget = order == SortOrder.None && limit > 0 ? SortTarget.Key : (SortTarget)random.Next(5),
@@ -75,15 +97,16 @@ internal sealed class RandomEtcdRequests(Random random)
         long Bound() => OneIn(8) ? NearRevision() : 0;
     }
 
-    private PutRequest Put(int depth) => new()
-    {
-        Key = Key(),
-        Value = Value(),
-        Lease = OneIn(4) ? Lease() : 0,
-        PrevKv = OneIn(2),
-        IgnoreValue = depth == 0 && OneIn(8),
-        IgnoreLease = depth == 0 && OneIn(8),
-    };
+    private PutRequest Put(int depth) =>
+        new()
+        {
+            Key = Key(),
+            Value = Value(),
+            Lease = OneIn(4) ? Lease() : 0,
+            PrevKv = OneIn(2),
+            IgnoreValue = depth == 0 && OneIn(8),
+            IgnoreLease = depth == 0 && OneIn(8),
+        };
 
     private Compare Comparison()
     {
@@ -99,9 +122,13 @@ internal sealed class RandomEtcdRequests(Random random)
         return compare;
     }
 
-    private ByteString Key() => OneIn(100) ? ByteString.Empty : ByteString.CopyFromUtf8(_keys[random.Next(_keys.Length)]);
+    private ByteString Key() =>
+        OneIn(100) ? ByteString.Empty : ByteString.CopyFromUtf8(_keys[random.Next(_keys.Length)]);
 
-    private ByteString End() => OneIn(3) ? ByteString.Empty : OneIn(4) ? ByteString.CopyFrom(0) : Key();
+    private ByteString End() =>
+        OneIn(3) ? ByteString.Empty
+        : OneIn(4) ? ByteString.CopyFrom(0)
+        : Key();
 
     private ByteString Value() => OneIn(3) ? ByteString.Empty : ByteString.CopyFromUtf8($"{random.Next(4)}");
 
@@ -111,5 +138,6 @@ internal sealed class RandomEtcdRequests(Random random)
 
     private bool OneIn(int count) => random.Next(count) == 0;
 
-    private List<T> Some<T>(int most, Func<T> create) => [.. Enumerable.Range(0, random.Next(most + 1)).Select(_ => create())];
+    private List<T> Some<T>(int most, Func<T> create) =>
+        [.. Enumerable.Range(0, random.Next(most + 1)).Select(_ => create())];
 }

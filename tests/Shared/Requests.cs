@@ -9,10 +9,23 @@ internal static class Requests
     public static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
 
     public static Request Put(string key, string value) =>
-        new() { CmdType = CmdType.Put, Put = new PutRequest { Key = Bytes(key), Value = Bytes(value) } };
+        new()
+        {
+            CmdType = CmdType.Put,
+            Put = new PutRequest { Key = Bytes(key), Value = Bytes(value) },
+        };
 
-    public static Request Delete(string key) => new() { CmdType = CmdType.Delete, Delete = new DeleteRequest { Key = Bytes(key) } };
+    public static Request Delete(string key) =>
+        new()
+        {
+            CmdType = CmdType.Delete,
+            Delete = new DeleteRequest { Key = Bytes(key) },
+        };
 
     public static Request DeleteRange(string start, string end) =>
-        new() { CmdType = CmdType.DeleteRange, DeleteRange = new DeleteRangeRequest { StartKey = Bytes(start), EndKey = Bytes(end) } };
+        new()
+        {
+            CmdType = CmdType.DeleteRange,
+            DeleteRange = new DeleteRangeRequest { StartKey = Bytes(start), EndKey = Bytes(end) },
+        };
 }

@@ -10,25 +10,33 @@ internal sealed class Stranger : IDisposable
     /// <summary>A message with arbitrary bytes, serializer id and manifest.</summary>
     public sealed record Spoken(int SerializerId, string Manifest, byte[] Bytes);
 
-    public ActorSystem System { get; } = ActorSystem.Create("stranger", ConfigurationFactory.ParseString($$"""
-        akka {
-          loglevel = OFF
-          stdout-loglevel = OFF
-          log-serializer-override-on-start = off
-          actor {
-            provider = remote
-            serializers.spoken = "{{typeof(SpokenSerializer).AssemblyQualifiedName}}"
-            serialization-bindings { "{{typeof(Spoken).AssemblyQualifiedName}}" = spoken }
-          }
-          remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0, maximum-frame-size = 16 MiB }
-        }
-        """));
+    public ActorSystem System { get; } =
+        ActorSystem.Create(
+            "stranger",
+            ConfigurationFactory.ParseString(
+                $$"""
+                akka {
+                  loglevel = OFF
+                  stdout-loglevel = OFF
+                  log-serializer-override-on-start = off
+                  actor {
+                    provider = remote
+                    serializers.spoken = "{{typeof(SpokenSerializer).AssemblyQualifiedName}}"
+                    serialization-bindings { "{{typeof(Spoken).AssemblyQualifiedName}}" = spoken }
+                  }
+                  remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0, maximum-frame-size = 16 MiB }
+                }
+                """
+            )
+        );
 
     /// <summary>Sends a message to an actor of the node.</summary>
     /// <param name="node">The node's address, as host:port.</param>
     /// <param name="path">The path of the actor, such as /user/tikv.</param>
     public void Say(string node, string path, object message) =>
-        ((ExtendedActorSystem)System).Provider.ResolveActorRef($"akka.tcp://tikv@{node}{path}").Tell(message, ActorRefs.NoSender);
+        ((ExtendedActorSystem)System)
+            .Provider.ResolveActorRef($"akka.tcp://tikv@{node}{path}")
+            .Tell(message, ActorRefs.NoSender);
 
     /// <summary>Sends a message like <see cref="Say"/>, but by actor selection.</summary>
     public void Select(string node, string path, object message) =>

@@ -29,12 +29,15 @@ internal sealed class TestRegion
     public ulong? HighestReadTs { get; set; } = 0;
 
     /// <summary>Changes the leader. The new one knows of earlier writes only that they are no newer than a timestamp.</summary>
-    public void ChangeLeader(ulong issuedTs) => _known = new KnownWrites(_proposed = new ProposedWrites(Places), issuedTs);
+    public void ChangeLeader(ulong issuedTs) =>
+        _known = new KnownWrites(_proposed = new ProposedWrites(Places), issuedTs);
 
     /// <summary>Limits the next commands to the range of a region.</summary>
-    public void SetRange(Region region) => _region = new Region(_region) { StartKey = region.StartKey, EndKey = region.EndKey };
+    public void SetRange(Region region) =>
+        _region = new Region(_region) { StartKey = region.StartKey, EndKey = region.EndKey };
 
-    public MvccReader Read(KnownLocks? locks = null) => new(new DataStateSnapshot(State)) { KnownWrites = _known, KnownLocks = locks };
+    public MvccReader Read(KnownLocks? locks = null) =>
+        new(new DataStateSnapshot(State)) { KnownWrites = _known, KnownLocks = locks };
 
     /// <summary>Scans the whole region. The scan skips ranges in which earlier scans have found no values.</summary>
     public SnapshotScanner Scan(ReadView view) =>
@@ -42,7 +45,10 @@ internal sealed class TestRegion
 
     /// <param name="maxSteps">The number of steps after which the store crashes.</param>
     /// <returns>The last decision (a response, or that the request waits for a lock), or the reason why the request was refused.</returns>
-    public (TxnDecision? Decision, int Steps, string? Refusal) Execute(IRegionRequest message, int maxSteps = int.MaxValue)
+    public (TxnDecision? Decision, int Steps, string? Refusal) Execute(
+        IRegionRequest message,
+        int maxSteps = int.MaxValue
+    )
     {
         var (command, refusal) = TxnCommands.Create(message, (key, bytes) => RequestLimits.CheckEntry(key.Span, bytes));
         if (command is null)
@@ -86,12 +92,13 @@ internal sealed class TestRegion
         return decision is TxnDecision.CommitAboveReads decided ? decided.ChooseCommitTs(HighestReadTs) : decision;
     }
 
-    private static TxnWrites? WritesOf(TxnDecision decision) => decision switch
-    {
-        TxnDecision.Answer answer => answer.Writes,
-        TxnDecision.Next next => next.Writes,
-        _ => null,
-    };
+    private static TxnWrites? WritesOf(TxnDecision decision) =>
+        decision switch
+        {
+            TxnDecision.Answer answer => answer.Writes,
+            TxnDecision.Next next => next.Writes,
+            _ => null,
+        };
 
     private void Apply(TxnCommand command, TxnWrites? writes)
     {
@@ -111,8 +118,12 @@ internal sealed class TestRegion
                 _cleared.Written(key.Span, ++_applied);
             }
 
-            State = State.With(family, mutation.CmdType == CmdType.Put
-                ? State[family].With(key, mutation.Put!.Value.ToByteArray()) : State[family].Without(key));
+            State = State.With(
+                family,
+                mutation.CmdType == CmdType.Put
+                    ? State[family].With(key, mutation.Put!.Value.ToByteArray())
+                    : State[family].Without(key)
+            );
         }
 
         _cleared.NoteLocks(State.Lock.All.Length, ++_applied);

@@ -16,7 +16,11 @@ internal sealed class VirtualTime : TimeProvider
     /// <summary>The number of timers that were created but not disposed of, including those that have fired.</summary>
     public int LiveTimers
     {
-        get { lock (_lock) return _timers.Count; }
+        get
+        {
+            lock (_lock)
+                return _timers.Count;
+        }
     }
 
     public override long TimestampFrequency => TimeSpan.TicksPerSecond;
@@ -57,29 +61,32 @@ internal sealed class VirtualTime : TimeProvider
     }
 
     /// <summary>Runs a call on this thread until it ends. Advances the clock whenever the call waits.</summary>
-    public T Run<T>(Func<Task<T>> start) => OnThisThread(() =>
-    {
-        var task = start();
-        while (!task.IsCompleted)
-            Assert.True(TryFireNext(), "the call hangs: it waits, but no timer is running");
-        return task.GetAwaiter().GetResult();
-    });
+    public T Run<T>(Func<Task<T>> start) =>
+        OnThisThread(() =>
+        {
+            var task = start();
+            while (!task.IsCompleted)
+                Assert.True(TryFireNext(), "the call hangs: it waits, but no timer is running");
+            return task.GetAwaiter().GetResult();
+        });
 
     /// <summary>Advances the clock by a time span, and fires the timers that are due within it on this thread.</summary>
-    public void RunFor(TimeSpan time) => OnThisThread(() =>
-    {
-        var end = _now + time.Ticks;
-        while (NextDue() <= end)
-            TryFireNext();
-        return _now = end;
-    });
+    public void RunFor(TimeSpan time) =>
+        OnThisThread(() =>
+        {
+            var end = _now + time.Ticks;
+            while (NextDue() <= end)
+                TryFireNext();
+            return _now = end;
+        });
 
     /// <inheritdoc cref="Run{T}"/>
-    public void Run(Func<Task> start) => Run(async () =>
-    {
-        await start().ConfigureAwait(false);
-        return true;
-    });
+    public void Run(Func<Task> start) =>
+        Run(async () =>
+        {
+            await start().ConfigureAwait(false);
+            return true;
+        });
 
     /// <summary>Advances the clock without firing any timer, as if the process had been paused.</summary>
     public void Pass(TimeSpan time) => _now += time.Ticks;

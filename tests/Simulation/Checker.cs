@@ -67,9 +67,12 @@ internal sealed class Checker
                 continue;
             var known = _entries[(entry.Index, entry.Term)];
             World.Check(
-                known.Hash == facts.Item2 && (known.PreviousTerm == facts.Item1 || facts.Item1 == 0 || known.PreviousTerm == 0),
-                () => $"log matching: peer {node.Id} has another entry {entry.Index} of term {entry.Term}, "
-                    + $"or another one before it ({facts} and {known})");
+                known.Hash == facts.Item2
+                    && (known.PreviousTerm == facts.Item1 || facts.Item1 == 0 || known.PreviousTerm == 0),
+                () =>
+                    $"log matching: peer {node.Id} has another entry {entry.Index} of term {entry.Term}, "
+                    + $"or another one before it ({facts} and {known})"
+            );
         }
     }
 
@@ -79,44 +82,50 @@ internal sealed class Checker
         if (message.MsgType is MessageType.MsgRequestPreVote or MessageType.MsgRequestPreVoteResponse)
             return;
         var disk = node.Disk;
-        World.Check(
-            message.Term <= disk.HardState.Term,
-            () => $"durability: peer {node.Id} sends {message.MsgType} of term {message.Term}, "
-                + $"and its disk knows term {disk.HardState.Term}");
+        World.Check(message.Term <= disk.HardState.Term, () =>
+            $"durability: peer {node.Id} sends {message.MsgType} of term {message.Term}, "
+            + $"and its disk knows term {disk.HardState.Term}"
+        );
         if (message.Reject)
             return;
         World.Check(
             message.MsgType != MessageType.MsgAppendResponse || (disk.TermAt(message.Index) ?? 0) <= message.Term,
-            () => $"durability: peer {node.Id} acknowledges {message.Index} in term {message.Term}, "
-                + $"and its disk has an entry of term {disk.TermAt(message.Index)} there");
+            () =>
+                $"durability: peer {node.Id} acknowledges {message.Index} in term {message.Term}, "
+                + $"and its disk has an entry of term {disk.TermAt(message.Index)} there"
+        );
         if (message.Term != disk.HardState.Term)
             return;
-        var vote = message.MsgType == MessageType.MsgRequestVote
-            ? node.Id : message.MsgType == MessageType.MsgRequestVoteResponse ? message.To : 0;
-        World.Check(
-            vote == 0 || disk.HardState.Vote == vote,
-            () =>
-                $"durability: peer {node.Id} votes for {vote} in term {message.Term}, and its disk knows a vote for {disk.HardState.Vote}");
-        World.Check(
-            message.MsgType != MessageType.MsgAppendResponse || message.Index <= disk.LastIndex,
-            () => $"durability: peer {node.Id} acknowledges {message.Index}, and its disk ends at {disk.LastIndex}");
+        var vote =
+            message.MsgType == MessageType.MsgRequestVote ? node.Id
+            : message.MsgType == MessageType.MsgRequestVoteResponse ? message.To
+            : 0;
+        World.Check(vote == 0 || disk.HardState.Vote == vote, () =>
+            $"durability: peer {node.Id} votes for {vote} in term {message.Term}, and its disk knows a vote for {disk.HardState.Vote}"
+        );
+        World.Check(message.MsgType != MessageType.MsgAppendResponse || message.Index <= disk.LastIndex, () =>
+            $"durability: peer {node.Id} acknowledges {message.Index}, and its disk ends at {disk.LastIndex}"
+        );
     }
 
     public void ObserveApplied(SimNode node, StateMachine state)
     {
-        World.Check(
-            state.Applied <= LastCommitted, () => $"peer {node.Id} applied {state.Applied}, which nobody has committed ({LastCommitted})");
+        World.Check(state.Applied <= LastCommitted, () =>
+            $"peer {node.Id} applied {state.Applied}, which nobody has committed ({LastCommitted})"
+        );
         var known = At(state.Applied);
-        World.Check(
-            node.Disk.Holds(state.Applied, state.AppliedTerm),
-            () => $"durability: peer {node.Id} applied entry {state.Applied} of term {state.AppliedTerm}, "
-                + $"which its own journal does not hold");
+        World.Check(node.Disk.Holds(state.Applied, state.AppliedTerm), () =>
+            $"durability: peer {node.Id} applied entry {state.Applied} of term {state.AppliedTerm}, "
+            + $"which its own journal does not hold"
+        );
         if (known.State is { } first)
         {
             World.Check(
-                first.Hash == state.Hash && first.Registers.AsSpan().SequenceEqual(state.Registers)
+                first.Hash == state.Hash
+                    && first.Registers.AsSpan().SequenceEqual(state.Registers)
                     && first.ConfState.Equals(state.ConfState),
-                () => $"state machine safety: peer {node.Id} differs from another peer at applied index {state.Applied}");
+                () => $"state machine safety: peer {node.Id} differs from another peer at applied index {state.Applied}"
+            );
             return;
         }
         known.State = state;
@@ -125,15 +134,18 @@ internal sealed class Checker
     /// <summary>Records that a peer has applied a command. The command must not have been reported as failed.</summary>
     public void ObserveEffect(Command command)
     {
-        World.Check(
-            !_failed.Contains(command.OperationId), () => $"operation {command.OperationId} was reported as failed and takes effect");
+        World.Check(!_failed.Contains(command.OperationId), () =>
+            $"operation {command.OperationId} was reported as failed and takes effect"
+        );
         _applied.Add(command.OperationId);
     }
 
     /// <summary>Records that a client was told that its write has failed and will never take effect.</summary>
     public void ObserveFailure(long operationId)
     {
-        World.Check(!_applied.Contains(operationId), () => $"operation {operationId} is reported as failed but has taken effect");
+        World.Check(!_applied.Contains(operationId), () =>
+            $"operation {operationId} is reported as failed but has taken effect"
+        );
         _failed.Add(operationId);
     }
 
@@ -145,14 +157,16 @@ internal sealed class Checker
     public void ObserveCompletion(Operation operation, ulong floor, ulong position, long value)
     {
         var isRead = operation.Kind == OperationKind.Read;
-        World.Check(
-            isRead ? position >= floor : position > floor,
-            () => $"linearizability: {operation} took effect at {position}, but an operation that was completed before it began "
-                + $"shows {floor}");
+        World.Check(isRead ? position >= floor : position > floor, () =>
+            $"linearizability: {operation} took effect at {position}, but an operation that was completed before it began "
+            + $"shows {floor}"
+        );
         if (isRead)
         {
             var expected = position == _bootstrapIndex ? 0 : At(position).State!.Registers[operation.Register];
-            World.Check(value == expected, () => $"linearizability: {operation} returned {value} at {position} instead of {expected}");
+            World.Check(value == expected, () =>
+                $"linearizability: {operation} returned {value} at {position} instead of {expected}"
+            );
         }
         CompletedPosition = Math.Max(CompletedPosition, position);
     }
@@ -161,10 +175,10 @@ internal sealed class Checker
     public void ObserveLeaseRead(SimNode reader, IEnumerable<SimNode> all)
     {
         var rival = all.FirstOrDefault(n => n.Raft is { IsLeader: true } raft && raft.Term > reader.Raft!.Term);
-        World.Check(
-            rival is null,
-            () => $"lease: peer {reader.Id} serves a read by its lease of term {reader.Raft!.Term} while peer {rival!.Id} leads "
-                + $"term {rival.Raft!.Term}");
+        World.Check(rival is null, () =>
+            $"lease: peer {reader.Id} serves a read by its lease of term {reader.Raft!.Term} while peer {rival!.Id} leads "
+            + $"term {rival.Raft!.Term}"
+        );
     }
 
     private Committed At(ulong index) => _log[(int)(index - _bootstrapIndex) - 1];
@@ -173,9 +187,9 @@ internal sealed class Checker
     {
         if (!_leaderOfTerm.TryAdd(raft.Term, node.Id))
         {
-            World.Check(
-                _leaderOfTerm[raft.Term] == node.Id,
-                () => $"election safety: peers {_leaderOfTerm[raft.Term]} and {node.Id} both lead term {raft.Term}");
+            World.Check(_leaderOfTerm[raft.Term] == node.Id, () =>
+                $"election safety: peers {_leaderOfTerm[raft.Term]} and {node.Id} both lead term {raft.Term}"
+            );
             return;
         }
         _world.Coverage.Count("elections won");
@@ -184,10 +198,10 @@ internal sealed class Checker
         var first = Math.Max(raft.TruncatedIndex, _bootstrapIndex) + 1;
         for (var index = first; index <= LastCommitted && At(index).ByLeaderOf < raft.Term; index++)
         {
-            World.Check(
-                raft.TermAt(index) == At(index).Term,
-                () => $"leader completeness: entry {index} of peer {node.Id}, leader of term {raft.Term}, has term {raft.TermAt(index)}; "
-                    + $"committed is {At(index).Term}");
+            World.Check(raft.TermAt(index) == At(index).Term, () =>
+                $"leader completeness: entry {index} of peer {node.Id}, leader of term {raft.Term}, has term {raft.TermAt(index)}; "
+                + $"committed is {At(index).Term}"
+            );
         }
     }
 
@@ -198,14 +212,14 @@ internal sealed class Checker
             return;
         if (index <= LastCommitted)
         {
-            World.Check(
-                At(index).Term == term,
-                () =>
-                    $"committed entries: peer {node.Id} has committed entry {index} with term {term}, another peer with {At(index).Term}");
+            World.Check(At(index).Term == term, () =>
+                $"committed entries: peer {node.Id} has committed entry {index} with term {term}, another peer with {At(index).Term}"
+            );
             return;
         }
-        World.Check(
-            index == LastCommitted + 1, () => $"peer {node.Id} commits {index} after {LastCommitted}: who committed what is between?");
+        World.Check(index == LastCommitted + 1, () =>
+            $"peer {node.Id} commits {index} after {LastCommitted}: who committed what is between?"
+        );
         World.Check(raft.IsLeader, () => $"peer {node.Id} commits {index} first, but leads nobody");
         // A leader commits a range of entries at once. It is enough that the last one is durable on a majority.
         var last = raft.CommittedIndex;
@@ -223,9 +237,9 @@ internal sealed class Checker
             if (voters.Count == 0)
                 continue;
             var holders = voters.Count(v => all.Any(n => n.Id == v && n.Disk.Holds(index, term)));
-            World.Check(
-                holders > voters.Count / 2,
-                () => $"durability: entry {index} of term {term} is committed, but durable on only {holders} of voters {voters}");
+            World.Check(holders > voters.Count / 2, () =>
+                $"durability: entry {index} of term {term} is committed, but durable on only {holders} of voters {voters}"
+            );
         }
     }
 }

@@ -17,7 +17,14 @@ internal readonly record struct Answer(AnswerKind Kind, ulong Position, long Val
     public ulong LeaderHint { get; init; }
 }
 
-internal sealed record Operation(long Id, OperationKind Kind, int Register, long Expected, long Value, ReadMode ReadMode)
+internal sealed record Operation(
+    long Id,
+    OperationKind Kind,
+    int Register,
+    long Expected,
+    long Value,
+    ReadMode ReadMode
+)
 {
     /// <summary>Receives the answer. The first argument is the delay before the answer leaves the node.</summary>
     public required Action<TimeSpan, Answer> Answer { get; init; }
@@ -45,28 +52,39 @@ internal sealed class Client(Cluster cluster)
     {
         if (cluster.ClientsAreDone)
             return;
-        var node = cluster.Node(_target) is { IsUp: true } known && !_world.Chance(0.05) ? known : _world.Pick(cluster.Nodes);
+        var node =
+            cluster.Node(_target) is { IsUp: true } known && !_world.Chance(0.05) ? known : _world.Pick(cluster.Nodes);
         _target = node.Id;
         var operation = Draw(cluster.Checker.CompletedPosition);
         _current = operation.Id;
         if (_world.IsTracing)
             _world.Trace($"client asks {node.Id}: {operation}");
         _world.After(cluster.Network.Latency(), () => node.Handle(operation));
-        _world.After(_world.Between(cluster.Settings.ElectionTimeout, cluster.Settings.ElectionTimeout * 3), () => GiveUp(operation.Id));
+        _world.After(_world.Between(cluster.Settings.ElectionTimeout, cluster.Settings.ElectionTimeout * 3), () =>
+            GiveUp(operation.Id)
+        );
     }
 
     private Operation Draw(ulong floor)
     {
         var profile = cluster.Profile;
-        var kind = _world.Chance(profile.ReadShare) ? OperationKind.Read
-            : _world.Chance(0.3) ? OperationKind.CompareAndSwap : OperationKind.Write;
+        var kind =
+            _world.Chance(profile.ReadShare) ? OperationKind.Read
+            : _world.Chance(0.3) ? OperationKind.CompareAndSwap
+            : OperationKind.Write;
         var id = cluster.NextOperationId();
         Operation? operation = null;
         operation = new Operation(
-            id, kind, _world.Random.Next(StateMachine.RegisterCount), cluster.RecentValue(), id,
-            _world.Chance(profile.LeaseReadShare) ? ReadMode.Lease : ReadMode.Quorum)
+            id,
+            kind,
+            _world.Random.Next(StateMachine.RegisterCount),
+            cluster.RecentValue(),
+            id,
+            _world.Chance(profile.LeaseReadShare) ? ReadMode.Lease : ReadMode.Quorum
+        )
         {
-            Answer = (departsIn, answer) => _world.After(departsIn + cluster.Network.Latency(), () => Receive(operation!, floor, answer)),
+            Answer = (departsIn, answer) =>
+                _world.After(departsIn + cluster.Network.Latency(), () => Receive(operation!, floor, answer)),
         };
         return operation;
     }

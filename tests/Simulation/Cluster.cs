@@ -7,7 +7,8 @@ namespace TiKvActors.Simulation;
 internal sealed class Cluster
 {
     /// <summary>The log position that every group starts with (TiKV's RAFT_INIT_LOG_INDEX and RAFT_INIT_LOG_TERM).</summary>
-    private const ulong BootstrapIndex = 5, BootstrapTerm = 5;
+    private const ulong BootstrapIndex = 5,
+        BootstrapTerm = 5;
 
     private readonly SortedDictionary<ulong, SimNode> _nodes = [];
     private readonly List<SimNode> _nodeList = [];
@@ -21,9 +22,17 @@ internal sealed class Cluster
         ThinkTime = world.Pick([0.2, 1, 4]);
         Network = new Network(world, profile, Settings.ElectionTimeout);
         Checker = new Checker(world, BootstrapIndex);
-        var voters = Enumerable.Range(1, world.Random.Next(profile.MinNodes, profile.MaxNodes + 1)).Select(i => (ulong)i).ToArray();
+        var voters = Enumerable
+            .Range(1, world.Random.Next(profile.MinNodes, profile.MaxNodes + 1))
+            .Select(i => (ulong)i)
+            .ToArray();
         var initial = new StateMachine(
-            BootstrapIndex, BootstrapTerm, 0, new long[StateMachine.RegisterCount], new ConfState { Voters = { voters } });
+            BootstrapIndex,
+            BootstrapTerm,
+            0,
+            new long[StateMachine.RegisterCount],
+            new ConfState { Voters = { voters } }
+        );
         foreach (var id in voters)
             Add(new SimNode(this, id, new Disk(initial))).Start();
         _lastPeerId = voters[^1];
@@ -38,6 +47,7 @@ internal sealed class Cluster
     public Network Network { get; }
     public Checker Checker { get; }
     public IReadOnlyList<Client> Clients { get; }
+
     /// <summary>The longest pause between two operations of a client, in election timeouts.</summary>
     public double ThinkTime { get; }
 

@@ -26,10 +26,12 @@ internal readonly record struct Command(long OperationId, OperationKind Kind, in
         return UnsafeByteOperations.UnsafeWrap(bytes);
     }
 
-    public static Command Decode(ReadOnlySpan<byte> bytes) => new(
-        BinaryPrimitives.ReadInt64LittleEndian(bytes),
-        (OperationKind)bytes[8],
-        BinaryPrimitives.ReadInt32LittleEndian(bytes[9..]),
-        BinaryPrimitives.ReadInt64LittleEndian(bytes[13..]),
-        BinaryPrimitives.ReadInt64LittleEndian(bytes[21..]));
+    public static Command Decode(ReadOnlySpan<byte> bytes) =>
+        new(
+            BinaryPrimitives.ReadInt64LittleEndian(bytes),
+            (OperationKind)bytes[8],
+            BinaryPrimitives.ReadInt32LittleEndian(bytes[9..]),
+            BinaryPrimitives.ReadInt64LittleEndian(bytes[13..]),
+            BinaryPrimitives.ReadInt64LittleEndian(bytes[21..])
+        );
 }

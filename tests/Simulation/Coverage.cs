@@ -18,5 +18,8 @@ internal sealed class Coverage
     }
 
     public override string ToString() =>
-        string.Join('\n', _counts.OrderBy(c => c.Key, StringComparer.Ordinal).Select(c => $"  {c.Key,-44} {c.Value,12:N0}"));
+        string.Join(
+            '\n',
+            _counts.OrderBy(c => c.Key, StringComparer.Ordinal).Select(c => $"  {c.Key, -44} {c.Value, 12:N0}")
+        );
 }

@@ -63,9 +63,9 @@ internal sealed class Disk
         if (ready.Entries.Count == 0)
             return;
         var first = ready.Entries[0].Index;
-        World.Check(
-            first > TruncatedIndex && first <= LastIndex + 1,
-            () => $"write of entries from {first} on leaves a hole: journal holds ({TruncatedIndex}, {LastIndex}]");
+        World.Check(first > TruncatedIndex && first <= LastIndex + 1, () =>
+            $"write of entries from {first} on leaves a hole: journal holds ({TruncatedIndex}, {LastIndex}]"
+        );
         _entries.RemoveRange((int)(first - TruncatedIndex) - 1, (int)(LastIndex + 1 - first));
         _entries.AddRange(ready.Entries);
         Written?.Invoke(ready.Entries);
@@ -89,7 +89,9 @@ internal sealed class Disk
         if (_writeInFlight is not null)
         {
             var survives = world.Chance(0.5);
-            world.Coverage.Count(survives ? "disk: unacknowledged write survived a crash" : "disk: write in flight lost in a crash");
+            world.Coverage.Count(
+                survives ? "disk: unacknowledged write survived a crash" : "disk: write in flight lost in a crash"
+            );
             if (survives)
                 Complete();
             _writeInFlight = null;
@@ -101,16 +103,17 @@ internal sealed class Disk
         SyncData();
     }
 
-    public RaftInitialState Recover() => new()
-    {
-        HardState = HardState,
-        ConfState = State.ConfState,
-        AppliedIndex = State.Applied,
-        TruncatedIndex = TruncatedIndex,
-        TruncatedTerm = TruncatedTerm,
-        Entries = [.. _entries],
-        NeverRan = !HasJournal,
-    };
+    public RaftInitialState Recover() =>
+        new()
+        {
+            HardState = HardState,
+            ConfState = State.ConfState,
+            AppliedIndex = State.Applied,
+            TruncatedIndex = TruncatedIndex,
+            TruncatedTerm = TruncatedTerm,
+            Entries = [.. _entries],
+            NeverRan = !HasJournal,
+        };
 
     private void Install(Snapshot snapshot)
     {

@@ -106,7 +106,8 @@ internal sealed class Nemesis
                 if (config.VotersOutgoing.Count > 0 && _world.Chance(0.2))
                     Propose(leader, new ConfChangeV2());
                 // A leader may not have applied the change that added a peer yet. Such a peer is new, not removed.
-                bool IsRemoved(SimNode n) => !IsIn(config, n.Id) && leader.Raft.AppliedIndex > _cluster.MemberSince.GetValueOrDefault(n.Id);
+                bool IsRemoved(SimNode n) =>
+                    !IsIn(config, n.Id) && leader.Raft.AppliedIndex > _cluster.MemberSince.GetValueOrDefault(n.Id);
                 foreach (var node in _cluster.Nodes.Where(n => n != leader && !n.IsDestroyed && IsRemoved(n)).ToList())
                     if (_world.Chance(0.3))
                         node.Destroy();
@@ -116,8 +117,10 @@ internal sealed class Nemesis
     }
 
     private static bool IsIn(ConfState config, ulong id) =>
-        config.Voters.Contains(id) || config.VotersOutgoing.Contains(id) || config.Learners.Contains(id)
-            || config.LearnersNext.Contains(id);
+        config.Voters.Contains(id)
+        || config.VotersOutgoing.Contains(id)
+        || config.Learners.Contains(id)
+        || config.LearnersNext.Contains(id);
 
     private void Count(string fault)
     {
@@ -176,16 +179,16 @@ internal sealed class Nemesis
         Watch();
 
         void Watch() => _world.After(_timeout / 100, () =>
-        {
-            if (IsDone || _world.Now > until)
-                return;
-            if (_cluster.Leader is { } leader && leader.Raft!.Term > doomed)
             {
-                doomed = leader.Raft.Term;
-                Doom(leader);
-            }
-            Watch();
-        });
+                if (IsDone || _world.Now > until)
+                    return;
+                if (_cluster.Leader is { } leader && leader.Raft!.Term > doomed)
+                {
+                    doomed = leader.Raft.Term;
+                    Doom(leader);
+                }
+                Watch();
+            });
     }
 
     private void Doom(SimNode leader)
@@ -270,7 +273,10 @@ internal sealed class Nemesis
             return;
         Count("attack on the lease");
         var config = leader.Raft!.ConfState;
-        var others = _cluster.LiveNodes.Where(n => n != leader && config.Voters.Contains(n.Id)).OrderBy(_ => _world.Random.Next()).ToList();
+        var others = _cluster
+            .LiveNodes.Where(n => n != leader && config.Voters.Contains(n.Id))
+            .OrderBy(_ => _world.Random.Next())
+            .ToList();
         var faithful = others.Take(config.Voters.Count / 2).ToList();
         foreach (var unheard in others.Except(faithful))
             CutBoth(leader, unheard);
@@ -357,10 +363,17 @@ internal sealed class Nemesis
             Propose(leader, new ConfChangeV2());
             return;
         }
-        var changes = Enumerable.Range(0, _world.Chance(0.6) ? 1 : _world.Random.Next(2, 5)).Select(_ => DrawChange(leader, config))
-            .DistinctBy(c => c.NodeId).ToList();
-        var transition = _world.Pick(
-            [ConfChangeTransition.Auto, ConfChangeTransition.Auto, ConfChangeTransition.Implicit, ConfChangeTransition.Explicit]);
+        var changes = Enumerable
+            .Range(0, _world.Chance(0.6) ? 1 : _world.Random.Next(2, 5))
+            .Select(_ => DrawChange(leader, config))
+            .DistinctBy(c => c.NodeId)
+            .ToList();
+        var transition = _world.Pick([
+            ConfChangeTransition.Auto,
+            ConfChangeTransition.Auto,
+            ConfChangeTransition.Implicit,
+            ConfChangeTransition.Explicit,
+        ]);
         Propose(leader, new ConfChangeV2 { Transition = transition, Changes = { changes } });
     }
 
@@ -373,16 +386,27 @@ internal sealed class Nemesis
         {
             // Promote a learner only when it replicates the log: a peer without data cannot vote yet.
             var learner = _world.Pick([.. leader.Raft!.Followers.Where(f => f.IsLearner)]);
-            return Single(learner.State == ReplicationState.Replicate ? ConfChangeType.AddNode : ConfChangeType.RemoveNode, learner.Id);
+            return Single(
+                learner.State == ReplicationState.Replicate ? ConfChangeType.AddNode : ConfChangeType.RemoveNode,
+                learner.Id
+            );
         }
-        return Single(_world.Chance(0.4) ? ConfChangeType.AddLearnerNode : ConfChangeType.RemoveNode, _world.Pick(config.Voters));
+        return Single(
+            _world.Chance(0.4) ? ConfChangeType.AddLearnerNode : ConfChangeType.RemoveNode,
+            _world.Pick(config.Voters)
+        );
     }
 
     private static ConfChangeSingle Single(ConfChangeType type, ulong id) => new() { ChangeType = type, NodeId = id };
 
-    private void Propose(SimNode leader, ConfChangeV2 change) => leader.Do((raft, _) =>
-    {
-        var result = raft.ProposeConfChange(change);
-        _world.Coverage.Count(result.Accepted ? "conf changes proposed" : $"conf changes refused: {result.Refusal}");
-    });
+    private void Propose(SimNode leader, ConfChangeV2 change) =>
+        leader.Do(
+            (raft, _) =>
+            {
+                var result = raft.ProposeConfChange(change);
+                _world.Coverage.Count(
+                    result.Accepted ? "conf changes proposed" : $"conf changes refused: {result.Refusal}"
+                );
+            }
+        );
 }

@@ -9,18 +9,37 @@ namespace TiKvActors.Simulation;
 /// The same seed means a different run on each level.
 /// </summary>
 internal sealed record SimLevel(
-    string Name, int DefaultSteps, IReadOnlyList<string> Profiles, IReadOnlyList<string> Probes,
-    Func<int, string?, int, TextWriter?, SimResult> Simulate)
+    string Name,
+    int DefaultSteps,
+    IReadOnlyList<string> Profiles,
+    IReadOnlyList<string> Probes,
+    Func<int, string?, int, TextWriter?, SimResult> Simulate
+)
 {
     public static readonly IReadOnlyList<SimLevel> All =
     [
         new("raft", Simulation.DefaultSteps, [.. SimProfile.All.Select(p => p.Name)], RaftProbes.All, Simulation.Run),
-        new("stores", StoreSimulation.DefaultSteps, [.. StoreProfile.All.Select(p => p.Name)], StoreProbes.All, StoreSimulation.Run),
         new(
-            "merges", StoreSimulation.DefaultSteps, [.. StoreProfile.Merges.Select(p => p.Name)], StoreProbes.OfMerges,
-            StoreSimulation.RunWithMerges),
-        new("timestamps", TimestampSimulation.DefaultSteps, TimestampSimulation.Profiles, TimestampSimulation.Probes,
-            TimestampSimulation.Run),
+            "stores",
+            StoreSimulation.DefaultSteps,
+            [.. StoreProfile.All.Select(p => p.Name)],
+            StoreProbes.All,
+            StoreSimulation.Run
+        ),
+        new(
+            "merges",
+            StoreSimulation.DefaultSteps,
+            [.. StoreProfile.Merges.Select(p => p.Name)],
+            StoreProbes.OfMerges,
+            StoreSimulation.RunWithMerges
+        ),
+        new(
+            "timestamps",
+            TimestampSimulation.DefaultSteps,
+            TimestampSimulation.Profiles,
+            TimestampSimulation.Probes,
+            TimestampSimulation.Run
+        ),
         new("etcd", EtcdSimulation.DefaultSteps, EtcdSimulation.Profiles, EtcdSimulation.Probes, EtcdSimulation.Run),
     ];
 

@@ -20,7 +20,8 @@ internal sealed partial class SimNode
     private ulong _lastReadId;
     private RaftRole _tracedRole;
 
-    private TimeSpan DiskLatency => _world.Between(TimeSpan.Zero, _cluster.Settings.ElectionTimeout / 40) * DiskSlowness;
+    private TimeSpan DiskLatency =>
+        _world.Between(TimeSpan.Zero, _cluster.Settings.ElectionTimeout / 40) * DiskSlowness;
 
     private void ResetShell()
     {
@@ -211,7 +212,13 @@ internal sealed partial class SimNode
         foreach (var id in state.Voters.Concat(state.VotersOutgoing).Concat(state.Learners).Concat(state.LearnersNext))
             _cluster.MemberSince[id] = Math.Max(_cluster.MemberSince.GetValueOrDefault(id), entry.Index);
         _world.Coverage.Count(
-            "conf changes applied: " + (wasJoint ? "joint left" : state.VotersOutgoing.Count > 0 ? "joint entered" : "simple"));
+            "conf changes applied: "
+                + (
+                    wasJoint ? "joint left"
+                    : state.VotersOutgoing.Count > 0 ? "joint entered"
+                    : "simple"
+                )
+        );
         if (wasLeader && !Raft.IsLeader)
             _world.Coverage.Count("leaders removed by a conf change");
         if (_world.IsTracing)
@@ -231,7 +238,11 @@ internal sealed partial class SimNode
             if (read.FirstIndex > Disk.TruncatedIndex && (read.For == Id || !_world.Chance(0.05)))
             {
                 var last = Math.Min(read.LastIndex, Disk.LastIndex);
-                for (var index = read.FirstIndex; index <= last && (entries.Count == 0 || bytes < read.MaxBytes); index++)
+                for (
+                    var index = read.FirstIndex;
+                    index <= last && (entries.Count == 0 || bytes < read.MaxBytes);
+                    index++
+                )
                 {
                     entries.Add(Disk.At(index));
                     bytes += Disk.At(index).Data.Length + 48;
@@ -311,9 +322,19 @@ internal sealed partial class SimNode
 
     private void AcceptWrite(Operation operation)
     {
-        var command = new Command(operation.Id, operation.Kind, operation.Register, operation.Expected, operation.Value);
+        var command = new Command(
+            operation.Id,
+            operation.Kind,
+            operation.Register,
+            operation.Expected,
+            operation.Value
+        );
         var staleTerm = _world.Chance(0.01) ? Raft!.Term + 1 : 0;
-        var result = Raft!.Propose(command.Encode(_world.Random.Next(80)), staleTerm, announceCommit: _world.Random.Next(2) == 0);
+        var result = Raft!.Propose(
+            command.Encode(_world.Random.Next(80)),
+            staleTerm,
+            announceCommit: _world.Random.Next(2) == 0
+        );
         if (!result.Accepted)
         {
             Refuse(operation, result.Refusal);

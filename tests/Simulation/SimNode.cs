@@ -77,10 +77,20 @@ internal sealed partial class SimNode
         _held.Clear();
         ResetShell();
         Raft = new RaftNode(
-            _cluster.Settings with { Id = Id, Name = $"peer {Id}" }, Disk.Recover(), new Random(_world.Random.Next()), LocalNow);
+            _cluster.Settings with
+            {
+                Id = Id,
+                Name = $"peer {Id}",
+            },
+            Disk.Recover(),
+            new Random(_world.Random.Next()),
+            LocalNow
+        );
         ObservedCommit = Disk.State.Applied;
         if (_world.IsTracing)
-            _world.Trace($"{Id} starts: term {Raft.Term} log ({Raft.TruncatedIndex}, {Raft.LastIndex}] applied {Raft.AppliedIndex}");
+            _world.Trace(
+                $"{Id} starts: term {Raft.Term} log ({Raft.TruncatedIndex}, {Raft.LastIndex}] applied {Raft.AppliedIndex}"
+            );
         ScheduleTick();
     }
 
@@ -116,7 +126,9 @@ internal sealed partial class SimNode
         if (_state != NodeState.Running)
             return;
         if (_world.IsTracing)
-            _world.Trace($"{Id} pauses for {length.TotalMilliseconds:F0} ms{(midStep ? " in the middle of a step" : "")}");
+            _world.Trace(
+                $"{Id} pauses for {length.TotalMilliseconds:F0} ms{(midStep ? " in the middle of a step" : "")}"
+            );
         _state = midStep ? NodeState.Stalling : NodeState.Paused;
         if (midStep)
             _outputsHeldUntil = _world.Now + length;
@@ -185,9 +197,12 @@ internal sealed partial class SimNode
         var first = raft.FirstDeferredIndex;
         _deferred = (first, first == _deferred.First ? _deferred.Ticks + 1 : 1);
         World.Check(
-            first == 0 || (raft.CommittedIndex == raft.LastIndex && _deferred.Ticks < _cluster.Settings.QuietHeartbeatTicks),
-            () => $"peer {raft.Id} defers entry {first} after {_deferred.Ticks} ticks; "
-                + $"{raft.CommittedIndex} of {raft.LastIndex} entries are committed");
+            first == 0
+                || (raft.CommittedIndex == raft.LastIndex && _deferred.Ticks < _cluster.Settings.QuietHeartbeatTicks),
+            () =>
+                $"peer {raft.Id} defers entry {first} after {_deferred.Ticks} ticks; "
+                + $"{raft.CommittedIndex} of {raft.LastIndex} entries are committed"
+        );
     }
 
     /// <summary>

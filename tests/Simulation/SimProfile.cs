@@ -45,12 +45,39 @@ internal sealed record SimProfile
             TransferWeight = 3,
             MembershipWeight = 1,
             ReadShare = 0.7,
-            LeaseReadShare = 0.9
+            LeaseReadShare = 0.9,
         },
-        new() { Name = "membership", MinNodes = 1, MembershipWeight = 10, FaultInterval = 0.8 },
-        new() { Name = "snapshots", Compaction = 3, Drop = 0.05, MembershipWeight = 4 },
-        new() { Name = "elections", MaxNodes = 5, SmallMessages = true, ChurnWeight = 20, MembershipWeight = 1, ReadShare = 0.2 },
-        new() { Name = "lossy", Drop = 0.15, Duplicate = 0.1, Straggle = 0.08, FaultInterval = 0.8 },
+        new()
+        {
+            Name = "membership",
+            MinNodes = 1,
+            MembershipWeight = 10,
+            FaultInterval = 0.8,
+        },
+        new()
+        {
+            Name = "snapshots",
+            Compaction = 3,
+            Drop = 0.05,
+            MembershipWeight = 4,
+        },
+        new()
+        {
+            Name = "elections",
+            MaxNodes = 5,
+            SmallMessages = true,
+            ChurnWeight = 20,
+            MembershipWeight = 1,
+            ReadShare = 0.2,
+        },
+        new()
+        {
+            Name = "lossy",
+            Drop = 0.15,
+            Duplicate = 0.1,
+            Straggle = 0.08,
+            FaultInterval = 0.8,
+        },
     ];
 
     /// <summary>

@@ -25,7 +25,8 @@ internal sealed record SimResult(int Seed, string Profile, long Steps, int Fault
 /// <summary>Runs one seed: first a phase with faults, then a phase without, in which the group must recover.</summary>
 internal sealed class Simulation
 {
-    public const int MinSteps = 2_000, MinFaults = 5;
+    public const int MinSteps = 2_000,
+        MinFaults = 5;
 
     /// <summary>The default length of the phase with faults, in steps.</summary>
     public const int DefaultSteps = 15_000;
@@ -54,7 +55,13 @@ internal sealed class Simulation
             simulation.Recover();
         });
         return new SimResult(
-            seed, simulation._profile.Name, simulation._world.Steps, simulation._nemesis.Faults, simulation._world.Coverage, failure);
+            seed,
+            simulation._profile.Name,
+            simulation._world.Steps,
+            simulation._nemesis.Faults,
+            simulation._world.Coverage,
+            failure
+        );
     }
 
     private void MakeTrouble()
@@ -69,7 +76,8 @@ internal sealed class Simulation
         _nemesis.HealEverything();
         var completedBefore = _cluster.Clients.Select(c => c.Completed).ToList();
         RunUntil("every client completes an operation", () =>
-            _cluster.Clients.Zip(completedBefore).All(c => c.First.Completed > c.Second));
+            _cluster.Clients.Zip(completedBefore).All(c => c.First.Completed > c.Second)
+        );
         _cluster.ClientsAreDone = true;
         RunUntil("all members have applied the same", AllMembersAgree);
     }
@@ -81,10 +89,15 @@ internal sealed class Simulation
         var raft = leader.Raft!;
         var config = raft.ConfState;
         return raft.AppliedIndex == raft.LastIndex
-            && config.Voters.Concat(config.VotersOutgoing).Concat(config.Learners).Concat(config.LearnersNext).All(id =>
-                _cluster.Node(id) is { IsUp: true } node
-                && node.Disk.State.Applied == raft.AppliedIndex
-                && node.Disk.State.Hash == leader.Disk.State.Hash);
+            && config
+                .Voters.Concat(config.VotersOutgoing)
+                .Concat(config.Learners)
+                .Concat(config.LearnersNext)
+                .All(id =>
+                    _cluster.Node(id) is { IsUp: true } node
+                    && node.Disk.State.Applied == raft.AppliedIndex
+                    && node.Disk.State.Hash == leader.Disk.State.Hash
+                );
     }
 
     private void RunUntil(string goal, Func<bool> isReached)
@@ -92,14 +105,20 @@ internal sealed class Simulation
         var deadline = _world.Now + _cluster.Settings.ElectionTimeout * 200;
         while (!isReached())
         {
-            World.Check(
-                _world.Now < deadline && _world.Step(),
-                () => $"liveness: after peace was made, not within 200 election timeouts: {goal} ({Describe()})");
+            World.Check(_world.Now < deadline && _world.Step(), () =>
+                $"liveness: after peace was made, not within 200 election timeouts: {goal} ({Describe()})"
+            );
         }
     }
 
-    private string Describe() => string.Join("; ", _cluster.Nodes.Select(n => n.Raft is { } raft
-        ? $"{n.Id}: {raft.Role} term {raft.Term} committed {raft.CommittedIndex} applied {raft.AppliedIndex} "
-            + $"last {raft.LastIndex} {raft.ConfState}"
-        : $"{n.Id}: {(n.IsDestroyed ? "destroyed" : "down")}"));
+    private string Describe() =>
+        string.Join(
+            "; ",
+            _cluster.Nodes.Select(n =>
+                n.Raft is { } raft
+                    ? $"{n.Id}: {raft.Role} term {raft.Term} committed {raft.CommittedIndex} applied {raft.AppliedIndex} "
+                        + $"last {raft.LastIndex} {raft.ConfState}"
+                    : $"{n.Id}: {(n.IsDestroyed ? "destroyed" : "down")}"
+            )
+        );
 }

@@ -13,7 +13,8 @@ public class SimulationTests
     /// </summary>
     public SimulationTests()
     {
-        const int OneThread = 0, LowestPriority = 19;
+        const int OneThread = 0,
+            LowestPriority = 19;
         using var process = Process.GetCurrentProcess();
         if (!OperatingSystem.IsLinux())
         {
@@ -107,7 +108,13 @@ public class SimulationTests
             Assert.True(result.Failure is null, $"seed {seed}: {result.Failure}");
         }
 
-        string[] probes = [.. ownProbes, "merges: applied by a replica", "snapshots: pulled", "hibernation: of a leader"];
+        string[] probes =
+        [
+            .. ownProbes,
+            "merges: applied by a replica",
+            "snapshots: pulled",
+            "hibernation: of a leader",
+        ];
         Assert.DoesNotContain(probes, probe => coverage[probe] == 0);
     }
 
@@ -135,10 +142,14 @@ public class SimulationTests
     [Fact]
     public void Every_mutation_matches_the_sources()
     {
-        var root = typeof(SimulationTests).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
-            .Single(a => a.Key == "RepositoryRoot").Value!;
-        var blocks = File.ReadAllText(Path.Combine(root, "tests/Simulation/mutations.txt")).Split("\n\n")
-            .Where(b => b.StartsWith("name: ")).ToList();
+        var root = typeof(SimulationTests)
+            .Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
+            .Single(a => a.Key == "RepositoryRoot")
+            .Value!;
+        var blocks = File.ReadAllText(Path.Combine(root, "tests/Simulation/mutations.txt"))
+            .Split("\n\n")
+            .Where(b => b.StartsWith("name: "))
+            .ToList();
         Assert.NotEmpty(blocks);
         foreach (var block in blocks)
         {

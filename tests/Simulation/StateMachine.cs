@@ -39,7 +39,12 @@ internal sealed record StateMachine(ulong Applied, ulong AppliedTerm, ulong Hash
             BinaryPrimitives.WriteInt64LittleEndian(data.AsSpan(8 + 8 * i), Registers[i]);
         return new Snapshot
         {
-            Metadata = new SnapshotMetadata { Index = Applied, Term = AppliedTerm, ConfState = ConfState },
+            Metadata = new SnapshotMetadata
+            {
+                Index = Applied,
+                Term = AppliedTerm,
+                ConfState = ConfState,
+            },
             Data = UnsafeByteOperations.UnsafeWrap(data),
         };
     }
@@ -52,7 +57,12 @@ internal sealed record StateMachine(ulong Applied, ulong AppliedTerm, ulong Hash
             registers[i] = BinaryPrimitives.ReadInt64LittleEndian(data[(8 + 8 * i)..]);
         var metadata = snapshot.Metadata;
         return new StateMachine(
-            metadata.Index, metadata.Term, BinaryPrimitives.ReadUInt64LittleEndian(data), registers, metadata.ConfState);
+            metadata.Index,
+            metadata.Term,
+            BinaryPrimitives.ReadUInt64LittleEndian(data),
+            registers,
+            metadata.ConfState
+        );
     }
 }
 

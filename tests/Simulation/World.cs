@@ -33,7 +33,7 @@ internal sealed class World(int seed, TextWriter? trace)
         return true;
     }
 
-    public void Trace(string line) => trace?.WriteLine($"{Now.TotalMilliseconds,10:F2} {line}");
+    public void Trace(string line) => trace?.WriteLine($"{Now.TotalMilliseconds, 10:F2} {line}");
 
     public bool Chance(double probability) => Random.NextDouble() < probability;
 

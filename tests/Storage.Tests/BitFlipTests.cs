@@ -27,7 +27,8 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
     [Fact]
     public void Flipped_bit_is_detected_or_makes_no_difference()
     {
-        var flips = Environment.GetEnvironmentVariable("TKV_FLIPS") is { } count ? int.Parse(count, CultureInfo.InvariantCulture)
+        var flips = Environment.GetEnvironmentVariable("TKV_FLIPS") is { } count
+            ? int.Parse(count, CultureInfo.InvariantCulture)
             : Tier.Count(70, 200);
         var outcomes = new Dictionary<string, int>();
         for (var seed = 1; seed <= flips; seed++)
@@ -44,10 +45,19 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
             outcomes[outcome] = outcomes.GetValueOrDefault(outcome) + 1;
         }
 
-        var told = string.Join(", ", outcomes.OrderBy(o => o.Key, StringComparer.Ordinal).Select(o => $"{o.Key} {o.Value}"));
+        var told = string.Join(
+            ", ",
+            outcomes.OrderBy(o => o.Key, StringComparer.Ordinal).Select(o => $"{o.Key} {o.Value}")
+        );
         Console.WriteLine($"{flips} flipped bits: {told}");
         // Make sure that the flips have hit all kinds of files.
-        string[] expected = ["raft/MANIFEST: refused", "data/MANIFEST: refused", "raft/CURRENT: refused", "data/CURRENT: refused"];
+        string[] expected =
+        [
+            "raft/MANIFEST: refused",
+            "data/MANIFEST: refused",
+            "raft/CURRENT: refused",
+            "data/CURRENT: refused",
+        ];
         foreach (var seen in expected.Concat(["raft/log: refused", "raft/sst: an exception", "data/sst: an exception"]))
             Assert.True(outcomes.ContainsKey(seen), $"never \"{seen}\": {told}");
     }
@@ -69,7 +79,11 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
                 File.WriteAllBytes(manifest, whole);
                 Flip(manifest, at + 4 + bit / 8, bit % 8);
                 var refusal = Assert.Throws<CorruptionException>(() => _copy.Reopen());
-                Assert.StartsWith($"corruption in {manifest}: offset {at}: ", refusal.Message, StringComparison.Ordinal);
+                Assert.StartsWith(
+                    $"corruption in {manifest}: offset {at}: ",
+                    refusal.Message,
+                    StringComparison.Ordinal
+                );
             }
         }
 
@@ -171,7 +185,9 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
         {
             foreach (var (key, value) in _original.Rows)
                 Read(() => Assert.Equal(value, snapshot.Get(ColumnFamily.Default, TestStore.Bytes(key))));
-            Read(() => Assert.Equal(_original.Rows.Where(r => r.Value is not null).Select(r => r.Key), Original.Scan(snapshot)));
+            Read(() =>
+                Assert.Equal(_original.Rows.Where(r => r.Value is not null).Select(r => r.Key), Original.Scan(snapshot))
+            );
         }
 
         return isDamaged ? "an exception" : "equal";
@@ -213,7 +229,8 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
 
             _store.Engines.Data.Sync();
             _store.CopyTo(_crashed);
-            Files = System.IO.Directory.GetFiles(_crashed.Directory, "*", SearchOption.AllDirectories)
+            Files = System
+                .IO.Directory.GetFiles(_crashed.Directory, "*", SearchOption.AllDirectories)
                 .Select(f => Path.GetRelativePath(_crashed.Directory, f))
                 .Where(f => Path.GetDirectoryName(f) is "raft" or "data")
                 .Where(f => Kind(f).Split('/')[1] is "sst" or "MANIFEST" or "CURRENT" || Kind(f) == "raft/log")
@@ -222,14 +239,15 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
                 .ToArray();
         }
 
-        internal static StoreEnginesOptions Options => new()
-        {
-            Settings = StorageSettings.Default with
+        internal static StoreEnginesOptions Options =>
+            new()
             {
-                Data = StorageSettings.Default.Data with { WriteBufferBytes = 64 << 10 },
-                Raft = StorageSettings.Default.Raft with { WriteBufferBytes = 64 << 10 },
-            },
-        };
+                Settings = StorageSettings.Default with
+                {
+                    Data = StorageSettings.Default.Data with { WriteBufferBytes = 64 << 10 },
+                    Raft = StorageSettings.Default.Raft with { WriteBufferBytes = 64 << 10 },
+                },
+            };
 
         public string Directory => _crashed.Directory;
 
@@ -248,10 +266,11 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
         }
 
         internal static List<string> EventsOf(TestStore store, string id) =>
-        [
-            .. store.Engines.Journal.ReadEvents(id, 1, long.MaxValue, long.MaxValue)
-                .Select(e => $"{e.SequenceNr} {Convert.ToHexString(e.Payload.Span)}"),
-        ];
+            [
+                .. store
+                    .Engines.Journal.ReadEvents(id, 1, long.MaxValue, long.MaxValue)
+                    .Select(e => $"{e.SequenceNr} {Convert.ToHexString(e.Payload.Span)}"),
+            ];
 
         internal static List<string> Scan(Data.DataSnapshot snapshot)
         {

@@ -66,8 +66,10 @@ public sealed class DamagedLogTests : IDisposable
         Overwrite(log, synced, tail);
         _copy.Reopen();
         Assert.Equal(Enumerable.Range(1, 10).Select(n => (long)n), Numbers(_copy));
-        Assert.Contains($"{log} ended in a write that was never acknowledged (offset {synced} of {synced + tail.Length}", Assert.Single(
-            _copy.Engines.LogDamages));
+        Assert.Contains(
+            $"{log} ended in a write that was never acknowledged (offset {synced} of {synced + tail.Length}",
+            Assert.Single(_copy.Engines.LogDamages)
+        );
         _copy.Reopen();
         Assert.Empty(_copy.Engines.LogDamages);
     }
@@ -87,7 +89,9 @@ public sealed class DamagedLogTests : IDisposable
             var flipped = whole.ToArray();
             flipped[at] ^= (byte)(1 << at % 8);
             await File.WriteAllBytesAsync(log, flipped);
-            var refusal = Assert.Throws<CorruptionException>(() => WriteAheadLog.CutTornEnd(Path.GetDirectoryName(log)!));
+            var refusal = Assert.Throws<CorruptionException>(() =>
+                WriteAheadLog.CutTornEnd(Path.GetDirectoryName(log)!)
+            );
             Assert.StartsWith($"corruption in {log}: offset ", refusal.Message);
         }
     }
@@ -113,7 +117,10 @@ public sealed class DamagedLogTests : IDisposable
         Resize(log, new FileInfo(log).Length - 3);
         var next = Path.Combine(Path.GetDirectoryName(log)!, "000099.log");
         await File.WriteAllBytesAsync(next, []);
-        Assert.Contains("the newer log 000099.log exists", Assert.Throws<CorruptionException>(() => _copy.Reopen()).Message);
+        Assert.Contains(
+            "the newer log 000099.log exists",
+            Assert.Throws<CorruptionException>(() => _copy.Reopen()).Message
+        );
     }
 
     [Fact]
@@ -182,7 +189,15 @@ public sealed class DamagedLogTests : IDisposable
     {
         var (older, bytesAtIndex5) = CopyWithTwoLogs();
         Resize(older, bytesAtIndex5);
-        await File.AppendAllBytesAsync(older, inTheirPlace switch { "zeros" => new byte[500], "garbage" => Garbage(5), _ => [] });
+        await File.AppendAllBytesAsync(
+            older,
+            inTheirPlace switch
+            {
+                "zeros" => new byte[500],
+                "garbage" => Garbage(5),
+                _ => [],
+            }
+        );
         await ReopenCopyAsync();
         Assert.Equal(5ul, AppliedIndexOfCopy());
         await ReopenCopyAsync();
@@ -260,7 +275,10 @@ public sealed class DamagedLogTests : IDisposable
         var applied = _copy.Engines.Data.ReadApplyState(7)?.AppliedIndex ?? 0;
         using var snapshot = _copy.Engines.Data.NewSnapshot();
         for (ulong index = 1; index <= 10; index++)
-            Assert.Equal(index <= applied, snapshot.Get(ColumnFamily.Default, TestStore.Bytes($"key {index:00}")) is not null);
+            Assert.Equal(
+                index <= applied,
+                snapshot.Get(ColumnFamily.Default, TestStore.Bytes($"key {index:00}")) is not null
+            );
         return applied;
     }
 
@@ -271,7 +289,10 @@ public sealed class DamagedLogTests : IDisposable
     {
         const int BufferBytes = 1 << 20;
         var settings = _store.Options.Settings;
-        _store.Options = _store.Options with { Settings = settings with { Data = settings.Data with { WriteBufferBytes = BufferBytes } } };
+        _store.Options = _store.Options with
+        {
+            Settings = settings with { Data = settings.Data with { WriteBufferBytes = BufferBytes } },
+        };
         _store.Reopen();
         Apply(1, 5);
         var older = CopiedLog("data");
@@ -297,7 +318,10 @@ public sealed class DamagedLogTests : IDisposable
     private Task AppendAsync(long n, int bytes)
     {
         _markBeforeLastSync = Bytes(Path.Combine(_store.Directory, "raft.mark"));
-        return _store.Engines.Journal.AppendAsync("a", [(n, JournalRecords.Encode(new StoredEvent(n, 1, "", "", "", 0, new byte[bytes])))]);
+        return _store.Engines.Journal.AppendAsync(
+            "a",
+            [(n, JournalRecords.Encode(new StoredEvent(n, 1, "", "", "", 0, new byte[bytes])))]
+        );
     }
 
     /// <summary>Like <see cref="CopiedLog"/>, for a crash before the journal's last write was known to be durable.</summary>
@@ -312,6 +336,9 @@ public sealed class DamagedLogTests : IDisposable
     private string CopiedLog(string engine)
     {
         _store.CopyTo(_copy);
-        return Directory.GetFiles(Path.Combine(_copy.Directory, engine), "*.log").OrderBy(f => new FileInfo(f).Length).Last();
+        return Directory
+            .GetFiles(Path.Combine(_copy.Directory, engine), "*.log")
+            .OrderBy(f => new FileInfo(f).Length)
+            .Last();
     }
 }

@@ -45,8 +45,9 @@ public sealed class DamagedTableTests : IDisposable
         using (var snapshot = Data.NewSnapshot())
         {
             Assert.NotNull(snapshot.Get(ColumnFamily.Default, Key(Rows - 1)));
-            var error = Assert.Throws<RocksDbException>(
-                () => isScan ? RangeChecksum.OfRegion(snapshot, [], []) : snapshot.Get(ColumnFamily.Default, Key(Rows / 2))!);
+            var error = Assert.Throws<RocksDbException>(() =>
+                isScan ? RangeChecksum.OfRegion(snapshot, [], []) : snapshot.Get(ColumnFamily.Default, Key(Rows / 2))!
+            );
             Assert.Equal(error.Message, Data.Damage);
         }
 
@@ -61,7 +62,10 @@ public sealed class DamagedTableTests : IDisposable
     public async Task Damage_that_a_compaction_finds_fails_the_engine_only_until_it_is_reopened()
     {
         Exception? failure = null;
-        await Eventually.TrueAsync(() => (failure = Record.Exception(AddFile)) is DataEngineFailedException, "a write fails");
+        await Eventually.TrueAsync(
+            () => (failure = Record.Exception(AddFile)) is DataEngineFailedException,
+            "a write fails"
+        );
         Assert.Contains("block checksum mismatch", failure!.Message, StringComparison.Ordinal);
         Assert.False(DiskErrors.IsDamage(await Data.Failed));
         _store.Reopen();
@@ -73,7 +77,10 @@ public sealed class DamagedTableTests : IDisposable
     public void Record_of_a_file_that_is_gone_does_not_count()
     {
         _store.Close();
-        File.WriteAllText(Path.Combine(_store.Directory, "data", DamageRecord.FileName), "Corruption: made by a test in 999999.sst");
+        File.WriteAllText(
+            Path.Combine(_store.Directory, "data", DamageRecord.FileName),
+            "Corruption: made by a test in 999999.sst"
+        );
         Assert.Null(_store.Reopen().Data.Damage);
     }
 
@@ -81,7 +88,9 @@ public sealed class DamagedTableTests : IDisposable
     {
         for (var i = 0; i < ManyFiles; i++)
             AddFile();
-        Assert.Throws<StorageException>(() => Data.Space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => false));
+        Assert.Throws<StorageException>(() =>
+            Data.Space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => false)
+        );
         Data.Db.CompactRange((byte[]?)null, null);
         AddFile();
         Assert.Equal("0", Data.GetProperty("rocksdb.num-running-compactions"));

@@ -22,12 +22,17 @@ public sealed class DataEngineTests : IDisposable
             batch.Put(ColumnFamily.Default, "a"u8, "1"u8);
             batch.Put(ColumnFamily.Lock, "a"u8, "locked"u8);
             batch.Put(ColumnFamily.Write, "a"u8, "written"u8);
-            batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = TestStore.RegionOf(7, "", "") });
-            batch.PutApplyState(7, new RaftApplyState
-            {
-                AppliedIndex = 12,
-                TruncatedState = new RaftTruncatedState { Index = 5, Term = 5 }
-            });
+            batch.PutRegionState(
+                new RegionLocalState { State = PeerState.Normal, Region = TestStore.RegionOf(7, "", "") }
+            );
+            batch.PutApplyState(
+                7,
+                new RaftApplyState
+                {
+                    AppliedIndex = 12,
+                    TruncatedState = new RaftTruncatedState { Index = 5, Term = 5 },
+                }
+            );
             _store.Engines.Data.Write(batch);
         }
         _store.Reopen();
@@ -52,7 +57,12 @@ public sealed class DataEngineTests : IDisposable
     [InlineData(500, 1, 0, false)]
     [InlineData(100_000, 50, 0.3, false)]
     [InlineData(100_000, 1, 0.05, true)]
-    public void Size_of_a_range_is_estimated_from_memory_and_table_files(int rows, int ranges, double tolerance, bool isFlushed)
+    public void Size_of_a_range_is_estimated_from_memory_and_table_files(
+        int rows,
+        int ranges,
+        double tolerance,
+        bool isFlushed
+    )
     {
         Write(batch =>
         {
@@ -77,8 +87,12 @@ public sealed class DataEngineTests : IDisposable
         Write(batch =>
         {
             foreach (var id in new ulong[] { 300, 2, 70_000 })
-                batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = TestStore.RegionOf(id, "", "") });
-            batch.PutRegionState(new RegionLocalState { State = PeerState.Tombstone, Region = TestStore.RegionOf(9, "", "") });
+                batch.PutRegionState(
+                    new RegionLocalState { State = PeerState.Normal, Region = TestStore.RegionOf(id, "", "") }
+                );
+            batch.PutRegionState(
+                new RegionLocalState { State = PeerState.Tombstone, Region = TestStore.RegionOf(9, "", "") }
+            );
         });
         _store.Reopen();
         Assert.Equal([2, 9, 300, 70_000], _store.Engines.Data.ReadRegionStates().Select(s => s.Region.Id));
@@ -304,7 +318,11 @@ public sealed class DataEngineTests : IDisposable
     {
         using (var batch = _store.Engines.Data.NewBatch())
         {
-            batch.Writes.Put(Keys.RegionState(3), new byte[] { 0xFF, 0xFF }, _store.Engines.Data.Handle(ColumnFamily.Raft));
+            batch.Writes.Put(
+                Keys.RegionState(3),
+                new byte[] { 0xFF, 0xFF },
+                _store.Engines.Data.Handle(ColumnFamily.Raft)
+            );
             _store.Engines.Data.Write(batch);
         }
         var error = Assert.Throws<CorruptionException>(() => _store.Engines.Data.ReadRegionState(3));
@@ -328,7 +346,10 @@ public sealed class DataEngineTests : IDisposable
         Fill(_store, "same");
         Fill(other, "same");
         Assert.Equal(Checksum(_store), Checksum(other));
-        Assert.Equal(new { TotalKvs = 3ul, TotalBytes = 9ul }, new { Checksum(other).TotalKvs, Checksum(other).TotalBytes });
+        Assert.Equal(
+            new { TotalKvs = 3ul, TotalBytes = 9ul },
+            new { Checksum(other).TotalKvs, Checksum(other).TotalBytes }
+        );
         Fill(other, "else");
         Assert.NotEqual(Checksum(_store), Checksum(other));
 
@@ -376,7 +397,12 @@ public sealed class DataEngineTests : IDisposable
     }
 
     private static string KeysIn(
-        DataSnapshot snapshot, string start, string end, bool reverse = false, ColumnFamily family = ColumnFamily.Default)
+        DataSnapshot snapshot,
+        string start,
+        string end,
+        bool reverse = false,
+        ColumnFamily family = ColumnFamily.Default
+    )
     {
         using var cursor = snapshot.OpenCursor(family, TestStore.Bytes(start), TestStore.Bytes(end));
         var keys = new List<string>();

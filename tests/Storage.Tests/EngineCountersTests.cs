@@ -22,10 +22,13 @@ public sealed class EngineCountersTests : IDisposable
 
         Assert.Contains(("write", 1.0), data.Counters.ReadProperty("rocksdb.num-files-at-level0"));
         Assert.Contains(("lock", 0.0), data.Counters.ReadProperty("rocksdb.num-files-at-level0"));
-        Assert.All(data.Counters.ReadTickers("rocksdb.wal.bytes", "rocksdb.flush.write.bytes"), count => Assert.True(count > 0));
+        Assert.All(data.Counters.ReadTickers("rocksdb.wal.bytes", "rocksdb.flush.write.bytes"), count =>
+            Assert.True(count > 0)
+        );
         Assert.All(
             _store.Engines.Journal.Counters.ReadTickers("rocksdb.compact.write.bytes", "rocksdb.block.cache.miss"),
-            count => Assert.True(count > 0));
+            count => Assert.True(count > 0)
+        );
         Assert.Throws<ArgumentException>(() => data.Counters.ReadTickers("rocksdb.nothing"));
     }
 

@@ -32,7 +32,15 @@ public class GoldenDirectoryTests
         using var store = new TestStore(open: false);
         TestStore.CopyFolder(Folder, store.Directory);
         var engines = store.Reopen();
-        Assert.Equal(new StoreIdent { ClusterId = 77, StoreId = 1, ApiVersion = APIVersion.V2 }, engines.Ident);
+        Assert.Equal(
+            new StoreIdent
+            {
+                ClusterId = 77,
+                StoreId = 1,
+                ApiVersion = APIVersion.V2,
+            },
+            engines.Ident
+        );
 
         using (var snapshot = engines.Data.NewSnapshot())
         {
@@ -52,14 +60,23 @@ public class GoldenDirectoryTests
         Assert.Equal([3L, 4L, 5L], events.Select(e => e.SequenceNr));
         Assert.All(events, e =>
         {
-            Assert.Equal((1000, "jRA", "", Writer.ToString(), 1_700_000_000L),
-                (e.SerializerId, e.SerializerManifest, e.EventManifest, e.WriterGuid, e.Timestamp));
+            Assert.Equal(
+                (1000, "jRA", "", Writer.ToString(), 1_700_000_000L),
+                (e.SerializerId, e.SerializerManifest, e.EventManifest, e.WriterGuid, e.Timestamp)
+            );
             Assert.Equal(Advanced(e.SequenceNr), RaftAdvanced.Parser.ParseFrom(e.Payload.Span));
         });
         var truncated = engines.Journal.ReadSnapshot(Peer, 0, long.MaxValue, _ => true);
         Assert.NotNull(truncated);
-        Assert.Equal((2L, 1000, "jRT", 638_000_000_000_000_000L),
-            (truncated.Value.SequenceNr, truncated.Value.SerializerId, truncated.Value.SerializerManifest, truncated.Value.Timestamp));
+        Assert.Equal(
+            (2L, 1000, "jRT", 638_000_000_000_000_000L),
+            (
+                truncated.Value.SequenceNr,
+                truncated.Value.SerializerId,
+                truncated.Value.SerializerManifest,
+                truncated.Value.Timestamp
+            )
+        );
         Assert.Equal(Truncated(), RaftTruncated.Parser.ParseFrom(truncated.Value.Payload.Span));
     }
 
@@ -67,7 +84,11 @@ public class GoldenDirectoryTests
     [InlineData("v1-api-v1", APIVersion.V1, KeyKind.Unknown)]
     [InlineData("v1-api-v1ttl", APIVersion.V1Ttl, KeyKind.Unknown)]
     [InlineData("v2-api-v1", APIVersion.V1, KeyKind.Raw)]
-    public async Task Directory_that_was_left_by_a_crash_can_be_opened_with_the_journal_of_PD(string name, APIVersion mode, KeyKind kind)
+    public async Task Directory_that_was_left_by_a_crash_can_be_opened_with_the_journal_of_PD(
+        string name,
+        APIVersion mode,
+        KeyKind kind
+    )
     {
         var golden = Path.Combine(AppContext.BaseDirectory, "golden", name);
         if (Environment.GetEnvironmentVariable("TKV_WRITE_GOLDEN") == "1")
@@ -81,12 +102,16 @@ public class GoldenDirectoryTests
         TestStore.CopyFolder(golden, store.Directory);
         var engines = store.Reopen();
         Assert.Equal((GoldenDirectory.Ident(mode), kind), (engines.Ident, engines.KeyKind));
-        Assert.Equal(GoldenDirectory.StoresFile,
-            PlacementSnapshot.Parser.ParseFrom(await File.ReadAllBytesAsync(Path.Combine(store.Directory, "stores"))));
+        Assert.Equal(
+            GoldenDirectory.StoresFile,
+            PlacementSnapshot.Parser.ParseFrom(await File.ReadAllBytesAsync(Path.Combine(store.Directory, "stores")))
+        );
 
         Assert.Equal(GoldenDirectory.Regions, engines.Data.ReadRegionStates());
         Assert.Equal(
-            new ulong?[] { 9, 6, 6, null }, GoldenDirectory.Regions.Select(r => engines.Data.ReadApplyState(r.Region.Id)?.AppliedIndex));
+            new ulong?[] { 9, 6, 6, null },
+            GoldenDirectory.Regions.Select(r => engines.Data.ReadApplyState(r.Region.Id)?.AppliedIndex)
+        );
         Assert.Equal(GoldenDirectory.Applying, engines.Data.ReadApplyingSnapshot(4));
         RowsAreThere(engines.Data, mode, 2);
         RowsAreThere(engines.Data, mode, 6);
@@ -101,7 +126,10 @@ public class GoldenDirectoryTests
         }
 
         RowsAreThere(engines.Data, mode, 4);
-        Assert.Equal((PeerState.Normal, 20ul), (engines.Data.ReadRegionState(4)!.State, engines.Data.ReadApplyState(4)!.AppliedIndex));
+        Assert.Equal(
+            (PeerState.Normal, 20ul),
+            (engines.Data.ReadRegionState(4)!.State, engines.Data.ReadApplyState(4)!.AppliedIndex)
+        );
         store.Reopen();
         RowsAreThere(store.Engines.Data, mode, 4);
     }
@@ -111,17 +139,26 @@ public class GoldenDirectoryTests
         using var snapshot = data.NewSnapshot();
         var region = snapshot.ReadRegionState(regionId)!.Region;
         var rows = GoldenDirectory.Rows(mode, regionId);
-        Assert.Equal((ulong)rows.Length, RangeChecksum.OfRegion(snapshot, region.StartKey.Span, region.EndKey.Span).TotalKvs);
+        Assert.Equal(
+            (ulong)rows.Length,
+            RangeChecksum.OfRegion(snapshot, region.StartKey.Span, region.EndKey.Span).TotalKvs
+        );
         foreach (var (key, value) in rows)
             Assert.Equal(value, snapshot.Get(ColumnFamily.Default, TestStore.Bytes(key)));
         if (regionId != 2)
             return;
         // Compare with literals, because a changed encoding could still read the values that it writes itself.
-        var third = RawValue.Decode(mode, TestStore.Bytes("c"), snapshot.Get(ColumnFamily.Default, TestStore.Bytes("c")));
+        var third = RawValue.Decode(
+            mode,
+            TestStore.Bytes("c"),
+            snapshot.Get(ColumnFamily.Default, TestStore.Bytes("c"))
+        );
         Assert.Equal("third", System.Text.Encoding.UTF8.GetString(third.UserValue));
         Assert.Equal(mode == APIVersion.V1 ? 0 : GoldenDirectory.FarAway, third.ExpiresAt);
-        Assert.Equal(mode == APIVersion.V1 ? "7468697264" : "746869726400000000EE6B2800",
-            Convert.ToHexString(snapshot.Get(ColumnFamily.Default, TestStore.Bytes("c"))!));
+        Assert.Equal(
+            mode == APIVersion.V1 ? "7468697264" : "746869726400000000EE6B2800",
+            Convert.ToHexString(snapshot.Get(ColumnFamily.Default, TestStore.Bytes("c"))!)
+        );
     }
 
     private static void LogIsThere(JournalEngine journal, APIVersion mode)
@@ -130,10 +167,15 @@ public class GoldenDirectoryTests
         Assert.Equal([2L, 3L, 4L], events.Select(e => e.SequenceNr));
         Assert.Equal(GoldenDirectory.Log(mode), events.Select(e => RaftAdvanced.Parser.ParseFrom(e.Payload.Span)));
         var last = Protocol.Commands.RaftCommandCodec.Decode(
-            RaftAdvanced.Parser.ParseFrom(events[^1].Payload.Span).Entries.Single().Data.Span);
+            RaftAdvanced.Parser.ParseFrom(events[^1].Payload.Span).Entries.Single().Data.Span
+        );
         Assert.Equal("last", last.Requests.Single().Put.Key.ToStringUtf8());
-        Assert.Equal(GoldenDirectory.Truncated,
-            RaftTruncated.Parser.ParseFrom(journal.ReadSnapshot("region/2/3", 0, long.MaxValue, _ => true)!.Value.Payload.Span));
+        Assert.Equal(
+            GoldenDirectory.Truncated,
+            RaftTruncated.Parser.ParseFrom(
+                journal.ReadSnapshot("region/2/3", 0, long.MaxValue, _ => true)!.Value.Payload.Span
+            )
+        );
         Assert.Single(journal.ReadEvents("region/4/5", 1, long.MaxValue, long.MaxValue));
         Assert.Single(journal.ReadEvents("region/6/7", 1, long.MaxValue, long.MaxValue));
     }
@@ -146,11 +188,25 @@ public class GoldenDirectoryTests
         Assert.Equal(GoldenDirectory.PdEvents(mode, kind), events.Select(e => e.Event));
         var stored = store.Engines.Journal.ReadEvents(GoldenDirectory.PdId, 1, long.MaxValue, long.MaxValue);
         string[] manifests =
-            ["dCI", "dIW", "dST", "dCB", "dRT", "dST", "dIW", .. kind == KeyKind.Unknown ? Array.Empty<string>() : ["dKK"]];
+        [
+            "dCI",
+            "dIW",
+            "dST",
+            "dCB",
+            "dRT",
+            "dST",
+            "dIW",
+            .. kind == KeyKind.Unknown ? Array.Empty<string>() : ["dKK"],
+        ];
         Assert.Equal(manifests, stored.Select(e => e.SerializerManifest));
         var load = new Akka.Persistence.LoadSnapshot(
-            GoldenDirectory.PdId, Akka.Persistence.SnapshotSelectionCriteria.Latest, long.MaxValue);
-        var snapshot = await Akka.Persistence.Persistence.Instance.Apply(system).SnapshotStoreFor("")
+            GoldenDirectory.PdId,
+            Akka.Persistence.SnapshotSelectionCriteria.Latest,
+            long.MaxValue
+        );
+        var snapshot = await Akka
+            .Persistence.Persistence.Instance.Apply(system)
+            .SnapshotStoreFor("")
             .Ask<Akka.Persistence.LoadSnapshotResult>(load, StorePlugins.Patience);
         Assert.Equal(2, snapshot.Snapshot.Metadata.SequenceNr);
         Assert.Equal(GoldenDirectory.PdSnapshot(mode), snapshot.Snapshot.Snapshot);
@@ -161,12 +217,22 @@ public class GoldenDirectoryTests
     {
         using var store = new TestStore();
         var engines = store.Engines;
-        engines.SetIdent(new StoreIdent { ClusterId = 77, StoreId = 1, ApiVersion = APIVersion.V2 });
+        engines.SetIdent(
+            new StoreIdent
+            {
+                ClusterId = 77,
+                StoreId = 1,
+                ApiVersion = APIVersion.V2,
+            }
+        );
         using (var batch = engines.Data.NewBatch())
         {
             for (var i = 0; i < 100; i++)
-                batch.Put(ColumnFamily.Default, Key(i),
-                    RawValue.Encode(APIVersion.V2, TestStore.Bytes($"value {i}"), i % 2 == 0 ? 0ul : 4_000_000_000));
+                batch.Put(
+                    ColumnFamily.Default,
+                    Key(i),
+                    RawValue.Encode(APIVersion.V2, TestStore.Bytes($"value {i}"), i % 2 == 0 ? 0ul : 4_000_000_000)
+                );
             batch.Put(ColumnFamily.Lock, "lock"u8, "P"u8);
             batch.PutRegionState(Region());
             engines.Data.Write(batch);
@@ -180,12 +246,34 @@ public class GoldenDirectoryTests
         }
         for (var n = 1L; n <= 5; n++)
         {
-            await engines.Journal.AppendAsync(Peer, [(n,
-                JournalRecords.Encode(new StoredEvent(n, 1000, "jRA", "", Writer.ToString(), 1_700_000_000, Advanced(n).ToByteArray())))]);
+            await engines.Journal.AppendAsync(
+                Peer,
+                [
+                    (
+                        n,
+                        JournalRecords.Encode(
+                            new StoredEvent(
+                                n,
+                                1000,
+                                "jRA",
+                                "",
+                                Writer.ToString(),
+                                1_700_000_000,
+                                Advanced(n).ToByteArray()
+                            )
+                        )
+                    ),
+                ]
+            );
             if (n != 2)
                 continue;
             await engines.Journal.SaveSnapshotAsync(
-                Peer, 2, JournalRecords.Encode(new StoredSnapshot(2, 1000, "jRT", 638_000_000_000_000_000, Truncated().ToByteArray())));
+                Peer,
+                2,
+                JournalRecords.Encode(
+                    new StoredSnapshot(2, 1000, "jRT", 638_000_000_000_000_000, Truncated().ToByteArray())
+                )
+            );
             await engines.Journal.DeleteEventsToAsync(Peer, 2);
         }
         store.Close();
@@ -199,21 +287,52 @@ public class GoldenDirectoryTests
         TestStore.CopyFolder(store.Directory, folder);
         // RocksDB can open the directory without these files.
         foreach (var pattern in new[] { "LOG*", "OPTIONS*" })
-            foreach (var file in Directory.GetFiles(folder, pattern, SearchOption.AllDirectories))
-                File.Delete(file);
+        foreach (var file in Directory.GetFiles(folder, pattern, SearchOption.AllDirectories))
+            File.Delete(file);
     }
 
     private static byte[] Key(int i) => Protocol.Keys.Memcomparable.Encode(TestStore.Bytes($"r\0\0\0key {i:000}"));
 
-    private static RegionLocalState Region() => new() { State = PeerState.Normal, Region = TestStore.RegionOf(2, "", "") };
+    private static RegionLocalState Region() =>
+        new() { State = PeerState.Normal, Region = TestStore.RegionOf(2, "", "") };
 
-    private static RaftApplyState Applied() => new() { AppliedIndex = 9, TruncatedState = new RaftTruncatedState { Index = 7, Term = 6 } };
+    private static RaftApplyState Applied() =>
+        new()
+        {
+            AppliedIndex = 9,
+            TruncatedState = new RaftTruncatedState { Index = 7, Term = 6 },
+        };
 
-    private static RaftAdvanced Advanced(long n) => new()
-    {
-        HardState = new HardState { Term = 6, Vote = 3, Commit = (ulong)n + 4 },
-        Entries = { new Entry { Index = (ulong)n + 5, Term = 6, Data = ByteString.CopyFromUtf8($"command {n}") } },
-    };
+    private static RaftAdvanced Advanced(long n) =>
+        new()
+        {
+            HardState = new HardState
+            {
+                Term = 6,
+                Vote = 3,
+                Commit = (ulong)n + 4,
+            },
+            Entries =
+            {
+                new Entry
+                {
+                    Index = (ulong)n + 5,
+                    Term = 6,
+                    Data = ByteString.CopyFromUtf8($"command {n}"),
+                },
+            },
+        };
 
-    private static RaftTruncated Truncated() => new() { HardState = new HardState { Term = 6, Vote = 3, Commit = 6 }, Index = 7, Term = 6 };
+    private static RaftTruncated Truncated() =>
+        new()
+        {
+            HardState = new HardState
+            {
+                Term = 6,
+                Vote = 3,
+                Commit = 6,
+            },
+            Index = 7,
+            Term = 6,
+        };
 }

@@ -49,7 +49,10 @@ public class GroupCommitTests
         var settled = disk.Commits.WhenDurable();
         disk.Fail(new IOException("no space left"));
         foreach (var task in new[] { writing, waiting, settled })
-            Assert.Contains("no space left", (await Assert.ThrowsAsync<JournalFailedException>(() => task.WaitAsync(Patience))).Message);
+            Assert.Contains(
+                "no space left",
+                (await Assert.ThrowsAsync<JournalFailedException>(() => task.WaitAsync(Patience))).Message
+            );
         await Assert.ThrowsAsync<JournalFailedException>(() => disk.Submit("later"));
         await Assert.ThrowsAsync<JournalFailedException>(() => disk.Commits.WhenDurable());
         Assert.IsType<IOException>((await disk.Failure.WaitAsync(Patience)).InnerException);
@@ -92,11 +95,18 @@ public class GroupCommitTests
     public async Task Writers_on_many_threads_are_all_answered()
     {
         using var disk = new Disk();
-        await Task.WhenAll(Enumerable.Range(0, 8).Select(t => Task.Run(async () =>
-        {
-            for (var i = 0; i < 500; i++)
-                await disk.Submit($"{t} {i}");
-        }))).WaitAsync(Patience);
+        await Task.WhenAll(
+                Enumerable
+                    .Range(0, 8)
+                    .Select(t =>
+                        Task.Run(async () =>
+                        {
+                            for (var i = 0; i < 500; i++)
+                                await disk.Submit($"{t} {i}");
+                        })
+                    )
+            )
+            .WaitAsync(Patience);
         Assert.Equal(4_000, disk.BatchSizes.Sum());
         Assert.Equal(4_000, disk.Commits.Counters.Requests);
     }
@@ -106,11 +116,19 @@ public class GroupCommitTests
     {
         private readonly ManualResetEventSlim _open = new(true);
         private readonly TaskCompletionSource _arrived = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        private readonly TaskCompletionSource<JournalFailedException> _failure = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        private readonly TaskCompletionSource<JournalFailedException> _failure = new(
+            TaskCreationOptions.RunContinuationsAsynchronously
+        );
         private volatile Exception? _error;
 
         public Disk(TimeSpan? writeTimeout = null) =>
-            Commits = new GroupCommit("test", Write, failure => _failure.SetResult(failure), writeTimeout ?? Patience, TimeProvider.System);
+            Commits = new GroupCommit(
+                "test",
+                Write,
+                failure => _failure.SetResult(failure),
+                writeTimeout ?? Patience,
+                TimeProvider.System
+            );
 
         public GroupCommit Commits { get; }
 
@@ -120,7 +138,8 @@ public class GroupCommitTests
 
         public Task<JournalFailedException> Failure => _failure.Task;
 
-        public Task Submit(string key) => Commits.Submit(key, static (batch, k) => batch.Put(TestStore.Bytes(k), TestStore.Bytes(k)), 1, 1);
+        public Task Submit(string key) =>
+            Commits.Submit(key, static (batch, k) => batch.Put(TestStore.Bytes(k), TestStore.Bytes(k)), 1, 1);
 
         public void Block() => _open.Reset();
 

@@ -25,7 +25,13 @@ public sealed class JournalEngineTests : IDisposable
         Assert.Equal(3, journal.ReadHighestSequenceNr("region/1/2"));
         Assert.Equal(0, journal.ReadHighestSequenceNr("nobody"));
         var stored = journal.ReadEvents("region/1/2", 2, 2, long.MaxValue).Single();
-        Assert.Equal(new StoredEvent(2, 1000, "manifest", "adapter", "writer", 12345, default), stored with { Payload = default });
+        Assert.Equal(
+            new StoredEvent(2, 1000, "manifest", "adapter", "writer", 12345, default),
+            stored with
+            {
+                Payload = default,
+            }
+        );
         Assert.Equal(TestStore.Bytes("region/1/2 2"), stored.Payload.ToArray());
     }
 
@@ -71,7 +77,11 @@ public sealed class JournalEngineTests : IDisposable
     {
         await Append("a", 1, 2);
         await Append("b", 1);
-        await _store.Engines.Journal.SaveSnapshotAsync("a", 2, JournalRecords.Encode(new StoredSnapshot(2, 1, "", 0, default)));
+        await _store.Engines.Journal.SaveSnapshotAsync(
+            "a",
+            2,
+            JournalRecords.Encode(new StoredSnapshot(2, 1, "", 0, default))
+        );
         await _store.Engines.Journal.DeleteEventsToAsync("a", 1);
         await _store.Engines.Journal.PurgeAsync("a");
         await _store.Engines.Journal.PurgeAsync("a");
@@ -145,8 +155,10 @@ public sealed class JournalEngineTests : IDisposable
             await Append("a", i);
         _store.CopyTo(killed);
         killed.Reopen();
-        Assert.Equal(Enumerable.Range(1, 20).Select(i => (long)i), killed.Engines.Journal.ReadEvents("a", 1, long.MaxValue, long.MaxValue)
-            .Select(e => e.SequenceNr));
+        Assert.Equal(
+            Enumerable.Range(1, 20).Select(i => (long)i),
+            killed.Engines.Journal.ReadEvents("a", 1, long.MaxValue, long.MaxValue).Select(e => e.SequenceNr)
+        );
     }
 
     [Fact]
@@ -185,9 +197,13 @@ public sealed class JournalEngineTests : IDisposable
     public async Task Ten_thousand_ids_have_their_own_events()
     {
         var ids = Enumerable.Range(0, 10_000).Select(i => $"region/{i}/{i + 1}").ToArray();
-        await Task.WhenAll(ids.Select((id, i) => Append(id, Enumerable.Range(1, 1 + i % 3).Select(n => (long)n).ToArray())));
+        await Task.WhenAll(
+            ids.Select((id, i) => Append(id, Enumerable.Range(1, 1 + i % 3).Select(n => (long)n).ToArray()))
+        );
         _store.Reopen();
-        Assert.All(ids.Select((id, i) => (id, i)), x => Assert.Equal(1 + x.i % 3, _store.Engines.Journal.ReadHighestSequenceNr(x.id)));
+        Assert.All(ids.Select((id, i) => (id, i)), x =>
+            Assert.Equal(1 + x.i % 3, _store.Engines.Journal.ReadHighestSequenceNr(x.id))
+        );
     }
 
     [Fact]
@@ -196,7 +212,10 @@ public sealed class JournalEngineTests : IDisposable
         var journal = _store.Engines.Journal;
         foreach (var n in new long[] { 2, 5, 9 })
             await journal.SaveSnapshotAsync(
-                "a", n, JournalRecords.Encode(new StoredSnapshot(n, 7, "m", n * 100, TestStore.Bytes($"state {n}"))));
+                "a",
+                n,
+                JournalRecords.Encode(new StoredSnapshot(n, 7, "m", n * 100, TestStore.Bytes($"state {n}")))
+            );
         _store.Reopen();
         journal = _store.Engines.Journal;
         Assert.Equal(9, journal.ReadSnapshot("a", 0, long.MaxValue, _ => true)?.SequenceNr);
@@ -207,15 +226,39 @@ public sealed class JournalEngineTests : IDisposable
         _store.Reopen();
         Assert.Null(_store.Engines.Journal.ReadSnapshot("a", 0, 8, _ => true));
         Assert.Equal(
-            "state 9", System.Text.Encoding.UTF8.GetString(_store.Engines.Journal.ReadSnapshot("a", 0, 9, _ => true)!.Value.Payload.Span));
+            "state 9",
+            System.Text.Encoding.UTF8.GetString(
+                _store.Engines.Journal.ReadSnapshot("a", 0, 9, _ => true)!.Value.Payload.Span
+            )
+        );
     }
 
     // Opens the journal's database directly. The store must be closed.
-    private RocksDb OpenRaft() => RocksDb.Open(new DbOptions(), Path.Combine(_store.Directory, "raft"), new RocksDbSharp.ColumnFamilies());
+    private RocksDb OpenRaft() =>
+        RocksDb.Open(new DbOptions(), Path.Combine(_store.Directory, "raft"), new RocksDbSharp.ColumnFamilies());
 
-    private Task Append(string id, params long[] numbers) => _store.Engines.Journal.AppendAsync(id, numbers
-        .Select(n => (n, JournalRecords.Encode(
-            new StoredEvent(n, 1000, "manifest", "adapter", "writer", 12345, TestStore.Bytes($"{id} {n}"))))).ToArray());
+    private Task Append(string id, params long[] numbers) =>
+        _store.Engines.Journal.AppendAsync(
+            id,
+            numbers
+                .Select(n =>
+                    (
+                        n,
+                        JournalRecords.Encode(
+                            new StoredEvent(
+                                n,
+                                1000,
+                                "manifest",
+                                "adapter",
+                                "writer",
+                                12345,
+                                TestStore.Bytes($"{id} {n}")
+                            )
+                        )
+                    )
+                )
+                .ToArray()
+        );
 
     private IEnumerable<long> Numbers(string id, long from = 1, long to = long.MaxValue) =>
         _store.Engines.Journal.ReadEvents(id, from, to, long.MaxValue).Select(e => e.SequenceNr);

@@ -12,11 +12,21 @@ public class JournalRecordsTests
     [InlineData(-1, "m", "", "", long.MaxValue, 5)]
     [InlineData(16_384, "m", "", "", -1, 5)]
     public void Event_is_decoded_as_it_was_encoded(
-        int serializerId, string manifest, string adapter, string writer, long timestamp, int payload)
+        int serializerId,
+        string manifest,
+        string adapter,
+        string writer,
+        long timestamp,
+        int payload
+    )
     {
         var stored = new StoredEvent(42, serializerId, manifest, adapter, writer, timestamp, default);
         var bytes = Enumerable.Range(0, payload).Select(i => (byte)i).ToArray();
-        var read = JournalRecords.DecodeEvent("file", Keys.Event(1, 42), JournalRecords.Encode(stored with { Payload = bytes }));
+        var read = JournalRecords.DecodeEvent(
+            "file",
+            Keys.Event(1, 42),
+            JournalRecords.Encode(stored with { Payload = bytes })
+        );
         Assert.Equal(stored, read with { Payload = default });
         Assert.Equal(bytes, read.Payload.ToArray());
     }
@@ -26,7 +36,10 @@ public class JournalRecordsTests
     {
         var manifest = new string('é', 200);
         var read = JournalRecords.DecodeEvent(
-            "file", Keys.Event(1, 1), JournalRecords.Encode(new StoredEvent(1, 1, manifest, manifest, manifest, 1, new byte[1])));
+            "file",
+            Keys.Event(1, 1),
+            JournalRecords.Encode(new StoredEvent(1, 1, manifest, manifest, manifest, 1, new byte[1]))
+        );
         Assert.Equal(manifest, read.WriterGuid);
         Assert.Equal(1, read.Payload.Length);
     }
@@ -35,7 +48,10 @@ public class JournalRecordsTests
     public void Record_layout_is_the_documented_one()
     {
         var record = JournalRecords.Encode(new StoredEvent(1, 1000, "jRA", "", "w", 300, TestStore.Bytes("payload")));
-        Assert.Equal("01" + "E807" + "036A5241" + "00" + "0177" + "AC02" + "7061796C6F6164", Convert.ToHexString(record));
+        Assert.Equal(
+            "01" + "E807" + "036A5241" + "00" + "0177" + "AC02" + "7061796C6F6164",
+            Convert.ToHexString(record)
+        );
         record = JournalRecords.Encode(new StoredSnapshot(1, 7, "m", 1, TestStore.Bytes("p")));
         Assert.Equal("01" + "07" + "016D" + "01" + "70", Convert.ToHexString(record));
     }

@@ -52,14 +52,20 @@ public sealed class JournalWitnessTests
         for (var i = 0; i < 3; i++)
         {
             copy.Write();
-            Assert.True(witness.Accept(copy.Report()) && node.Accept(witness.Report()) && witness.Accept(node.Report()));
+            Assert.True(
+                witness.Accept(copy.Report()) && node.Accept(witness.Report()) && witness.Accept(node.Report())
+            );
         }
     }
 
     private static (Node, Node) Run(Random random)
     {
         Node[] nodes = [new(random), new(random)];
-        List<JournalReport>[] sent = [[], []];
+        List<JournalReport>[] sent =
+        [
+            [],
+            [],
+        ];
         for (var step = 0; step < 100; step++)
         {
             var i = random.Next(2);
@@ -105,7 +111,11 @@ public sealed class JournalWitnessTests
 
         public void Restart()
         {
-            _firstWrites = [.. _firstWrites, new() { Incarnation = (ulong)_random.NextInt64(1, long.MaxValue), Number = ++_lastWrite }];
+            _firstWrites =
+            [
+                .. _firstWrites,
+                new() { Incarnation = (ulong)_random.NextInt64(1, long.MaxValue), Number = ++_lastWrite },
+            ];
             _history = new JournalHistory(_firstWrites);
             _witness = new JournalWitness(_history, _saved);
         }

@@ -113,7 +113,10 @@ public sealed class LostWritesTests : IDisposable
         Assert.Equal(2, LogsOf(_copy, engine).Length);
 
         File.Delete(Path.Combine(_copy.Directory, engine, older));
-        Assert.Contains(Path.Combine(_copy.Directory, engine), Assert.Throws<CorruptionException>(_copy.Reopen).Message);
+        Assert.Contains(
+            Path.Combine(_copy.Directory, engine),
+            Assert.Throws<CorruptionException>(_copy.Reopen).Message
+        );
     }
 
     [Theory]
@@ -126,12 +129,19 @@ public sealed class LostWritesTests : IDisposable
         var length = new FileInfo(manifest).Length;
         await WriteAsync();
         foreach (var family in engine == "raft" ? ["default"] : new[] { "default", "raft" })
-            Native.Instance.rocksdb_flush_cf(db.Handle, new FlushOptions().SetWaitForFlush(true).Handle, db.GetColumnFamily(family).Handle);
+            Native.Instance.rocksdb_flush_cf(
+                db.Handle,
+                new FlushOptions().SetWaitForFlush(true).Handle,
+                db.GetColumnFamily(family).Handle
+            );
         await WriteAsync();
         _store.Close();
         using (var file = File.OpenWrite(manifest))
             file.SetLength(length);
-        Assert.Contains(Path.Combine(_store.Directory, engine), Assert.Throws<CorruptionException>(_store.Reopen).Message);
+        Assert.Contains(
+            Path.Combine(_store.Directory, engine),
+            Assert.Throws<CorruptionException>(_store.Reopen).Message
+        );
     }
 
     /// <summary>A power failure can leave anything in the files of the marks, and directories of earlier builds have none.</summary>
@@ -193,7 +203,10 @@ public sealed class LostWritesTests : IDisposable
     {
         var file = Path.Combine(_store.Directory, "meta");
         File.WriteAllBytes(file, []);
-        Assert.StartsWith($"corruption in {file}: ", Assert.Throws<CorruptionException>(() => _store.Reopen().MetaMembership).Message);
+        Assert.StartsWith(
+            $"corruption in {file}: ",
+            Assert.Throws<CorruptionException>(() => _store.Reopen().MetaMembership).Message
+        );
     }
 
     [Fact]
@@ -207,18 +220,24 @@ public sealed class LostWritesTests : IDisposable
         store.Engines.Witness.Accept("witness", witness.Engines.Witness.ReportFor("store"))
         && witness.Engines.Witness.Accept("store", store.Engines.Witness.ReportFor("witness"));
 
-    private static string[] LogsOf(TestStore store, string engine) => Directory.GetFiles(Path.Combine(store.Directory, engine), "*.log");
+    private static string[] LogsOf(TestStore store, string engine) =>
+        Directory.GetFiles(Path.Combine(store.Directory, engine), "*.log");
 
     private static byte[] Event(long n) => JournalRecords.Encode(new StoredEvent(n, 1, "", "", "", 0, new byte[100]));
 
-    private static void AssertRefused(TestStore store, string engine) => Assert.StartsWith(
-        $"corruption in {Path.Combine(store.Directory, engine)}: durable writes are missing",
-        Assert.Throws<CorruptionException>(store.Reopen).Message);
+    private static void AssertRefused(TestStore store, string engine) =>
+        Assert.StartsWith(
+            $"corruption in {Path.Combine(store.Directory, engine)}: durable writes are missing",
+            Assert.Throws<CorruptionException>(store.Reopen).Message
+        );
 
     private void AssertComplete(TestStore store)
     {
         var engines = store.Reopen();
-        Assert.Equal((_writes, (ulong)_writes), (engines.Journal.ReadHighestSequenceNr("a"), engines.Data.ReadApplyState(7)!.AppliedIndex));
+        Assert.Equal(
+            (_writes, (ulong)_writes),
+            (engines.Journal.ReadHighestSequenceNr("a"), engines.Data.ReadApplyState(7)!.AppliedIndex)
+        );
     }
 
     /// <summary>Makes one durable write to each engine.</summary>

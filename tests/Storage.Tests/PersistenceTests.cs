@@ -50,7 +50,10 @@ public sealed class PersistenceTests : IDisposable
         Assert.Equal([5, 6], state.Entries);
         Assert.Equal(4ul, state.TruncatedIndex);
         Assert.Equal(6, state.LastSequenceNr);
-        Assert.Equal([5L, 6L], _store.Engines.Journal.ReadEvents("region/1/2", 1, long.MaxValue, long.MaxValue).Select(e => e.SequenceNr));
+        Assert.Equal(
+            [5L, 6L],
+            _store.Engines.Journal.ReadEvents("region/1/2", 1, long.MaxValue, long.MaxValue).Select(e => e.SequenceNr)
+        );
     }
 
     [Fact]
@@ -154,8 +157,10 @@ public sealed class PersistenceTests : IDisposable
         // Like a recovery, but asks only for the highest sequence number and not for events.
         var journal = Akka.Persistence.Persistence.Instance.Apply(System).JournalFor("");
         var recovered = journal.Ask<RecoverySuccess>(
-            asker => new ReplayMessages(long.MaxValue, long.MaxValue, long.MaxValue, "region/1/2", asker), Patience,
-            CancellationToken.None);
+            asker => new ReplayMessages(long.MaxValue, long.MaxValue, long.MaxValue, "region/1/2", asker),
+            Patience,
+            CancellationToken.None
+        );
         await AllReadsDone(journal);
         disk.Set();
         Assert.Equal(2, (await recovered).HighestSequenceNr);
@@ -189,7 +194,10 @@ public sealed class PersistenceTests : IDisposable
         await Peer("region/1/2").Ask<Done>(new Append(1, 1), Patience);
         await otherSystem.ActorOf(RaftLog.Props("region/1/2")).Ask<Done>(new Append(100, 1), Patience);
         Assert.Equal(1, _store.Engines.Journal.ReadHighestSequenceNr("region/1/2"));
-        Assert.Equal([100], (await otherSystem.ActorOf(RaftLog.Props("region/1/2")).Ask<State>(new GetState(), Patience)).Entries);
+        Assert.Equal(
+            [100],
+            (await otherSystem.ActorOf(RaftLog.Props("region/1/2")).Ask<State>(new GetState(), Patience)).Entries
+        );
         await otherSystem.Terminate();
         await Restart();
         Assert.Equal([1], await Entries("region/1/2"));
@@ -219,23 +227,29 @@ public sealed class PersistenceTests : IDisposable
         return system;
     }
 
-    private static Config Configuration => ConfigurationFactory.ParseString("""
-        akka.loglevel = OFF
-        akka.stdout-loglevel = OFF
-        akka.coordinated-shutdown.run-by-clr-shutdown-hook = off
-        akka.persistence.journal.plugin = "akka.persistence.journal.rocksdb"
-        akka.persistence.snapshot-store.plugin = "akka.persistence.snapshot-store.rocksdb"
-        # One, so that reads are done in the order in which they began.
-        akka.persistence.dispatchers.rocksdb-replay-dispatcher.dedicated-thread-pool.thread-count = 1
-        """)
-        .WithFallback(StorageHocon.Reference())
-        .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference));
+    private static Config Configuration =>
+        ConfigurationFactory
+            .ParseString(
+                """
+                akka.loglevel = OFF
+                akka.stdout-loglevel = OFF
+                akka.coordinated-shutdown.run-by-clr-shutdown-hook = off
+                akka.persistence.journal.plugin = "akka.persistence.journal.rocksdb"
+                akka.persistence.snapshot-store.plugin = "akka.persistence.snapshot-store.rocksdb"
+                # One, so that reads are done in the order in which they began.
+                akka.persistence.dispatchers.rocksdb-replay-dispatcher.dedicated-thread-pool.thread-count = 1
+                """
+            )
+            .WithFallback(StorageHocon.Reference())
+            .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference));
 
     private ActorSystem Start() => Start(_store);
 
-    private IActorRef Peer(string persistenceId, string? name = null) => System.ActorOf(RaftLog.Props(persistenceId), name);
+    private IActorRef Peer(string persistenceId, string? name = null) =>
+        System.ActorOf(RaftLog.Props(persistenceId), name);
 
-    private async Task<ulong[]> Entries(string persistenceId) => (await Peer(persistenceId).Ask<State>(new GetState(), Patience)).Entries;
+    private async Task<ulong[]> Entries(string persistenceId) =>
+        (await Peer(persistenceId).Ask<State>(new GetState(), Patience)).Entries;
 
     /// <summary>Waits until the plugin has handled all earlier messages, and has finished all reads that it did not defer.</summary>
     private async Task AllReadsDone(IActorRef plugin)
@@ -285,10 +299,10 @@ public sealed class PersistenceTests : IDisposable
             Recover<RaftAdvanced>(Apply);
             Recover<SnapshotOffer>(offer => _truncatedIndex = ((RaftTruncated)offer.Snapshot).Index);
             Command<Append>(append => PersistAsync(Advanced(append), e =>
-            {
-                Apply(e);
-                Sender.Tell(new Done());
-            }));
+                {
+                    Apply(e);
+                    Sender.Tell(new Done());
+                }));
             Command<AppendUnserializable>(_ => PersistAsync(new Entry(), _ => Sender.Tell(new Done())));
             Command<Truncate>(truncate =>
             {
@@ -296,9 +310,22 @@ public sealed class PersistenceTests : IDisposable
                 // Set the snapshot's number here. Eventsourced.SaveSnapshot would use the actor's last number, and recovery would skip the
                 // events that are still in the log.
                 var metadata = new Akka.Persistence.SnapshotMetadata(
-                    PersistenceId, truncate.DeleteTo > 0 ? truncate.DeleteTo : LastSequenceNr, DateTime.UtcNow);
-                SnapshotStore.Tell(new SaveSnapshot(
-                    metadata, new RaftTruncated { HardState = new HardState { Term = 1 }, Index = truncate.Index, Term = 1 }), Self);
+                    PersistenceId,
+                    truncate.DeleteTo > 0 ? truncate.DeleteTo : LastSequenceNr,
+                    DateTime.UtcNow
+                );
+                SnapshotStore.Tell(
+                    new SaveSnapshot(
+                        metadata,
+                        new RaftTruncated
+                        {
+                            HardState = new HardState { Term = 1 },
+                            Index = truncate.Index,
+                            Term = 1,
+                        }
+                    ),
+                    Self
+                );
             });
             Command<SaveSnapshotSuccess>(_ =>
             {
@@ -334,7 +361,14 @@ public sealed class PersistenceTests : IDisposable
         {
             var advanced = new RaftAdvanced { HardState = new HardState { Term = 1 } };
             for (var i = 0; i < append.Count; i++)
-                advanced.Entries.Add(new Entry { Index = append.FirstIndex + (ulong)i, Term = 1, Data = ByteString.CopyFromUtf8("data") });
+                advanced.Entries.Add(
+                    new Entry
+                    {
+                        Index = append.FirstIndex + (ulong)i,
+                        Term = 1,
+                        Data = ByteString.CopyFromUtf8("data"),
+                    }
+                );
             return advanced;
         }
 

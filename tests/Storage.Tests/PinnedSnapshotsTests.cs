@@ -62,8 +62,12 @@ public sealed class PinnedSnapshotsTests : IDisposable
 
         public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> regionKey) => null;
 
-        public IRangeCursor OpenCursor(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, bool fillCache = true) =>
-            throw new NotSupportedException();
+        public IRangeCursor OpenCursor(
+            ColumnFamily family,
+            ReadOnlySpan<byte> start,
+            ReadOnlySpan<byte> end,
+            bool fillCache = true
+        ) => throw new NotSupportedException();
 
         public RegionLocalState? ReadRegionState(ulong regionId) => null;
 

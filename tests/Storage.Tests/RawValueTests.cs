@@ -36,7 +36,9 @@ public class RawValueTests
     [InlineData(APIVersion.V2, "7604")]
     public void Invalid_stored_value_is_corruption(APIVersion mode, string stored)
     {
-        var error = Assert.Throws<CorruptionException>(() => RawValue.Decode(mode, "key"u8, Convert.FromHexString(stored)).ExpiresAt);
+        var error = Assert.Throws<CorruptionException>(() =>
+            RawValue.Decode(mode, "key"u8, Convert.FromHexString(stored)).ExpiresAt
+        );
         Assert.Contains("key", error.Message);
     }
 
@@ -44,7 +46,8 @@ public class RawValueTests
     public void Time_to_live_in_API_mode_v1_is_refused_with_the_message_of_TiKV() =>
         Assert.Contains(
             "ttl is not enabled, but get put request with ttl",
-            Assert.Throws<ArgumentException>(() => RawValue.Encode(APIVersion.V1, "v"u8, 1)).Message);
+            Assert.Throws<ArgumentException>(() => RawValue.Encode(APIVersion.V1, "v"u8, 1)).Message
+        );
 
     [Fact]
     public void A_value_expires_at_its_second_and_not_before()
@@ -67,14 +70,21 @@ public class RawValueTests
         var value = RawValue.Decode(mode, "k"u8, RawValue.Encode(mode, "v"u8, RawValue.ExpiryAfter(2, now)));
         Assert.False(value.IsExpiredAt(now + 2_000));
         Assert.True(value.IsExpiredAt(now + 2_001));
-        Assert.Equal([2, 2, 1, 1], (ulong[])[value.TtlAt(now), value.TtlAt(now + 999), value.TtlAt(now + 1_000), value.TtlAt(now + 2_000)]);
+        Assert.Equal(
+            [2, 2, 1, 1],
+            (ulong[])[value.TtlAt(now), value.TtlAt(now + 999), value.TtlAt(now + 1_000), value.TtlAt(now + 2_000)]
+        );
     }
 
     /// <summary>An export and an import copy a value in this way.</summary>
     [Fact]
     public void Copy_with_the_remaining_TTL_does_not_expire_before_the_original()
     {
-        var original = RawValue.Decode(APIVersion.V2, "k"u8, RawValue.Encode(APIVersion.V2, "v"u8, RawValue.ExpiryAfter(3, 100_400)));
+        var original = RawValue.Decode(
+            APIVersion.V2,
+            "k"u8,
+            RawValue.Encode(APIVersion.V2, "v"u8, RawValue.ExpiryAfter(3, 100_400))
+        );
         for (var now = 100_400L; !original.IsExpiredAt(now); now++)
         {
             var copy = RawValue.Encode(APIVersion.V2, "v"u8, RawValue.ExpiryAfter(original.TtlAt(now), now));
@@ -93,7 +103,12 @@ public class RawValueTests
     [Fact]
     public void Checksum_does_not_depend_on_the_order_and_can_be_combined()
     {
-        var (forth, back, left, right) = (new RangeChecksum(), new RangeChecksum(), new RangeChecksum(), new RangeChecksum());
+        var (forth, back, left, right) = (
+            new RangeChecksum(),
+            new RangeChecksum(),
+            new RangeChecksum(),
+            new RangeChecksum()
+        );
         forth.Add("a"u8, "1"u8);
         forth.Add("bb"u8, "22"u8);
         back.Add("bb"u8, "22"u8);

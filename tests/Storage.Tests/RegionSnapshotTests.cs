@@ -15,7 +15,10 @@ public sealed class RegionSnapshotTests : IDisposable
     public RegionSnapshotTests()
     {
         // Use small chunks, so that a few rows need several of them.
-        _sender.Options = _sender.Options with { Settings = StorageSettings.Default with { SnapshotChunkBytes = 1_000 } };
+        _sender.Options = _sender.Options with
+        {
+            Settings = StorageSettings.Default with { SnapshotChunkBytes = 1_000 },
+        };
         _sender.Reopen();
         using var batch = _sender.Engines.Data.NewBatch();
         for (var i = 0; i < 200; i++)
@@ -24,12 +27,17 @@ public sealed class RegionSnapshotTests : IDisposable
             batch.Put(ColumnFamily.Write, TestStore.Bytes($"m{i:000}"), TestStore.Bytes($"commit {i}"));
         batch.Put(ColumnFamily.Default, "a outside"u8, "x"u8);
         batch.Put(ColumnFamily.Default, "z outside"u8, "x"u8);
-        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = TestStore.RegionOf(Region, "m", "n") });
-        batch.PutApplyState(Region, new RaftApplyState
-        {
-            AppliedIndex = 40,
-            TruncatedState = new RaftTruncatedState { Index = 5, Term = 5 }
-        });
+        batch.PutRegionState(
+            new RegionLocalState { State = PeerState.Normal, Region = TestStore.RegionOf(Region, "m", "n") }
+        );
+        batch.PutApplyState(
+            Region,
+            new RaftApplyState
+            {
+                AppliedIndex = 40,
+                TruncatedState = new RaftTruncatedState { Index = 5, Term = 5 },
+            }
+        );
         _sender.Engines.Data.Write(batch);
     }
 
@@ -50,13 +58,16 @@ public sealed class RegionSnapshotTests : IDisposable
         {
             chunks.Add(reader.ReadChunk((ulong)chunks.Count));
             Assert.Same(chunks[^1], reader.ReadChunk(chunks[^1].Index));
-        }
-        while (!chunks[^1].Last);
+        } while (!chunks[^1].Last);
         Assert.InRange(chunks.Count, 4, 20);
         Assert.All(chunks, c => Assert.InRange(c.Rows.Sum(r => r.Key.Length + r.Value.Length), 0, 1_000 + 100));
         Assert.Equal(200, chunks.Where(c => c.Family == ColumnFamily.Default).Sum(c => c.Rows.Count));
         Assert.Equal(30, chunks.Where(c => c.Family == ColumnFamily.Write).Sum(c => c.Rows.Count));
-        var keys = chunks.Where(c => c.Family == ColumnFamily.Default).SelectMany(c => c.Rows).Select(r => r.Key.ToStringUtf8()).ToArray();
+        var keys = chunks
+            .Where(c => c.Family == ColumnFamily.Default)
+            .SelectMany(c => c.Rows)
+            .Select(r => r.Key.ToStringUtf8())
+            .ToArray();
         Assert.Equal(keys.Order(StringComparer.Ordinal).Distinct(), keys);
         Assert.Throws<ArgumentOutOfRangeException>(() => reader.ReadChunk((ulong)chunks.Count));
     }
@@ -86,7 +97,9 @@ public sealed class RegionSnapshotTests : IDisposable
     {
         Assert.Throws<InvalidOperationException>(() => new RegionSnapshotReader(_sender.Engines.Data, 8));
         using var batch = _sender.Engines.Data.NewBatch();
-        batch.PutRegionState(new RegionLocalState { State = PeerState.Tombstone, Region = TestStore.RegionOf(Region, "m", "n") });
+        batch.PutRegionState(
+            new RegionLocalState { State = PeerState.Tombstone, Region = TestStore.RegionOf(Region, "m", "n") }
+        );
         _sender.Engines.Data.Write(batch);
         Assert.Throws<InvalidOperationException>(() => new RegionSnapshotReader(_sender.Engines.Data, Region));
         _sender.Reopen();
@@ -165,7 +178,9 @@ public sealed class RegionSnapshotTests : IDisposable
             var second = reader.ReadChunk(1);
             Assert.Throws<ArgumentOutOfRangeException>(() => staged.Add(second with { Index = 2 }));
             Record();
-            Assert.Throws<InvalidOperationException>(() => SnapshotInstallation.Finish(_receiver.Engines.Data, Region, staged));
+            Assert.Throws<InvalidOperationException>(() =>
+                SnapshotInstallation.Finish(_receiver.Engines.Data, Region, staged)
+            );
         }
         _receiver.Reopen();
         Assert.Null(StagedSnapshot.Find(_receiver.Engines.Data, Region, 40, 6));
@@ -177,7 +192,9 @@ public sealed class RegionSnapshotTests : IDisposable
     public void Snapshot_is_not_installed_without_its_record()
     {
         using var staged = StageAll();
-        Assert.Throws<InvalidOperationException>(() => SnapshotInstallation.Finish(_receiver.Engines.Data, Region, staged));
+        Assert.Throws<InvalidOperationException>(() =>
+            SnapshotInstallation.Finish(_receiver.Engines.Data, Region, staged)
+        );
     }
 
     private static RangeChecksum Checksum(TestStore store)
@@ -203,7 +220,9 @@ public sealed class RegionSnapshotTests : IDisposable
     private void PutOldRows()
     {
         using var batch = _receiver.Engines.Data.NewBatch();
-        batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = TestStore.RegionOf(Region, "m", "p") });
+        batch.PutRegionState(
+            new RegionLocalState { State = PeerState.Normal, Region = TestStore.RegionOf(Region, "m", "p") }
+        );
         batch.Put(ColumnFamily.Default, "a neighbour"u8, "keep"u8);
         batch.Put(ColumnFamily.Default, "m000"u8, "old"u8);
         batch.Put(ColumnFamily.Default, "m old"u8, "old"u8);
@@ -213,11 +232,21 @@ public sealed class RegionSnapshotTests : IDisposable
         _receiver.Engines.Data.Write(batch);
     }
 
-    private void Record() => SnapshotInstallation.Record(_receiver.Engines.Data, TestStore.RegionOf(Region, "m", "n"), new ApplyingSnapshot
-    {
-        HardState = new HardState { Term = 9, Vote = 1, Commit = 40 },
-        Snapshot = new RaftTruncatedState { Index = 40, Term = 6 },
-    });
+    private void Record() =>
+        SnapshotInstallation.Record(
+            _receiver.Engines.Data,
+            TestStore.RegionOf(Region, "m", "n"),
+            new ApplyingSnapshot
+            {
+                HardState = new HardState
+                {
+                    Term = 9,
+                    Vote = 1,
+                    Commit = 40,
+                },
+                Snapshot = new RaftTruncatedState { Index = 40, Term = 6 },
+            }
+        );
 
     private StagedSnapshot StageAll()
     {

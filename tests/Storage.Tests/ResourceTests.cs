@@ -23,10 +23,16 @@ public sealed class ResourceTests
         var process = new ProcessLimits(containerMiB * MiB * 9 / 10, containerMiB * MiB * 3 / 4, Descriptors: 1024);
         var budget = ResourceBudget.Of(process, 1.0 / nodes);
         var storage = StorageSettings.From(Config.Empty, budget);
-        var writeBuffers = (ColumnFamilies.Physical.Count() * storage.Data.MaxWriteBuffers * storage.Data.WriteBufferBytes)
+        var writeBuffers =
+            (ColumnFamilies.Physical.Count() * storage.Data.MaxWriteBuffers * storage.Data.WriteBufferBytes)
             + (storage.Raft.MaxWriteBuffers * storage.Raft.WriteBufferBytes);
         Assert.InRange(nodes * (storage.BlockCacheBytes + writeBuffers), 1, (containerMiB * MiB) - process.HeapBytes);
-        var queues = budget.ReceivingBytes + budget.RequestBytes + budget.ResponseBytes + budget.CachedLogBytes + budget.LockBytes
+        var queues =
+            budget.ReceivingBytes
+            + budget.RequestBytes
+            + budget.ResponseBytes
+            + budget.CachedLogBytes
+            + budget.LockBytes
             + budget.SessionBytes;
         Assert.InRange(nodes * queues, 1, process.HeapBytes / 2);
         var tables = nodes * (storage.Data.MaxOpenFiles + storage.Raft.MaxOpenFiles);
@@ -45,16 +51,26 @@ public sealed class ResourceTests
     [Fact]
     public void Settings_win_over_the_budget()
     {
-        var config = ConfigurationFactory.ParseString("tikv.resources.memory = 1 GiB, tikv.storage.data.max-open-files = -1");
-        Assert.Equal((128 * MiB, -1), (StorageSettings.From(config).BlockCacheBytes, StorageSettings.From(config).Data.MaxOpenFiles));
+        var config = ConfigurationFactory.ParseString(
+            "tikv.resources.memory = 1 GiB, tikv.storage.data.max-open-files = -1"
+        );
+        Assert.Equal(
+            (128 * MiB, -1),
+            (StorageSettings.From(config).BlockCacheBytes, StorageSettings.From(config).Data.MaxOpenFiles)
+        );
     }
 
     [Theory]
     [InlineData("tikv.resources.share = 0")]
     [InlineData("tikv.resources.share = 1.5")]
     [InlineData("tikv.resources.memory = 1 MiB")]
-    public void Invalid_budget_is_refused_by_name(string setting) => Assert.Contains(
-        setting, Assert.Throws<ArgumentException>(() => ResourceBudget.From(ConfigurationFactory.ParseString(setting))).Message);
+    public void Invalid_budget_is_refused_by_name(string setting) =>
+        Assert.Contains(
+            setting,
+            Assert
+                .Throws<ArgumentException>(() => ResourceBudget.From(ConfigurationFactory.ParseString(setting)))
+                .Message
+        );
 
     [Fact]
     public void Disposed_account_has_released_everything_and_takes_no_more()
@@ -76,7 +92,12 @@ public sealed class ResourceTests
     public void Heap_counts_as_nearly_full_only_if_a_collection_does_not_help()
     {
         var (time, live, garbage, collections) = (new Clock(), 100L, 800L, 0);
-        var watch = new HeapWatch(1000, () => live + garbage, () => (garbage, collections) = (0, collections + 1), time);
+        var watch = new HeapWatch(
+            1000,
+            () => live + garbage,
+            () => (garbage, collections) = (0, collections + 1),
+            time
+        );
         Assert.False(watch.IsNearlyFull());
         (garbage, time.Milliseconds) = (800, 500);
         Assert.False(watch.IsNearlyFull());
@@ -98,8 +119,10 @@ public sealed class ResourceTests
     public void Clients_are_refused_first_and_no_connection_gets_the_descriptors_for_files(long limit)
     {
         var (client, management, node) = (
-            FileDescriptors.FirstRefused(ConnectionKind.Client, limit), FileDescriptors.FirstRefused(ConnectionKind.Management, limit),
-            FileDescriptors.FirstRefused(ConnectionKind.Node, limit));
+            FileDescriptors.FirstRefused(ConnectionKind.Client, limit),
+            FileDescriptors.FirstRefused(ConnectionKind.Management, limit),
+            FileDescriptors.FirstRefused(ConnectionKind.Node, limit)
+        );
         Assert.True(limit / 2 < client && client < management && management < node);
         Assert.True(limit - node >= FileDescriptors.ForTableFiles(limit) + 128);
     }
@@ -108,8 +131,13 @@ public sealed class ResourceTests
     public void Lack_of_descriptors_is_named_and_is_no_damage()
     {
         var cause = new RocksDbException(
-            Marshal.StringToHGlobalAnsi("IO error: While open a file for appending: /data/000012.log: Too many open files"));
-        var failure = Assert.Throws<StorageException>(() => DiskErrors.TranslateErrors<int>("/data", () => throw cause));
+            Marshal.StringToHGlobalAnsi(
+                "IO error: While open a file for appending: /data/000012.log: Too many open files"
+            )
+        );
+        var failure = Assert.Throws<StorageException>(() =>
+            DiskErrors.TranslateErrors<int>("/data", () => throw cause)
+        );
         Assert.Contains("ulimit -n", failure.Message);
         Assert.False(DiskErrors.IsDamage(failure));
     }

@@ -37,7 +37,12 @@ public sealed class RocksDbJournalTests : JournalPluginTests
     {
         var (actor, received) = Listener.Start(System);
         Journal.Tell(
-            new WriteMessages([Single(1, Event("1"), actor), Single(2, new Entry(), actor), Single(3, Event("3"), actor)], actor, 1));
+            new WriteMessages(
+                [Single(1, Event("1"), actor), Single(2, new Entry(), actor), Single(3, Event("3"), actor)],
+                actor,
+                1
+            )
+        );
         var answers = await Answers(received, 4);
         Assert.IsType<WriteMessagesSuccessful>(answers[0]);
         Assert.Equal(1, Assert.IsType<WriteMessageSuccess>(answers[1]).Persistent.SequenceNr);
@@ -52,22 +57,43 @@ public sealed class RocksDbJournalTests : JournalPluginTests
     public async Task Atomic_write_with_an_event_that_cannot_be_serialized_stores_nothing()
     {
         var (actor, received) = Listener.Start(System);
-        Journal.Tell(new WriteMessages([new AtomicWrite([Represent(1, Event("1"), actor), Represent(2, new Entry(), actor)])], actor, 1));
+        Journal.Tell(
+            new WriteMessages(
+                [new AtomicWrite([Represent(1, Event("1"), actor), Represent(2, new Entry(), actor)])],
+                actor,
+                1
+            )
+        );
         var answers = await Answers(received, 3);
-        Assert.Equal([1L, 2L], answers.Skip(1).Select(a => Assert.IsType<WriteMessageRejected>(a).Persistent.SequenceNr));
+        Assert.Equal(
+            [1L, 2L],
+            answers.Skip(1).Select(a => Assert.IsType<WriteMessageRejected>(a).Persistent.SequenceNr)
+        );
         await HoldsAlsoAfterReopening(async () => Assert.Equal(0, (await Replay(Id)).Highest));
     }
 
     [Fact]
     public async Task Unreadable_payload_fails_the_recovery_with_the_reason()
     {
-        await Store.Engines.Journal.AppendAsync(Id, [(1,
-            Storage.Journal.JournalRecords.Encode(new Storage.Journal.StoredEvent(1, 1000, "xXX", "", Writer, 0, Array.Empty<byte>())))]);
+        await Store.Engines.Journal.AppendAsync(
+            Id,
+            [
+                (
+                    1,
+                    Storage.Journal.JournalRecords.Encode(
+                        new Storage.Journal.StoredEvent(1, 1000, "xXX", "", Writer, 0, Array.Empty<byte>())
+                    )
+                ),
+            ]
+        );
         await HoldsAlsoAfterReopening(async () =>
         {
             var (actor, received) = Listener.Start(System);
             Journal.Tell(new ReplayMessages(0, All, All, Id, actor));
-            Assert.Contains("xXX", Assert.IsType<ReplayMessagesFailure>((await Answers(received, 1))[0]).Cause.ToString());
+            Assert.Contains(
+                "xXX",
+                Assert.IsType<ReplayMessagesFailure>((await Answers(received, 1))[0]).Cause.ToString()
+            );
         });
     }
 

@@ -18,6 +18,9 @@ public sealed class RocksDbLibraryTests : IDisposable
         var file = Path.GetFullPath(name, _working.FullName);
         File.WriteAllText(file, "");
 
-        Assert.Contains(file, Assert.Throws<StorageException>(() => RocksDbLibrary.RefuseForeignLibrary(_working.FullName)).Message);
+        Assert.Contains(
+            file,
+            Assert.Throws<StorageException>(() => RocksDbLibrary.RefuseForeignLibrary(_working.FullName)).Message
+        );
     }
 }

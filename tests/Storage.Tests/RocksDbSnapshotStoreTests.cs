@@ -19,8 +19,17 @@ public sealed class RocksDbSnapshotStoreTests : SnapshotStorePluginTests
     public async Task Events_and_snapshots_of_an_id_are_deleted_independently()
     {
         await SaveFive();
-        await Store.Engines.Journal.AppendAsync(Id, [(1,
-            Storage.Journal.JournalRecords.Encode(new Storage.Journal.StoredEvent(1, 1000, "dIW", "", "writer", 0, Array.Empty<byte>())))]);
+        await Store.Engines.Journal.AppendAsync(
+            Id,
+            [
+                (
+                    1,
+                    Storage.Journal.JournalRecords.Encode(
+                        new Storage.Journal.StoredEvent(1, 1000, "dIW", "", "writer", 0, Array.Empty<byte>())
+                    )
+                ),
+            ]
+        );
         await Store.Engines.Journal.DeleteEventsToAsync(Id, 1);
         await HoldsAlsoAfterReopening(async () =>
         {

@@ -93,11 +93,15 @@ public sealed class RocksDbTests : IDisposable
     [Fact]
     public void Errors_have_the_text_of_RocksDB()
     {
-        var error = Assert.Throws<RocksDbException>(() => RocksDb.Open(new DbOptions(), Path.Combine(_store.Directory, "raft")));
+        var error = Assert.Throws<RocksDbException>(() =>
+            RocksDb.Open(new DbOptions(), Path.Combine(_store.Directory, "raft"))
+        );
         Assert.StartsWith("IO error: lock hold by current process", error.Message);
         using var batch = Data.NewBatch();
         Assert.StartsWith("NotFound", Assert.Throws<RocksDbException>(batch.RollbackToSavePoint).Message);
-        error = Assert.Throws<RocksDbException>(() => Data.Ingest(ColumnFamily.Default, Path.Combine(_store.Directory, "größer.sst")));
+        error = Assert.Throws<RocksDbException>(() =>
+            Data.Ingest(ColumnFamily.Default, Path.Combine(_store.Directory, "größer.sst"))
+        );
         Assert.Contains("größer.sst: No such file or directory", error.Message);
     }
 
@@ -164,8 +168,12 @@ public sealed class RocksDbTests : IDisposable
         using (var snapshot = data.NewSnapshot())
         {
             closing = Task.Run(_store.Close);
-            Assert.True(SpinWait.SpinUntil(
-                () => Record.Exception(data.ReadRegionStates) is ObjectDisposedException, TimeSpan.FromSeconds(20)));
+            Assert.True(
+                SpinWait.SpinUntil(
+                    () => Record.Exception(data.ReadRegionStates) is ObjectDisposedException,
+                    TimeSpan.FromSeconds(20)
+                )
+            );
             using var cursor = snapshot.OpenCursor(ColumnFamily.Default, [], []);
             cursor.SeekToFirst();
             Assert.Equal("a"u8, cursor.Key);
@@ -196,7 +204,10 @@ public sealed class RocksDbTests : IDisposable
         var path = Path.Combine(_store.Directory, "abandoned");
         OpenAndAbandon(path);
         RunFinalizers();
-        Assert.Contains("lock hold by current process", Assert.Throws<RocksDbException>(() => OpenAndAbandon(path)).Message);
+        Assert.Contains(
+            "lock hold by current process",
+            Assert.Throws<RocksDbException>(() => OpenAndAbandon(path)).Message
+        );
 
         [MethodImpl(MethodImplOptions.NoInlining)]
         static void OpenAndAbandon(string path) =>
@@ -225,8 +236,9 @@ public sealed class RocksDbTests : IDisposable
         using var engines = StoreEngines.Open(Path.Combine(_store.Directory, "größer 数据"));
         using var staged = StagedSnapshot.Begin(engines.Data, regionId: 1, index: 5, term: 5);
         staged.Add(new SnapshotChunk(0, ColumnFamily.Write, [Row("a", "1"), Row("b", "")], Last: false));
-        var error = Assert.Throws<RocksDbException>(
-            () => staged.Add(new SnapshotChunk(1, ColumnFamily.Write, [Row("b", "2")], Last: true)));
+        var error = Assert.Throws<RocksDbException>(() =>
+            staged.Add(new SnapshotChunk(1, ColumnFamily.Write, [Row("b", "2")], Last: true))
+        );
         Assert.StartsWith("Invalid argument: Keys must be added in strict ascending order", error.Message);
         staged.Add(new SnapshotChunk(1, ColumnFamily.Write, [], Last: true));
         staged.Ingest();

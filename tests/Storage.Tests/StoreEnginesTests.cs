@@ -36,8 +36,12 @@ public sealed class StoreEnginesTests : IDisposable
             return;
         _store.Reopen();
         const UnixFileMode mode = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
-        var directories =
-            new[] { _store.Engines.Directory, Path.Combine(_store.Directory, "data"), Path.Combine(_store.Directory, "raft") };
+        var directories = new[]
+        {
+            _store.Engines.Directory,
+            Path.Combine(_store.Directory, "data"),
+            Path.Combine(_store.Directory, "raft"),
+        };
         foreach (var directory in directories)
             Assert.Equal(mode, File.GetUnixFileMode(directory));
 
@@ -52,7 +56,12 @@ public sealed class StoreEnginesTests : IDisposable
     [InlineData(null, 4, null, "store 3", "store 4")]
     [InlineData(null, null, APIVersion.V1Ttl, "API mode v2", "API mode v1ttl")]
     public void Directory_with_another_identity_is_refused_with_both_values(
-        int? cluster, int? store, APIVersion? api, string found, string expected)
+        int? cluster,
+        int? store,
+        APIVersion? api,
+        string found,
+        string expected
+    )
     {
         _store.Reopen().SetIdent(Ident());
         _store.Close();
@@ -72,7 +81,10 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Reopen().SetIdent(Ident());
         var other = Ident();
         other.StoreId = 9;
-        Assert.Contains("store 9", Assert.Throws<IdentityMismatchException>(() => _store.Engines.SetIdent(other)).Message);
+        Assert.Contains(
+            "store 9",
+            Assert.Throws<IdentityMismatchException>(() => _store.Engines.SetIdent(other)).Message
+        );
         Assert.Equal(3ul, _store.Engines.Ident?.StoreId);
     }
 
@@ -93,7 +105,11 @@ public sealed class StoreEnginesTests : IDisposable
     [Theory]
     [InlineData(1u, 1u, "too old")]
     [InlineData(3u, 4u, "too new")]
-    public void Program_that_does_not_support_the_cluster_version_is_refused_and_changes_nothing(uint oldest, uint newest, string reason)
+    public void Program_that_does_not_support_the_cluster_version_is_refused_and_changes_nothing(
+        uint oldest,
+        uint newest,
+        string reason
+    )
     {
         var writer = _store.Options = new StoreEnginesOptions { Program = new ProgramVersion("writer", 1, 2) };
         _store.Reopen().RaiseClusterVersion(2);
@@ -110,8 +126,15 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Options = writer;
         Assert.Equal(2u, _store.Reopen().ClusterVersion);
 
-        List<string> Contents() => [.. Directory.GetFiles(_store.Directory, "*", SearchOption.AllDirectories).Order()
-            .Select(file => $"{file} {Convert.ToHexString(System.Security.Cryptography.SHA256.HashData(File.ReadAllBytes(file)))}")];
+        List<string> Contents() =>
+            [
+                .. Directory
+                    .GetFiles(_store.Directory, "*", SearchOption.AllDirectories)
+                    .Order()
+                    .Select(file =>
+                        $"{file} {Convert.ToHexString(System.Security.Cryptography.SHA256.HashData(File.ReadAllBytes(file)))}"
+                    ),
+            ];
     }
 
     [Fact]
@@ -119,15 +142,29 @@ public sealed class StoreEnginesTests : IDisposable
     {
         _store.Reopen().SetIdent(Ident());
         _store.Close();
-        WriteIdentityFile(new StoreIdentity { FormatVersion = 2, Ident = Ident(), KeyKind = KeyKind.Raw });
+        WriteIdentityFile(
+            new StoreIdentity
+            {
+                FormatVersion = 2,
+                Ident = Ident(),
+                KeyKind = KeyKind.Raw,
+            }
+        );
         _store.Options = new StoreEnginesOptions { Program = new ProgramVersion("later", 2, 3) };
         Assert.Contains("too new", Assert.Throws<UnsupportedVersionException>(() => _store.Reopen()).Message);
 
         _store.Options = new StoreEnginesOptions { Program = new ProgramVersion("first", 1, 1) };
         _store.Reopen();
         Assert.Equal(
-            new StoreIdentity { FormatVersion = 3, Ident = Ident(), KeyKind = KeyKind.Raw, ClusterVersion = 1 },
-            StoreDirectory.ReadIdentity(_store.Directory));
+            new StoreIdentity
+            {
+                FormatVersion = 3,
+                Ident = Ident(),
+                KeyKind = KeyKind.Raw,
+                ClusterVersion = 1,
+            },
+            StoreDirectory.ReadIdentity(_store.Directory)
+        );
     }
 
     [Fact]
@@ -175,7 +212,14 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Reopen().SetIdent(Ident());
         _store.Close();
         using var other = new TestStore();
-        other.Engines.SetIdent(new StoreIdent { ClusterId = 77, StoreId = 5, ApiVersion = APIVersion.V2 });
+        other.Engines.SetIdent(
+            new StoreIdent
+            {
+                ClusterId = 77,
+                StoreId = 5,
+                ApiVersion = APIVersion.V2,
+            }
+        );
         other.Close();
         var raft = Path.Combine(_store.Directory, "raft");
         Directory.Delete(raft, true);
@@ -193,7 +237,7 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Close();
         var pid = Path.Combine(_store.Directory, "pid");
         File.Delete(pid);
-        File.CreateSymbolicLink(pid, pid);        // cannot be opened
+        File.CreateSymbolicLink(pid, pid); // cannot be opened
         Assert.Contains(pid, Assert.Throws<StorageException>(() => _store.Reopen()).Message);
         File.Delete(pid);
         Directory.CreateDirectory(pid);
@@ -206,9 +250,13 @@ public sealed class StoreEnginesTests : IDisposable
     public void Full_disk_is_reported_with_its_free_space()
     {
         var cause = new IOException("No space left on device : '/pid'");
-        var error = Assert.Throws<StorageException>(() => DiskErrors.TranslateErrors<int>(_store.Directory, () => throw cause));
+        var error = Assert.Throws<StorageException>(() =>
+            DiskErrors.TranslateErrors<int>(_store.Directory, () => throw cause)
+        );
         Assert.Matches(
-            $@"^the disk of {_store.Directory} \(/.*\) is full: \d+ bytes free, .*Free some space, then start again$", error.Message);
+            $@"^the disk of {_store.Directory} \(/.*\) is full: \d+ bytes free, .*Free some space, then start again$",
+            error.Message
+        );
         Assert.Same(cause, error.InnerException);
     }
 
@@ -225,7 +273,10 @@ public sealed class StoreEnginesTests : IDisposable
     [Fact]
     public void Close_waits_for_readers_and_reports_those_that_do_not_end()
     {
-        _store.Options = _store.Options with { Settings = StorageSettings.Default with { CloseTimeout = TimeSpan.FromMilliseconds(100) } };
+        _store.Options = _store.Options with
+        {
+            Settings = StorageSettings.Default with { CloseTimeout = TimeSpan.FromMilliseconds(100) },
+        };
         var engines = _store.Reopen();
         var snapshot = engines.Data.NewSnapshot();
         var error = Assert.Throws<StorageException>(engines.Dispose);
@@ -277,24 +328,43 @@ public sealed class StoreEnginesTests : IDisposable
     }
 
     [Fact]
-    public void Settings_of_reference_conf_are_the_defaults_of_the_code() => Assert.Equal(
-        StorageSettings.Default with { BlockCacheBytes = 1 << 30 }, StorageSettings.From(StorageHocon.Reference(), _ample));
+    public void Settings_of_reference_conf_are_the_defaults_of_the_code() =>
+        Assert.Equal(
+            StorageSettings.Default with
+            {
+                BlockCacheBytes = 1 << 30,
+            },
+            StorageSettings.From(StorageHocon.Reference(), _ample)
+        );
 
     [Fact]
     public void Settings_out_of_range_are_refused_by_name()
     {
         var config = Akka.Configuration.ConfigurationFactory.ParseString("tikv.storage.data.write-buffer-size = 1");
-        Assert.Contains("write-buffer-size = 1", Assert.Throws<ArgumentException>(() => StorageSettings.From(config)).Message);
+        Assert.Contains(
+            "write-buffer-size = 1",
+            Assert.Throws<ArgumentException>(() => StorageSettings.From(config)).Message
+        );
         config = Akka.Configuration.ConfigurationFactory.ParseString("tikv.storage.journal.replay-chunk-events = 0");
-        Assert.Contains("replay-chunk-events = 0", Assert.Throws<ArgumentException>(() => StorageSettings.From(config)).Message);
+        Assert.Contains(
+            "replay-chunk-events = 0",
+            Assert.Throws<ArgumentException>(() => StorageSettings.From(config)).Message
+        );
         config = Akka.Configuration.ConfigurationFactory.ParseString("tikv.storage.data.write-buffer-size = 4 MiB");
         Assert.Equal(4 << 20, StorageSettings.From(config).Data.WriteBufferBytes);
         Assert.Equal(StorageSettings.Default.Raft, StorageSettings.From(config, _ample).Raft);
     }
 
-    private static StoreIdent Ident() => new() { ClusterId = 77, StoreId = 3, ApiVersion = APIVersion.V2 };
+    private static StoreIdent Ident() =>
+        new()
+        {
+            ClusterId = 77,
+            StoreId = 3,
+            ApiVersion = APIVersion.V2,
+        };
 
-    private static int OpenFiles() => Directory.Exists("/proc/self/fd") ? Directory.GetFiles("/proc/self/fd").Length : 0;
+    private static int OpenFiles() =>
+        Directory.Exists("/proc/self/fd") ? Directory.GetFiles("/proc/self/fd").Length : 0;
 
     private static int Threads()
     {
@@ -303,5 +373,8 @@ public sealed class StoreEnginesTests : IDisposable
     }
 
     private void WriteIdentityFile(StoreIdentity identity) =>
-        File.WriteAllBytes(Path.Combine(_store.Directory, "identity"), Google.Protobuf.MessageExtensions.ToByteArray(identity));
+        File.WriteAllBytes(
+            Path.Combine(_store.Directory, "identity"),
+            Google.Protobuf.MessageExtensions.ToByteArray(identity)
+        );
 }

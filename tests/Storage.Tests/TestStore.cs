@@ -29,14 +29,18 @@ internal sealed class TestStore : IDisposable
 
     public static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);
 
-    public static Region RegionOf(ulong id, string start, string end) => new()
-    {
-        Id = id,
-        StartKey = ByteString.CopyFromUtf8(start),
-        EndKey = ByteString.CopyFromUtf8(end),
-        RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
-        Peers = { new Peer { Id = id + 1, StoreId = 1 } },
-    };
+    public static Region RegionOf(ulong id, string start, string end) =>
+        new()
+        {
+            Id = id,
+            StartKey = ByteString.CopyFromUtf8(start),
+            EndKey = ByteString.CopyFromUtf8(end),
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
+            Peers =
+            {
+                new Peer { Id = id + 1, StoreId = 1 },
+            },
+        };
 
     public StoreEngines Reopen()
     {
@@ -60,9 +64,11 @@ internal sealed class TestStore : IDisposable
         {
             var data = engines.Data;
             var isIdle = SpinWait.SpinUntil(
-                () => IsIdle(engines.Journal.Db, engines.Journal.Db.GetColumnFamily("default"))
+                () =>
+                    IsIdle(engines.Journal.Db, engines.Journal.Db.GetColumnFamily("default"))
                     && Enum.GetValues<ColumnFamily>().All(f => IsIdle(data.Db, data.Handle(f))),
-                TimeSpan.FromMinutes(1));
+                TimeSpan.FromMinutes(1)
+            );
             if (!isIdle)
                 throw new TimeoutException("RocksDB still flushes or compacts");
         }
@@ -81,8 +87,9 @@ internal sealed class TestStore : IDisposable
 
     // The numbers drop only after the obsolete files are deleted.
     private static bool IsIdle(RocksDb db, ColumnFamilyHandle family) =>
-        new[] { "mem-table-flush-pending", "num-running-flushes", "compaction-pending", "num-running-compactions" }
-            .All(name => db.GetProperty($"rocksdb.{name}", family) == "0");
+        new[] { "mem-table-flush-pending", "num-running-flushes", "compaction-pending", "num-running-compactions" }.All(
+            name => db.GetProperty($"rocksdb.{name}", family) == "0"
+        );
 
     public void Dispose()
     {

@@ -27,7 +27,12 @@ internal sealed class ProcessCluster : IAsyncDisposable
     /// <param name="messages">Receives the output of the processes. Called on any thread.</param>
     public ProcessCluster(PlaygroundOptions options, Action<string> messages)
     {
-        _nodes = [.. Enumerable.Range(1, options.Stores).Select(n => new NodeProcess(n, options.DataDirectory!, options, messages))];
+        _nodes =
+        [
+            .. Enumerable
+                .Range(1, options.Stores)
+                .Select(n => new NodeProcess(n, options.DataDirectory!, options, messages)),
+        ];
         _pds = options.Pds;
         _plan = options.Sites?.Plan;
     }
@@ -41,22 +46,30 @@ internal sealed class ProcessCluster : IAsyncDisposable
     public TikvTlsOptions? Tls { get; set; }
 
     /// <summary>Returns options with free ports.</summary>
-    public static PlaygroundOptions Options(string root, int stores, int? pds = null) => new()
-    {
-        Stores = stores,
-        Pds = pds ?? PlaygroundOptions.PdsOf(stores),
-        DataDirectory = root,
-        ApiMode = null,
-        PortOffset = FreePortOffset(stores),
-        HasManagement = false,
-    };
+    public static PlaygroundOptions Options(string root, int stores, int? pds = null) =>
+        new()
+        {
+            Stores = stores,
+            Pds = pds ?? PlaygroundOptions.PdsOf(stores),
+            DataDirectory = root,
+            ApiMode = null,
+            PortOffset = FreePortOffset(stores),
+            HasManagement = false,
+        };
 
     public static PlaygroundOptions OverSites(string root, SiteLayout sites) =>
-        Options(root, sites.Stores, sites.Pds) with { Sites = sites };
+        Options(root, sites.Stores, sites.Pds) with
+        {
+            Sites = sites,
+        };
 
     /// <param name="options">The result of <see cref="Options"/>.</param>
     /// <returns>The cluster, once it serves.</returns>
-    public static async Task<ProcessCluster> StartAsync(PlaygroundOptions options, Action<string> messages, CancellationToken cancellation)
+    public static async Task<ProcessCluster> StartAsync(
+        PlaygroundOptions options,
+        Action<string> messages,
+        CancellationToken cancellation
+    )
     {
         var cluster = new ProcessCluster(options, messages);
         try
@@ -90,7 +103,9 @@ internal sealed class ProcessCluster : IAsyncDisposable
     public async Task ServesAsync(CancellationToken cancellation)
     {
         await using var client = await ConnectAsync(
-            new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience }, cancellation);
+            new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience },
+            cancellation
+        );
         await client.Raw.ChecksumAsync(default, default, cancellation);
     }
 
@@ -107,7 +122,9 @@ internal sealed class ProcessCluster : IAsyncDisposable
     public async Task<string?> DifferenceOfReplicasAsync(CancellationToken cancellation)
     {
         await using var client = await ConnectAsync(
-            new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience }, cancellation);
+            new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience },
+            cancellation
+        );
         var watch = Stopwatch.StartNew();
         while (await FindDifferenceAsync(client.Admin, cancellation) is { } difference)
         {
@@ -123,12 +140,18 @@ internal sealed class ProcessCluster : IAsyncDisposable
     {
         var checksums = await Task.WhenAll(_nodes.Select(n => n.AskAsync("checksums")));
         // REGION@APPLIED-INDEX=CHECKSUM/KEYS of each replica.
-        var replicas =
-            _nodes.Zip(checksums, (n, sums) => sums.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(sum => (n.Number, Sum: sum)))
-                .SelectMany(r => r)
-                .ToLookup(r => ulong.Parse(r.Sum.AsSpan(0, r.Sum.IndexOf('@', StringComparison.Ordinal)), CultureInfo.InvariantCulture));
-        var stores = (await admin.ListStoresAsync(cancellation))
-            .ToDictionary(s => s.Id, s => _nodes.First(n => n.StoreAddress == s.Address).Number);
+        var replicas = _nodes
+            .Zip(checksums, (n, sums) =>
+                sums.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(sum => (n.Number, Sum: sum))
+            )
+            .SelectMany(r => r)
+            .ToLookup(r =>
+                ulong.Parse(r.Sum.AsSpan(0, r.Sum.IndexOf('@', StringComparison.Ordinal)), CultureInfo.InvariantCulture)
+            );
+        var stores = (await admin.ListStoresAsync(cancellation)).ToDictionary(
+            s => s.Id,
+            s => _nodes.First(n => n.StoreAddress == s.Address).Number
+        );
         var regions = (await admin.ListRegionsAsync(cancellation)).Select(r => r.Region).ToList();
         var end = ByteString.Empty;
         foreach (var region in regions)
@@ -137,8 +160,10 @@ internal sealed class ProcessCluster : IAsyncDisposable
                 return $"region {region.Id} does not begin where the previous one ends, or does not end where the next one begins";
             end = region.EndKey;
             var found = replicas[region.Id].ToList();
-            if (!found.Select(r => r.Number).SequenceEqual(region.Peers.Select(p => stores[p.StoreId]).Order())
-                || found.DistinctBy(r => r.Sum).Count() != 1)
+            if (
+                !found.Select(r => r.Number).SequenceEqual(region.Peers.Select(p => stores[p.StoreId]).Order())
+                || found.DistinctBy(r => r.Sum).Count() != 1
+            )
                 return $"region {region.Id} should be equal on stores "
                     + $"{string.Join(", ", region.Peers.Select(p => stores[p.StoreId]).Order())}, but there is "
                     + string.Join("; ", found.Select(r => $"{r.Sum} on store {r.Number}"));
@@ -177,7 +202,9 @@ internal sealed class ProcessCluster : IAsyncDisposable
     /// <summary>Finds an offset at which all ports of a cluster are free.</summary>
     public static int FreePortOffset(int stores)
     {
-        const int First = 5_000, Last = 9_800, Step = 30;
+        const int First = 5_000,
+            Last = 9_800,
+            Step = 30;
         var start = Random.Shared.Next((Last - First) / Step) * Step;
         for (var i = 0; i <= Last - First; i += Step)
         {

@@ -13,7 +13,8 @@ internal sealed class BackupAttempt(IBackupClient client, StartBackup order, Can
     {
         var stored = await client.ListAsync(order.Spec.Location, cancellationToken).ConfigureAwait(false);
         // Abandoned backups go first, because they may be what fills the disk.
-        await DeleteAsync(order.Series.Abandoned(Names(b => !b.IsComplete && !b.IsDamaged), order.Name)).ConfigureAwait(false);
+        await DeleteAsync(order.Series.Abandoned(Names(b => !b.IsComplete && !b.IsDamaged), order.Name))
+            .ConfigureAwait(false);
         // PD may have moved after the backup was complete, and before it learned of that.
         var backup = stored.FirstOrDefault(b => b.IsComplete && b.Name == order.Name)
             ?? await client.CreateAsync(order.Spec, order.Name, report, cancellationToken).ConfigureAwait(false);

@@ -20,7 +20,8 @@ internal sealed class BackupRunner : UntypedActor
     private readonly Dictionary<ulong, CancellationTokenSource> _imports = [];
 
     private IBackupClient Client =>
-        _client ?? throw new InvalidOperationException("the node that runs PD has no ports for clients (tikv.grpc.enabled)");
+        _client
+        ?? throw new InvalidOperationException("the node that runs PD has no ports for clients (tikv.grpc.enabled)");
 
     public static Props Props() => Akka.Actor.Props.Create(() => new BackupRunner());
 
@@ -78,10 +79,12 @@ internal sealed class BackupRunner : UntypedActor
     {
         _log.BackupStarted(order.Name, order.Spec.Location);
         var (pd, self, stop) = (Context.Parent, Self, _backups[order.Name] = new CancellationTokenSource());
-        Task.Run(() => new BackupAttempt(Client, order, stop.Token).RunAsync(Report)).PipeTo(
-            Self,
-            success: outcome => new BackupEnded(order.Name, outcome),
-            failure: e => new BackupEnded(order.Name, new BackupRun { Error = e.Message }));
+        Task.Run(() => new BackupAttempt(Client, order, stop.Token).RunAsync(Report))
+            .PipeTo(
+                Self,
+                success: outcome => new BackupEnded(order.Name, outcome),
+                failure: e => new BackupEnded(order.Name, new BackupRun { Error = e.Message })
+            );
 
         void Report(BackupRunProgress progress) => pd.Tell(new BackupProgressed(order.Name, progress), self);
     }

@@ -5,7 +5,14 @@ namespace TiKvActors.Actors.Backups;
 
 /// <summary>A backup in a location. It is complete, damaged, or else unfinished.</summary>
 public sealed record StoredBackup(
-    string Name, bool IsComplete, long Keys = 0, long Bytes = 0, long StoredBytes = 0, bool IsDamaged = false, bool OmitsImports = false);
+    string Name,
+    bool IsComplete,
+    long Keys = 0,
+    long Bytes = 0,
+    long StoredBytes = 0,
+    bool IsDamaged = false,
+    bool OmitsImports = false
+);
 
 /// <summary>The calls of the backup library that PD needs. The node's host implements them, because they need a client.</summary>
 public interface IBackupClient
@@ -14,7 +21,11 @@ public interface IBackupClient
 
     /// <summary>Makes a backup, or resumes the unfinished one of this name.</summary>
     Task<StoredBackup> CreateAsync(
-        BackupScheduleSpec spec, string name, Action<BackupRunProgress> report, CancellationToken cancellationToken);
+        BackupScheduleSpec spec,
+        string name,
+        Action<BackupRunProgress> report,
+        CancellationToken cancellationToken
+    );
 
     Task DeleteAsync(string location, string name, CancellationToken cancellationToken);
 

@@ -21,7 +21,11 @@ public sealed class SharedThreads(Config config, IDispatcherPrerequisites prereq
     private static readonly ConditionalWeakTable<ActorSystem, Threads> _systems = [];
 
     public override ExecutorService Produce(string id) =>
-        new Executor(id, Config.GetBoolean("gathers"), _systems.GetValue(Prerequisites.Settings.System, _ => new Threads()));
+        new Executor(
+            id,
+            Config.GetBoolean("gathers"),
+            _systems.GetValue(Prerequisites.Settings.System, _ => new Threads())
+        );
 
     private sealed class Executor(string id, bool gathers, Threads threads) : ExecutorService(id)
     {
@@ -39,7 +43,10 @@ public sealed class SharedThreads(Config config, IDispatcherPrerequisites prereq
     }
 
     [SuppressMessage(
-        "Design", "CA1001", Justification = "Threads may outlive their actor system, so the garbage collector releases the semaphore.")]
+        "Design",
+        "CA1001",
+        Justification = "Threads may outlive their actor system, so the garbage collector releases the semaphore."
+    )]
     private sealed class Threads
     {
         private readonly Lock _lock = new();
@@ -78,8 +85,7 @@ public sealed class SharedThreads(Config config, IDispatcherPrerequisites prereq
             {
                 while (Next() is { } run)
                     run.Run();
-            }
-            while (Sleep());
+            } while (Sleep());
         }
 
         /// <returns>The next work item; null if there is none. The thread then counts as sleeping.</returns>

@@ -41,7 +41,8 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, T
         _waiting.Add(new Waiting(message, request, scope));
         if (_waiting.Count == 1)
         {
-            services.Store.Ask<Store.KeyKindKnown>(new Store.ChooseKeyKind(kind), settings.AttemptTimeout)
+            services
+                .Store.Ask<Store.KeyKindKnown>(new Store.ChooseKeyKind(kind), settings.AttemptTimeout)
                 .PipeTo(gateway, failure: e => new KeyKindTimedOut(e));
         }
 
@@ -58,7 +59,11 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, T
         {
             if (answer is not Store.KeyKindKnown known)
                 one.Request.Fail(
-                    RegionErrors.ServerIsBusy("PD has not yet recorded whether this cluster has raw or transactional keys", backoff));
+                    RegionErrors.ServerIsBusy(
+                        "PD has not yet recorded whether this cluster has raw or transactional keys",
+                        backoff
+                    )
+                );
             else if (known.Kind == RequestFactory.KeysOf(one.Message))
                 yield return one.Request;
             else
@@ -69,9 +74,12 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, T
     private static void Refuse(Waiting request, KeyKind chosen)
     {
         var (these, others) = chosen == KeyKind.Raw ? ("raw", "transactional") : ("transactional", "raw");
-        request.Scope.Responder.Respond(request.Scope.Fail(
-            request.Message,
-            $"this cluster of API mode v1 stores only {these} keys, because its first write was {these}, and refuses {others} requests. "
-                + "Use another cluster for these, or one created with tikv.pd.api-version = v2, which stores both kinds"));
+        request.Scope.Responder.Respond(
+            request.Scope.Fail(
+                request.Message,
+                $"this cluster of API mode v1 stores only {these} keys, because its first write was {these}, and refuses {others} requests. "
+                    + "Use another cluster for these, or one created with tikv.pd.api-version = v2, which stores both kinds"
+            )
+        );
     }
 }

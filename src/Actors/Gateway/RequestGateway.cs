@@ -106,10 +106,15 @@ internal sealed class RequestGateway : UntypedActor
                 LockWaitInfo.RunAsync(_node.Services?.Router, _settings.Gateway.AttemptTimeout).PipeTo(Sender);
                 break;
             case StoreSafeTSRequest { KeyRange: var range }:
-                Sender.Tell(new StoreSafeTSResponse
-                {
-                    SafeTs = _node.Services?.Progress.SafeTsOf(range?.StartKey ?? ByteString.Empty, range?.EndKey ?? ByteString.Empty) ?? 0,
-                });
+                Sender.Tell(
+                    new StoreSafeTSResponse
+                    {
+                        SafeTs = _node.Services?.Progress.SafeTsOf(
+                            range?.StartKey ?? ByteString.Empty,
+                            range?.EndKey ?? ByteString.Empty
+                        ) ?? 0,
+                    }
+                );
                 break;
             case IRegionRequest request:
                 Accept(request, new DirectResponder(Sender, memory), arrivedAt);
@@ -181,9 +186,10 @@ internal sealed class RequestGateway : UntypedActor
         ScheduleSendToPeers();
     }
 
-    private GetHealthFeedbackResponse Health() => _node.Services is { } services
-        ? new GetHealthFeedbackResponse { HealthFeedback = services.Health }
-        : new GetHealthFeedbackResponse { RegionError = WithoutStore(0) };
+    private GetHealthFeedbackResponse Health() =>
+        _node.Services is { } services
+            ? new GetHealthFeedbackResponse { HealthFeedback = services.Health }
+            : new GetHealthFeedbackResponse { RegionError = WithoutStore(0) };
 
     /// <param name="isAdmitted">
     /// True for a part of a routed request, which was already admitted as a whole. If parts had to be admitted, too, routed requests could
@@ -234,7 +240,9 @@ internal sealed class RequestGateway : UntypedActor
         var scope = new RequestScope(responder, services.ApiVersion, MaxResponseBytes(context), _events);
         if (context is { ClusterId: not 0 } && context.ClusterId != services.ClusterId)
         {
-            responder.Respond(scope.Fail(message, $"mismatch cluster id, need {services.ClusterId} but got {context.ClusterId}"));
+            responder.Respond(
+                scope.Fail(message, $"mismatch cluster id, need {services.ClusterId} but got {context.ClusterId}")
+            );
             return;
         }
 
@@ -249,8 +257,10 @@ internal sealed class RequestGateway : UntypedActor
         // Refuse a safe point above PD's: garbage collection would remove versions that other clients still read,
         // and this cannot be undone.
         if (message is GCRequest { SafePoint: var safePoint } && safePoint > _node.SafePoints.Gc)
-            (request, refusal) =
-                (null, $"safe point {safePoint} is beyond PD's safe point, which this store knows to be {_node.SafePoints.Gc}");
+            (request, refusal) = (
+                null,
+                $"safe point {safePoint} is beyond PD's safe point, which this store knows to be {_node.SafePoints.Gc}"
+            );
         if (request is null)
         {
             responder.Respond(scope.Fail(message, refusal!));
@@ -307,16 +317,21 @@ internal sealed class RequestGateway : UntypedActor
     {
         _isSendScheduled = false;
         foreach (var (peer, requests) in _byPeer)
-            peer.Tell(new PeerMessage.Submit(requests) { DiskFull = _node.Disk.Full, TxnSafePoint = _node.SafePoints.Txn });
+            peer.Tell(
+                new PeerMessage.Submit(requests) { DiskFull = _node.Disk.Full, TxnSafePoint = _node.SafePoints.Txn }
+            );
         _byPeer.Clear();
     }
 
-    private RequestRouter NewRouter(StoreServices services) => new(
-        new ActorTransport(Context.System, _pd, _settings.Gateway, services.ClusterId, services.StoreId, Self)
-        {
-            ResponseMemory = _node.ResponseMemory,
-        },
-        services.ApiVersion, _settings.Gateway.DefaultDeadline);
+    private RequestRouter NewRouter(StoreServices services) =>
+        new(
+            new ActorTransport(Context.System, _pd, _settings.Gateway, services.ClusterId, services.StoreId, Self)
+            {
+                ResponseMemory = _node.ResponseMemory,
+            },
+            services.ApiVersion,
+            _settings.Gateway.DefaultDeadline
+        );
 
     /// <summary>
     /// Routes a request that names no region. Its parts are sent through this gateway, too, so it is awaited outside of the actor. The
@@ -331,11 +346,16 @@ internal sealed class RequestGateway : UntypedActor
         }
 
         timeline?.Enter(RequestStage.Route);
-        router.RouteAsync(message, scope.MaxResponseBytes, scope.TryReserveRow, timeline?.Trace?.TraceParent).PipeTo(
-            Self,
-            success: response => new Routed(scope, response),
-            failure: e => new Routed(
-                scope, RequestScope.Fail(message, RoutingError(message, $"the request could not be routed: {e.Message}"))));
+        router
+            .RouteAsync(message, scope.MaxResponseBytes, scope.TryReserveRow, timeline?.Trace?.TraceParent)
+            .PipeTo(
+                Self,
+                success: response => new Routed(scope, response),
+                failure: e => new Routed(
+                    scope,
+                    RequestScope.Fail(message, RoutingError(message, $"the request could not be routed: {e.Message}"))
+                )
+            );
     }
 
     /// <summary>
@@ -345,16 +365,21 @@ internal sealed class RequestGateway : UntypedActor
     private static Protocol.Errorpb.Error RoutingError(IRegionRequest message, string why) =>
         RequestRouter.IsWrite(message) ? RegionErrors.UndeterminedResult(why) : RegionErrors.Other(why);
 
-    private int MaxResponseBytes(Context? context) => context is { MaxResponseBytes: > 0 }
-        // A sender in the same process has no frame limit. Check IsLocal and not the sender's path, which costs more, because it may have
-        // to be created first.
-        ? (int)Math.Min(
-            context.MaxResponseBytes, Sender is IActorRefScope { IsLocal: true } ? int.MaxValue : (uint)_settings.Gateway.MaxResponseBytes)
-        : RequestScope.DefaultMaxResponseBytes;
+    private int MaxResponseBytes(Context? context) =>
+        context is { MaxResponseBytes: > 0 }
+            // A sender in the same process has no frame limit. Check IsLocal and not the sender's path, which costs more, because it may have
+            // to be created first.
+            ? (int)
+                Math.Min(
+                    context.MaxResponseBytes,
+                    Sender is IActorRefScope { IsLocal: true } ? int.MaxValue : (uint)_settings.Gateway.MaxResponseBytes
+                )
+            : RequestScope.DefaultMaxResponseBytes;
 
     private TimeSpan DeadlineOf(Context context) =>
         context.MaxExecutionDurationMs == 0
-            ? TimeSpan.MaxValue : _node.Clock.Now + TimeSpan.FromMilliseconds(Math.Min(context.MaxExecutionDurationMs, uint.MaxValue));
+            ? TimeSpan.MaxValue
+            : _node.Clock.Now + TimeSpan.FromMilliseconds(Math.Min(context.MaxExecutionDurationMs, uint.MaxValue));
 }
 
 /// <summary>The response to a routed request.</summary>

@@ -35,7 +35,9 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         public void ReserveRow(int bytes)
         {
             if (TryReserveRow?.Invoke(bytes) == false)
-                throw new RegionCallException(RegionErrors.ServerIsBusy("no memory for the response", ActorTransport.RetryAfter));
+                throw new RegionCallException(
+                    RegionErrors.ServerIsBusy("no memory for the response", ActorTransport.RetryAfter)
+                );
         }
 
         public IRegionRequest WithContext(IRegionRequest part, int? maxResponseBytes = null)
@@ -51,16 +53,28 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     /// <param name="tryReserveRow">See <see cref="RequestScope.TryReserveRow"/>. Null if memory is not limited.</param>
     /// <param name="traceParent">The request's span on this node, which becomes the parent of its parts. Null if it has none.</param>
     public async Task<IMessage> RouteAsync(
-        IRegionRequest request, int maxResponseBytes, Func<int, bool>? tryReserveRow = null, string? traceParent = null)
+        IRegionRequest request,
+        int maxResponseBytes,
+        Func<int, bool>? tryReserveRow = null,
+        string? traceParent = null
+    )
     {
         var asked = request.Context?.MaxExecutionDurationMs ?? 0;
         var call = new Call(
-            new Operation(request.Descriptor.Name), IsWrite(request) ? CallKind.ConditionalWrite : CallKind.Read,
-            asked == 0 ? defaultDeadline : TimeSpan.FromMilliseconds(Math.Min(asked, uint.MaxValue)), transport.Environment,
-            CancellationToken.None);
-        var regions =
-            request is GetRequest or BatchGetRequest or ScanRequest or UnsafeDestroyRangeRequest or SplitRegionRequest { IsRawKv: false }
-                ? _txn : _raw;
+            new Operation(request.Descriptor.Name),
+            IsWrite(request) ? CallKind.ConditionalWrite : CallKind.Read,
+            asked == 0 ? defaultDeadline : TimeSpan.FromMilliseconds(Math.Min(asked, uint.MaxValue)),
+            transport.Environment,
+            CancellationToken.None
+        );
+        var regions = request
+            is GetRequest
+                or BatchGetRequest
+                or ScanRequest
+                or UnsafeDestroyRangeRequest
+                or SplitRegionRequest { IsRawKv: false }
+            ? _txn
+            : _raw;
         var context = request.Context?.Clone() ?? regions.NewContext();
         context.ReplicaRead = context.StaleRead = false;
         context.TraceParent = traceParent ?? context.TraceParent;
@@ -81,34 +95,60 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     }
 
     public static bool IsWrite(IRegionRequest request) =>
-        request is RawPutRequest or RawDeleteRequest or RawCASRequest or RawBatchPutRequest or RawBatchDeleteRequest
-            or RawDeleteRangeRequest or SplitRegionRequest or UnsafeDestroyRangeRequest;
+        request
+            is RawPutRequest
+                or RawDeleteRequest
+                or RawCASRequest
+                or RawBatchPutRequest
+                or RawBatchDeleteRequest
+                or RawDeleteRangeRequest
+                or SplitRegionRequest
+                or UnsafeDestroyRangeRequest;
 
-    private async Task<IMessage> RouteAsync(RoutedCall call, IRegionRequest request, int maxResponseBytes) => request switch
-    {
-        RawGetRequest m => await SendAsync(call, m.Key, m.Clone),
-        RawPutRequest m => await SendAsync(call, m.Key, m.Clone),
-        RawDeleteRequest m => await SendAsync(call, m.Key, m.Clone),
-        RawCASRequest m => await SendAsync(call, m.Key, m.Clone),
-        RawGetKeyTTLRequest m => await SendAsync(call, m.Key, m.Clone),
-        SplitRegionRequest m => await SplitAsync(call, m),
-        RawScanRequest m => await ScanAsync(call, m, m.Clone, maxResponseBytes),
-        RawBatchScanRequest m => await BatchScanAsync(call, m, maxResponseBytes),
-        RawBatchGetRequest m => await BatchGetAsync(
-            call, m, m.Keys, keys => new RawBatchGetRequest { Keys = { keys }, Cf = m.Cf }, maxResponseBytes),
-        RawBatchPutRequest m => await BatchPutAsync(call, m),
-        RawBatchDeleteRequest m => await BatchDeleteAsync(call, m),
-        RawDeleteRangeRequest m => await DeleteRangeAsync(call, m),
-        RawChecksumRequest m => await ChecksumAsync(call, m),
-        GetRequest m => await SendAsync(call, m.Key, m.Clone),
-        BatchGetRequest m => await BatchGetAsync(
-            call, m, m.Keys, keys => new BatchGetRequest { Keys = { keys }, Version = m.Version, NeedCommitTs = m.NeedCommitTs },
-            maxResponseBytes),
-        ScanRequest m => await ScanAsync(call, m, m.Clone, maxResponseBytes),
-        UnsafeDestroyRangeRequest m => await DestroyRangeAsync(call, m),
-        _ => RequestScope.Fail(
-            request, RegionErrors.Other($"{request.Descriptor.Name} must name its region in the context: the server does not route it")),
-    };
+    private async Task<IMessage> RouteAsync(RoutedCall call, IRegionRequest request, int maxResponseBytes) =>
+        request switch
+        {
+            RawGetRequest m => await SendAsync(call, m.Key, m.Clone),
+            RawPutRequest m => await SendAsync(call, m.Key, m.Clone),
+            RawDeleteRequest m => await SendAsync(call, m.Key, m.Clone),
+            RawCASRequest m => await SendAsync(call, m.Key, m.Clone),
+            RawGetKeyTTLRequest m => await SendAsync(call, m.Key, m.Clone),
+            SplitRegionRequest m => await SplitAsync(call, m),
+            RawScanRequest m => await ScanAsync(call, m, m.Clone, maxResponseBytes),
+            RawBatchScanRequest m => await BatchScanAsync(call, m, maxResponseBytes),
+            RawBatchGetRequest m => await BatchGetAsync(
+                call,
+                m,
+                m.Keys,
+                keys => new RawBatchGetRequest { Keys = { keys }, Cf = m.Cf },
+                maxResponseBytes
+            ),
+            RawBatchPutRequest m => await BatchPutAsync(call, m),
+            RawBatchDeleteRequest m => await BatchDeleteAsync(call, m),
+            RawDeleteRangeRequest m => await DeleteRangeAsync(call, m),
+            RawChecksumRequest m => await ChecksumAsync(call, m),
+            GetRequest m => await SendAsync(call, m.Key, m.Clone),
+            BatchGetRequest m => await BatchGetAsync(
+                call,
+                m,
+                m.Keys,
+                keys => new BatchGetRequest
+                {
+                    Keys = { keys },
+                    Version = m.Version,
+                    NeedCommitTs = m.NeedCommitTs,
+                },
+                maxResponseBytes
+            ),
+            ScanRequest m => await ScanAsync(call, m, m.Clone, maxResponseBytes),
+            UnsafeDestroyRangeRequest m => await DestroyRangeAsync(call, m),
+            _ => RequestScope.Fail(
+                request,
+                RegionErrors.Other(
+                    $"{request.Descriptor.Name} must name its region in the context: the server does not route it"
+                )
+            ),
+        };
 
     private static Task<IRegionResponse> SendAsync(RoutedCall call, ByteString key, Func<IRegionRequest> build) =>
         call.Regions.SendAsync<IRegionResponse>(call.Call, key, () => call.WithContext(build()));
@@ -116,7 +156,11 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     // ---- Requests of several regions
 
     private static async Task<IScanResponse> ScanAsync(
-        RoutedCall call, IScanRequest request, Func<IScanRequest> copy, int maxResponseBytes)
+        RoutedCall call,
+        IScanRequest request,
+        Func<IScanRequest> copy,
+        int maxResponseBytes
+    )
     {
         var result = (IScanResponse)TikvResponses.ResponseTo(request);
         var cursor = request.Reverse
@@ -167,7 +211,11 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     /// </summary>
     private static bool IsRefused(IPairsResponse response) => response.Rows is [{ Key.IsEmpty: true, Error: not null }];
 
-    private static async Task<IMessage> BatchScanAsync(RoutedCall call, RawBatchScanRequest request, int maxResponseBytes)
+    private static async Task<IMessage> BatchScanAsync(
+        RoutedCall call,
+        RawBatchScanRequest request,
+        int maxResponseBytes
+    )
     {
         var result = new RawBatchScanResponse();
         foreach (var range in request.Ranges)
@@ -185,7 +233,8 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
             result.Kvs.AddRange(rows.Rows);
             if (!rows.ResumeKey.IsEmpty)
             {
-                const string Why = "the rows do not fit one response: scan fewer ranges or rows, or raise max_response_bytes";
+                const string Why =
+                    "the rows do not fit one response: scan fewer ranges or rows, or raise max_response_bytes";
                 return new RawBatchScanResponse { Kvs = { new KvPair { Error = new KeyError { Abort = Why } } } };
             }
         }
@@ -194,34 +243,50 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     }
 
     private async Task<IMessage> BatchGetAsync(
-        RoutedCall call, IRegionRequest request, IReadOnlyList<ByteString> keys, Func<IEnumerable<ByteString>, IRegionRequest> build,
-        int maxResponseBytes)
+        RoutedCall call,
+        IRegionRequest request,
+        IReadOnlyList<ByteString> keys,
+        Func<IEnumerable<ByteString>, IRegionRequest> build,
+        int maxResponseBytes
+    )
     {
         var result = (IPairsResponse)TikvResponses.ResponseTo(request);
         var pairs = new BatchGetPairs(result.Rows, maxResponseBytes);
-        await SendByRegionAsync<IPairsResponse>(call, keys, share => build(share.Select(i => i.RequestKey)), part =>
-        {
-            foreach (var pair in part.Rows)
-                call.ReserveRow(pairs.Add(pair));
-        });
+        await SendByRegionAsync<IPairsResponse>(
+            call,
+            keys,
+            share => build(share.Select(i => i.RequestKey)),
+            part =>
+            {
+                foreach (var pair in part.Rows)
+                    call.ReserveRow(pairs.Add(pair));
+            }
+        );
         return result;
     }
 
     private async Task<IMessage> BatchPutAsync(RoutedCall call, RawBatchPutRequest request)
     {
-        await SendByRegionAsync<RawBatchPutResponse>(call, request.Pairs.Select(p => p.Key), share => new RawBatchPutRequest
-        {
-            Pairs = { share.Select(i => request.Pairs[i.Index]) },
-            Ttls = { share.Select(i => RequestFactory.TtlOf(request, i.Index)) },
-            Cf = request.Cf,
-        });
+        await SendByRegionAsync<RawBatchPutResponse>(
+            call,
+            request.Pairs.Select(p => p.Key),
+            share => new RawBatchPutRequest
+            {
+                Pairs = { share.Select(i => request.Pairs[i.Index]) },
+                Ttls = { share.Select(i => RequestFactory.TtlOf(request, i.Index)) },
+                Cf = request.Cf,
+            }
+        );
         return new RawBatchPutResponse();
     }
 
     private async Task<IMessage> BatchDeleteAsync(RoutedCall call, RawBatchDeleteRequest request)
     {
-        await SendByRegionAsync<RawBatchDeleteResponse>(
-            call, request.Keys, share => new RawBatchDeleteRequest { Keys = { share.Select(i => i.RequestKey) }, Cf = request.Cf });
+        await SendByRegionAsync<RawBatchDeleteResponse>(call, request.Keys, share => new RawBatchDeleteRequest
+        {
+            Keys = { share.Select(i => i.RequestKey) },
+            Cf = request.Cf,
+        });
         return new RawBatchDeleteResponse();
     }
 
@@ -233,30 +298,45 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         foreach (var keys in RegionShares.GroupSplitKeys(RequestFactory.SplitKeysOf(request)))
         {
             await SendByRegionAsync<SplitRegionResponse>(
-                call, keys,
-                share => new SplitRegionRequest { SplitKeys = { share.Select(i => i.RequestKey) }, IsRawKv = request.IsRawKv },
+                call,
+                keys,
+                share => new SplitRegionRequest
+                {
+                    SplitKeys = { share.Select(i => i.RequestKey) },
+                    IsRawKv = request.IsRawKv,
+                },
                 part =>
                 {
                     foreach (var region in part.Regions)
                         regions[region.Id] = region;
-                });
+                }
+            );
         }
 
-        return new SplitRegionResponse { Regions = { regions.Values.OrderBy(r => r.StartKey, ByteStringOrder.Instance) } };
+        return new SplitRegionResponse
+        {
+            Regions = { regions.Values.OrderBy(r => r.StartKey, ByteStringOrder.Instance) },
+        };
     }
 
     private static async Task<IMessage> DeleteRangeAsync(RoutedCall call, RawDeleteRangeRequest request)
     {
-        await ForEachRegionAsync<RawDeleteRangeResponse>(
-            call, request.StartKey, request.EndKey,
-            (start, end) => new RawDeleteRangeRequest { StartKey = start, EndKey = end, Cf = request.Cf });
+        await ForEachRegionAsync<RawDeleteRangeResponse>(call, request.StartKey, request.EndKey, (start, end) =>
+            new RawDeleteRangeRequest
+            {
+                StartKey = start,
+                EndKey = end,
+                Cf = request.Cf,
+            }
+        );
         return new RawDeleteRangeResponse();
     }
 
     private static async Task<IMessage> DestroyRangeAsync(RoutedCall call, UnsafeDestroyRangeRequest request)
     {
-        await ForEachRegionAsync<UnsafeDestroyRangeResponse>(
-            call, request.StartKey, request.EndKey, (start, end) => new UnsafeDestroyRangeRequest { StartKey = start, EndKey = end });
+        await ForEachRegionAsync<UnsafeDestroyRangeResponse>(call, request.StartKey, request.EndKey, (start, end) =>
+            new UnsafeDestroyRangeRequest { StartKey = start, EndKey = end }
+        );
         return new UnsafeDestroyRangeResponse();
     }
 
@@ -266,14 +346,24 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
         foreach (var range in request.Ranges)
         {
             await ForEachRegionAsync<RawChecksumResponse>(
-                call, range.StartKey, range.EndKey,
-                (start, end) => new RawChecksumRequest { Ranges = { new Protocol.Kvrpcpb.KeyRange { StartKey = start, EndKey = end } } },
+                call,
+                range.StartKey,
+                range.EndKey,
+                (start, end) =>
+                    new RawChecksumRequest
+                    {
+                        Ranges =
+                        {
+                            new Protocol.Kvrpcpb.KeyRange { StartKey = start, EndKey = end },
+                        },
+                    },
                 part =>
                 {
                     sum.Checksum ^= part.Checksum;
                     sum.TotalKvs += part.TotalKvs;
                     sum.TotalBytes += part.TotalBytes;
-                });
+                }
+            );
         }
 
         return sum;
@@ -282,32 +372,56 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     /// <summary>Groups keys by region, and sends each region its share, one after the other.</summary>
     /// <exception cref="PartRefusedException"/>
     private Task SendByRegionAsync<T>(
-        RoutedCall routed, IEnumerable<ByteString> keys, Func<IReadOnlyList<ShareItem>, IRegionRequest> build, Action<T>? take = null)
+        RoutedCall routed,
+        IEnumerable<ByteString> keys,
+        Func<IReadOnlyList<ShareItem>, IRegionRequest> build,
+        Action<T>? take = null
+    )
         where T : class, IRegionResponse =>
-        new RegionShares(routed.Regions, transport.Environment).RunAsync(routed.Call, ShareItem.Of(keys), async (call, region, share) =>
-        {
-            if (await routed.Regions.TryAsync<T>(call, region, () => routed.WithContext(build(share))) is not { } part)
-                return share;
-            ThrowIfRefused(part);
-            take?.Invoke(part);
-            return [];
-        });
+        new RegionShares(routed.Regions, transport.Environment).RunAsync(
+            routed.Call,
+            ShareItem.Of(keys),
+            async (call, region, share) =>
+            {
+                if (
+                    await routed.Regions.TryAsync<T>(call, region, () => routed.WithContext(build(share)))
+                    is not { } part
+                )
+                    return share;
+                ThrowIfRefused(part);
+                take?.Invoke(part);
+                return [];
+            }
+        );
 
     /// <summary>Sends a request to each region of a range, one after the other.</summary>
     /// <exception cref="PartRefusedException"/>
     private static Task ForEachRegionAsync<T>(
-        RoutedCall call, ByteString start, ByteString end, Func<ByteString, ByteString, IRegionRequest> build, Action<T>? take = null)
+        RoutedCall call,
+        ByteString start,
+        ByteString end,
+        Func<ByteString, ByteString, IRegionRequest> build,
+        Action<T>? take = null
+    )
         where T : class, IRegionResponse =>
-        call.Regions.ForEachRegionAsync<T>(call.Call, start, end, (from, to) => call.WithContext(build(from, to)), part =>
-        {
-            ThrowIfRefused(part);
-            take?.Invoke(part);
-        });
+        call.Regions.ForEachRegionAsync<T>(
+            call.Call,
+            start,
+            end,
+            (from, to) => call.WithContext(build(from, to)),
+            part =>
+            {
+                ThrowIfRefused(part);
+                take?.Invoke(part);
+            }
+        );
 
     private static void ThrowIfRefused(IRegionResponse part)
     {
-        if (part is IErrorTextResponse { Error.Length: > 0 } or SplitRegionResponse { Errors.Count: > 0 }
-            || (part is IPairsResponse pairs && IsRefused(pairs)))
+        if (
+            part is IErrorTextResponse { Error.Length: > 0 } or SplitRegionResponse { Errors.Count: > 0 }
+            || (part is IPairsResponse pairs && IsRefused(pairs))
+        )
             throw new PartRefusedException(part);
     }
 }

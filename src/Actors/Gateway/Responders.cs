@@ -30,8 +30,10 @@ internal abstract class ReservingResponder(ResponseMemory memory) : IResponder
 
     public bool TryReserve(long bytes)
     {
-        if (HeapWatch.OfProcess.IsNearlyFull()
-            || !memory.Account.TryTake(bytes, ReservedBytes + bytes > LargeBytes ? ForLargeResponses : 1))
+        if (
+            HeapWatch.OfProcess.IsNearlyFull()
+            || !memory.Account.TryTake(bytes, ReservedBytes + bytes > LargeBytes ? ForLargeResponses : 1)
+        )
             return false;
         ReservedBytes += bytes;
         return true;
@@ -88,7 +90,11 @@ internal sealed class AdmittedResponder(IResponder inner, Admission admission, i
 /// </summary>
 internal sealed class BatchReplies(IActorRef sender, IActorRef gateway, ResponseMemory memory)
 {
-    private readonly ConcurrentQueue<(ulong RequestId, BatchCommandsResponse.Types.Response Response, long ReservedBytes)> _ready = new();
+    private readonly ConcurrentQueue<(
+        ulong RequestId,
+        BatchCommandsResponse.Types.Response Response,
+        long ReservedBytes
+    )> _ready = new();
     private int _announced;
 
     public IActorRef Sender => sender;

@@ -12,8 +12,11 @@ namespace TiKvActors.Actors.Heat;
 /// </summary>
 /// <param name="counters">Null on a node without a store.</param>
 /// <param name="storeAddresses">Returns host:port of the cluster's stores, as far as the node knows them.</param>
-internal sealed class HeatKeeper(StoreCounters? counters, Func<IEnumerable<string>> storeAddresses, MonotonicClock clock)
-    : UntypedActor, IWithTimers
+internal sealed class HeatKeeper(
+    StoreCounters? counters,
+    Func<IEnumerable<string>> storeAddresses,
+    MonotonicClock clock
+) : UntypedActor, IWithTimers
 {
     public const string Name = "heat";
 
@@ -28,8 +31,14 @@ internal sealed class HeatKeeper(StoreCounters? counters, Func<IEnumerable<strin
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(StoreCounters? counters, Func<IEnumerable<string>> storeAddresses, MonotonicClock clock) =>
-        Akka.Actor.Props.Create(() => new HeatKeeper(counters, storeAddresses, clock)).WithDispatcher("tikv.dispatchers.slow");
+    public static Props Props(
+        StoreCounters? counters,
+        Func<IEnumerable<string>> storeAddresses,
+        MonotonicClock clock
+    ) =>
+        Akka
+            .Actor.Props.Create(() => new HeatKeeper(counters, storeAddresses, clock))
+            .WithDispatcher("tikv.dispatchers.slow");
 
     protected override void PreStart()
     {
@@ -64,7 +73,14 @@ internal sealed class HeatKeeper(StoreCounters? counters, Func<IEnumerable<strin
     {
         var load = leadership.TakeLoad();
         return new RegionReading(
-            leadership.StartKey, leadership.EndKey, load.ReadRows, load.WrittenRows, load.ReadBytes, load.WrittenBytes, leadership.Bytes);
+            leadership.StartKey,
+            leadership.EndKey,
+            load.ReadRows,
+            load.WrittenRows,
+            load.ReadBytes,
+            load.WrittenBytes,
+            leadership.Bytes
+        );
     }
 
     /// <summary>Returns the members of the Akka cluster, and the stores. A store that has crashed is no longer a member.</summary>
@@ -78,7 +94,12 @@ internal sealed class HeatKeeper(StoreCounters? counters, Func<IEnumerable<strin
 
     private static async Task<HeatMap> GatherAsync(ActorSystem system, List<string> nodes, HeatMapRequest request)
     {
-        var question = new HeatRecordsRequest { Metric = request.Metric, FromMillis = request.FromMillis, ToMillis = request.ToMillis };
+        var question = new HeatRecordsRequest
+        {
+            Metric = request.Metric,
+            FromMillis = request.FromMillis,
+            ToMillis = request.ToMillis,
+        };
         // The grid is computed on the thread pool, even if all nodes have answered already.
         var answers = await Task.WhenAll(nodes.Select(node => AskAsync(system, node, question)))
             .ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
@@ -88,14 +109,20 @@ internal sealed class HeatKeeper(StoreCounters? counters, Func<IEnumerable<strin
     }
 
     /// <returns>Null if there is no answer in time, or the connection is lost.</returns>
-    private static async Task<HeatRecordsResponse?> AskAsync(ActorSystem system, string node, HeatRecordsRequest question)
+    private static async Task<HeatRecordsResponse?> AskAsync(
+        ActorSystem system,
+        string node,
+        HeatRecordsRequest question
+    )
     {
         if (NodeConnections.Get(system).LossOf(node) is not { } loss)
             return null;
         try
         {
-            return await system.ActorSelection(NodePaths.UserActor(system, node, Name))
-                .Ask<HeatRecordsResponse>(question, _nodeTimeout, loss).ConfigureAwait(false);
+            return await system
+                .ActorSelection(NodePaths.UserActor(system, node, Name))
+                .Ask<HeatRecordsResponse>(question, _nodeTimeout, loss)
+                .ConfigureAwait(false);
         }
         catch (Exception e) when (e is AskTimeoutException or OperationCanceledException)
         {

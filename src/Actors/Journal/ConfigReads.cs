@@ -18,13 +18,16 @@ public static class ConfigReads
     public static bool IsAuto(this Config config, string key) => config.GetString(key) == "auto";
 
     /// <exception cref="FormatException">The value is not a number.</exception>
-    public static double ReadDouble(this Config config, string key) => Read(config, key, "a number", c => c.GetDouble(key));
+    public static double ReadDouble(this Config config, string key) =>
+        Read(config, key, "a number", c => c.GetDouble(key));
 
     /// <exception cref="FormatException">The value is not a whole number.</exception>
-    public static int ReadInt(this Config config, string key) => Read(config, key, "a whole number", c => c.GetInt(key));
+    public static int ReadInt(this Config config, string key) =>
+        Read(config, key, "a whole number", c => c.GetInt(key));
 
     /// <exception cref="FormatException">The value is neither on nor off.</exception>
-    public static bool ReadBoolean(this Config config, string key) => Read(config, key, "on or off", c => c.GetBoolean(key));
+    public static bool ReadBoolean(this Config config, string key) =>
+        Read(config, key, "on or off", c => c.GetBoolean(key));
 
     private static T Read<T>(Config config, string key, string what, Func<Config, T> read)
     {

@@ -12,19 +12,30 @@ public sealed class PayloadCodec(ExtendedActorSystem system)
     public (int SerializerId, string Manifest, byte[] Bytes) Encode(object payload)
     {
         var serializer = _serialization.FindSerializerFor(payload);
-        var bytes = Akka.Serialization.Serialization.WithTransport(system, (serializer, payload), static s => s.serializer.ToBinary(s.payload));
+        var bytes = Akka.Serialization.Serialization.WithTransport(system, (serializer, payload), static s =>
+            s.serializer.ToBinary(s.payload)
+        );
         // The serializer returns a byte array as it is, and the array's owner may change it later: copy it.
-        return (serializer.Identifier, Akka.Serialization.Serialization.ManifestFor(serializer, payload),
-            ReferenceEquals(bytes, payload) ? [.. bytes] : bytes);
+        return (
+            serializer.Identifier,
+            Akka.Serialization.Serialization.ManifestFor(serializer, payload),
+            ReferenceEquals(bytes, payload) ? [.. bytes] : bytes
+        );
     }
 
     public object Decode(ReadOnlyMemory<byte> bytes, int serializerId, string manifest)
     {
         // Avoid a copy: a record's payload usually has an array of its own.
-        var array = MemoryMarshal.TryGetArray(bytes, out var segment) && segment.Offset == 0 && segment.Count == segment.Array!.Length
-            ? segment.Array
-            : bytes.ToArray();
-        return Akka.Serialization.Serialization.WithTransport(system, (_serialization, array, serializerId, manifest), static s =>
-            s._serialization.Deserialize(s.array, s.serializerId, s.manifest));
+        var array =
+            MemoryMarshal.TryGetArray(bytes, out var segment)
+            && segment.Offset == 0
+            && segment.Count == segment.Array!.Length
+                ? segment.Array
+                : bytes.ToArray();
+        return Akka.Serialization.Serialization.WithTransport(
+            system,
+            (_serialization, array, serializerId, manifest),
+            static s => s._serialization.Deserialize(s.array, s.serializerId, s.manifest)
+        );
     }
 }

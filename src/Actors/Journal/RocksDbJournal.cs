@@ -26,7 +26,10 @@ public sealed class RocksDbJournal : AsyncWriteJournal
     }
 
     public override async Task<long> ReadHighestSequenceNrAsync(
-        string persistenceId, long fromSequenceNr, CancellationToken cancellationToken)
+        string persistenceId,
+        long fromSequenceNr,
+        CancellationToken cancellationToken
+    )
     {
         var journal = _storage.Engines.Journal;
         await journal.WhenDurable();
@@ -34,8 +37,13 @@ public sealed class RocksDbJournal : AsyncWriteJournal
     }
 
     public override async Task ReplayMessagesAsync(
-        IActorContext context, string persistenceId, long fromSequenceNr, long toSequenceNr, long max,
-        Action<IPersistentRepresentation> recoveryCallback)
+        IActorContext context,
+        string persistenceId,
+        long fromSequenceNr,
+        long toSequenceNr,
+        long max,
+        Action<IPersistentRepresentation> recoveryCallback
+    )
     {
         var journal = _storage.Engines.Journal;
         await journal.WhenDurable();
@@ -45,7 +53,9 @@ public sealed class RocksDbJournal : AsyncWriteJournal
         {
             var wanted = (int)Math.Min(left, journal.ReplayChunkEvents);
             var first = from;
-            var read = await _reads.Run(() => Replay(journal, persistenceId, first, toSequenceNr, wanted, recoveryCallback));
+            var read = await _reads.Run(() =>
+                Replay(journal, persistenceId, first, toSequenceNr, wanted, recoveryCallback)
+            );
             if (read.Count < wanted)
                 return;
             (from, left) = (read.Last + 1, left - read.Count);
@@ -53,7 +63,9 @@ public sealed class RocksDbJournal : AsyncWriteJournal
     }
 
     protected override async Task<IImmutableList<Exception>?> WriteMessagesAsync(
-        IEnumerable<AtomicWrite> messages, CancellationToken cancellationToken)
+        IEnumerable<AtomicWrite> messages,
+        CancellationToken cancellationToken
+    )
     {
         var journal = _storage.Engines.Journal;
         var writes = messages as IReadOnlyList<AtomicWrite> ?? messages.ToArray();
@@ -75,7 +87,11 @@ public sealed class RocksDbJournal : AsyncWriteJournal
         return rejections?.ToImmutableList()!;
     }
 
-    protected override async Task DeleteMessagesToAsync(string persistenceId, long toSequenceNr, CancellationToken cancellationToken)
+    protected override async Task DeleteMessagesToAsync(
+        string persistenceId,
+        long toSequenceNr,
+        CancellationToken cancellationToken
+    )
     {
         var journal = _storage.Engines.Journal;
         await journal.WhenDurable();
@@ -90,21 +106,52 @@ public sealed class RocksDbJournal : AsyncWriteJournal
         foreach (var e in events)
         {
             var (serializerId, manifest, payload) = _codec.Encode(e.Payload);
-            records.Add((e.PersistenceId, e.SequenceNr, JournalRecords.Encode(
-                new StoredEvent(e.SequenceNr, serializerId, manifest, e.Manifest ?? "", e.WriterGuid ?? "", e.Timestamp, payload))));
+            records.Add(
+                (
+                    e.PersistenceId,
+                    e.SequenceNr,
+                    JournalRecords.Encode(
+                        new StoredEvent(
+                            e.SequenceNr,
+                            serializerId,
+                            manifest,
+                            e.Manifest ?? "",
+                            e.WriterGuid ?? "",
+                            e.Timestamp,
+                            payload
+                        )
+                    )
+                )
+            );
         }
         return records;
     }
 
     private (int Count, long Last) Replay(
-        JournalEngine journal, string persistenceId, long from, long to, int maxEvents, Action<IPersistentRepresentation> callback)
+        JournalEngine journal,
+        string persistenceId,
+        long from,
+        long to,
+        int maxEvents,
+        Action<IPersistentRepresentation> callback
+    )
     {
         var events = journal.ReadEvents(persistenceId, from, to, long.MaxValue, maxEvents);
         foreach (var e in events)
         {
             var payload = _codec.Decode(e.Payload, e.SerializerId, e.SerializerManifest);
-            callback(new Persistent(
-                payload, e.SequenceNr, persistenceId, e.EventManifest, false, ActorRefs.NoSender, e.WriterGuid, e.Timestamp));
+            callback(
+                new Persistent(
+                    payload,
+                    e.SequenceNr,
+                    persistenceId,
+                    e.EventManifest,
+                    false,
+                    ActorRefs.NoSender,
+                    e.WriterGuid,
+                    e.Timestamp
+                )
+            );
         }
         return (events.Count, events.Count == 0 ? from : events[^1].SequenceNr);
     }

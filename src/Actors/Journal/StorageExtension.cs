@@ -25,8 +25,11 @@ public sealed class StorageExtension : IExtension
     }
 
     /// <exception cref="StorageException">No engines are attached: the store has not started, or is restarting.</exception>
-    public StoreEngines Engines => _engines
-        ?? throw new StorageException($"actor system {_system.Name} has no storage attached: the store has not started, or is restarting");
+    public StoreEngines Engines =>
+        _engines
+        ?? throw new StorageException(
+            $"actor system {_system.Name} has no storage attached: the store has not started, or is restarting"
+        );
 
     public static StorageExtension Get(ActorSystem system) => system.WithExtension<StorageExtension, Provider>();
 
@@ -46,7 +49,9 @@ public sealed class StorageExtension : IExtension
     {
         var stored = Engines.Journal.ReadEvents(persistenceId, from, to, maxBytes);
         var codec = new PayloadCodec(_system);
-        return stored.Select(e => new JournalEvent(e.SequenceNr, codec.Decode(e.Payload, e.SerializerId, e.SerializerManifest))).ToArray();
+        return stored
+            .Select(e => new JournalEvent(e.SequenceNr, codec.Decode(e.Payload, e.SerializerId, e.SerializerManifest)))
+            .ToArray();
     }
 
     public sealed class Provider : ExtensionIdProvider<StorageExtension>

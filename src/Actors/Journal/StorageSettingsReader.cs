@@ -21,7 +21,9 @@ public static class StorageSettingsReader
             var storage = config.WithFallback(StorageHocon.Reference()).GetConfig("tikv.storage");
             return new StorageSettings
             {
-                BlockCacheBytes = storage.IsAuto("block-cache-size") ? budget.BlockCacheBytes : Bytes(storage, "block-cache-size", 1 << 20),
+                BlockCacheBytes = storage.IsAuto("block-cache-size")
+                    ? budget.BlockCacheBytes
+                    : Bytes(storage, "block-cache-size", 1 << 20),
                 Data = Engine(storage.GetConfig("data"), "data", budget.WriteBufferBytes, budget.OpenDataFiles),
                 Raft = Engine(storage.GetConfig("raft"), "raft", budget.WriteBufferBytes, budget.OpenJournalFiles),
                 JournalWriteTimeout = Positive(storage, "journal.write-timeout"),
@@ -33,20 +35,24 @@ public static class StorageSettingsReader
         }
     }
 
-    private static EngineSettings Engine(Config engine, string name, long autoBufferBytes, int autoOpenFiles) => new()
-    {
-        WriteBufferBytes = engine.IsAuto("write-buffer-size") ? autoBufferBytes : Bytes(engine, "write-buffer-size", 64 << 10),
-        MaxWriteBuffers = Count(engine, "max-write-buffers"),
-        MaxWalBytes = Bytes(engine, "max-wal-size", 1 << 20),
-        MaxBackgroundCompactions = Count(engine, "max-background-compactions"),
-        MaxBackgroundFlushes = Count(engine, "max-background-flushes"),
-        MaxOpenFiles = engine.IsAuto("max-open-files") ? autoOpenFiles : FileCount(engine, name),
-        BloomBitsPerKey = Count(engine, "bloom-bits-per-key"),
-    };
+    private static EngineSettings Engine(Config engine, string name, long autoBufferBytes, int autoOpenFiles) =>
+        new()
+        {
+            WriteBufferBytes = engine.IsAuto("write-buffer-size")
+                ? autoBufferBytes
+                : Bytes(engine, "write-buffer-size", 64 << 10),
+            MaxWriteBuffers = Count(engine, "max-write-buffers"),
+            MaxWalBytes = Bytes(engine, "max-wal-size", 1 << 20),
+            MaxBackgroundCompactions = Count(engine, "max-background-compactions"),
+            MaxBackgroundFlushes = Count(engine, "max-background-flushes"),
+            MaxOpenFiles = engine.IsAuto("max-open-files") ? autoOpenFiles : FileCount(engine, name),
+            BloomBitsPerKey = Count(engine, "bloom-bits-per-key"),
+        };
 
     private static long Bytes(Config config, string key, long least) =>
         config.ReadByteSize(key) is { } bytes && bytes >= least
-            ? bytes : throw Invalid(key, config.GetString(key), $"at least {least} bytes");
+            ? bytes
+            : throw Invalid(key, config.GetString(key), $"at least {least} bytes");
 
     private static int FileCount(Config engine, string name)
     {

@@ -41,9 +41,16 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
     private void Forward(SafeToStopRequest request)
     {
         if (State(_cluster).Members.Any(m => m.Address == request.Address && !m.Unreachable))
-            Context.ActorSelection(NodePaths.UserActor(Context.System, request.Address, NodePaths.ClusterName)).Tell(request, Sender);
+            Context
+                .ActorSelection(NodePaths.UserActor(Context.System, request.Address, NodePaths.ClusterName))
+                .Tell(request, Sender);
         else
-            Sender.Tell(new SafeToStopResponse { Reasons = { $"{request.Address} is not a reachable member, so it cannot be asked" } });
+            Sender.Tell(
+                new SafeToStopResponse
+                {
+                    Reasons = { $"{request.Address} is not a reachable member, so it cannot be asked" },
+                }
+            );
     }
 
     public static ClusterStateResponse State(Cluster cluster)
@@ -83,14 +90,15 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
         }
     }
 
-    private static ClusterMember Describe(Member member, ClusterEvent.CurrentClusterState state) => new()
-    {
-        Address = HostAndPort(member.Address),
-        Uid = member.UniqueAddress.Uid,
-        Status = member.Status.ToString(),
-        Roles = { member.Roles.Order(StringComparer.Ordinal) },
-        Unreachable = state.Unreachable.Contains(member),
-    };
+    private static ClusterMember Describe(Member member, ClusterEvent.CurrentClusterState state) =>
+        new()
+        {
+            Address = HostAndPort(member.Address),
+            Uid = member.UniqueAddress.Uid,
+            Status = member.Status.ToString(),
+            Roles = { member.Roles.Order(StringComparer.Ordinal) },
+            Unreachable = state.Unreachable.Contains(member),
+        };
 
     private static string HostAndPort(Address address) => $"{address.Host}:{address.Port}";
 }

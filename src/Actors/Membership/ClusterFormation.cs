@@ -17,7 +17,10 @@ namespace TiKvActors.Actors.Membership;
 /// </summary>
 internal sealed class ClusterFormation
 {
-    public static readonly RestartReason Downed = new(RestartCause.Downed, "other members have removed this node from the cluster");
+    public static readonly RestartReason Downed = new(
+        RestartCause.Downed,
+        "other members have removed this node from the cluster"
+    );
 
     public enum Step
     {
@@ -58,7 +61,12 @@ internal sealed class ClusterFormation
 
     /// <param name="voters">Addresses of the meta group's members.</param>
     /// <param name="newId">Returns a random id for a new incarnation.</param>
-    public ClusterFormation(FormationSettings settings, SystemAddress self, IReadOnlyList<string> voters, Func<ulong> newId)
+    public ClusterFormation(
+        FormationSettings settings,
+        SystemAddress self,
+        IReadOnlyList<string> voters,
+        Func<ulong> newId
+    )
     {
         _settings = settings;
         _self = self;
@@ -100,7 +108,13 @@ internal sealed class ClusterFormation
 
     /// <param name="record">The record of the newest incarnation; null if there is none.</param>
     /// <param name="incarnation">The content of the record.</param>
-    public void RecordRead(ulong round, MetaRecord? record, ClusterIncarnation? incarnation, ClusterView view, TimeSpan now)
+    public void RecordRead(
+        ulong round,
+        MetaRecord? record,
+        ClusterIncarnation? incarnation,
+        ClusterView view,
+        TimeSpan now
+    )
     {
         Observe(view);
         if (_hasEnded || Current != Step.Reading || round != _round)
@@ -194,7 +208,12 @@ internal sealed class ClusterFormation
         Observe(view);
         // A quarantine by a client or an unknown system doesn't matter.
         if (_voters.Contains(by) || _view.Members.Any(m => m.Address == by && !_view.Clients.Contains(m)))
-            Restart(new RestartReason(RestartCause.Quarantined, $"node {by} has quarantined this actor system, and ignores its messages"));
+            Restart(
+                new RestartReason(
+                    RestartCause.Quarantined,
+                    $"node {by} has quarantined this actor system, and ignores its messages"
+                )
+            );
     }
 
     /// <summary>
@@ -205,25 +224,35 @@ internal sealed class ClusterFormation
     public void ConnectionRefused(string address, ClusterView view, TimeSpan now)
     {
         Observe(view);
-        if (!Voters.Contains(address) || (_view.IsMember && 2 * _view.Members.Count(m => Voters.Contains(m.Address)) > Voters.Count))
+        if (
+            !Voters.Contains(address)
+            || (_view.IsMember && 2 * _view.Members.Count(m => Voters.Contains(m.Address)) > Voters.Count)
+        )
             return;
-        var first = _refusals.TryGetValue(address, out var series) && now - series.Last <= _settings.QuarantineTimeout ? series.First : now;
+        var first =
+            _refusals.TryGetValue(address, out var series) && now - series.Last <= _settings.QuarantineTimeout
+                ? series.First
+                : now;
         _refusals[address] = (first, now);
         if (now - first >= _settings.QuarantineTimeout)
-            Restart(new RestartReason(
-                RestartCause.Isolated,
-                $"this actor system has quarantined PD node {address}, which is still running, and lacks a majority of the PD nodes"));
+            Restart(
+                new RestartReason(
+                    RestartCause.Isolated,
+                    $"this actor system has quarantined PD node {address}, which is still running, and lacks a majority of the PD nodes"
+                )
+            );
     }
 
-    private ClusterStanding CurrentStanding() => _view.Phase switch
-    {
-        _ when _hasEnded => ClusterStanding.Outside,
-        MemberPhase.Outside when _self.Equals(_founder) => ClusterStanding.Founding,
-        MemberPhase.Joining => ClusterStanding.Joining,
-        MemberPhase.Up => ClusterStanding.Up,
-        MemberPhase.Leaving => ClusterStanding.Leaving,
-        _ => ClusterStanding.Outside,
-    };
+    private ClusterStanding CurrentStanding() =>
+        _view.Phase switch
+        {
+            _ when _hasEnded => ClusterStanding.Outside,
+            MemberPhase.Outside when _self.Equals(_founder) => ClusterStanding.Founding,
+            MemberPhase.Joining => ClusterStanding.Joining,
+            MemberPhase.Up => ClusterStanding.Up,
+            MemberPhase.Leaving => ClusterStanding.Leaving,
+            _ => ClusterStanding.Outside,
+        };
 
     private void Observe(ClusterView view)
     {
@@ -294,7 +323,9 @@ internal sealed class ClusterFormation
         // Consider only voters that are Up. Others may be left over from a cluster that will never have a member that is Up.
         // One that is unconfirmed is about to restart, and so would every system that joins its part of the cluster.
         var contacts = _voters
-            .Where(v => _answers.TryGetValue(v, out var answer) && IsUpIn(answer, _newestIncarnation) && !answer.IsUnconfirmed)
+            .Where(v =>
+                _answers.TryGetValue(v, out var answer) && IsUpIn(answer, _newestIncarnation) && !answer.IsUnconfirmed
+            )
             .ToList();
         if (contacts.Count > 0)
         {
@@ -330,10 +361,12 @@ internal sealed class ClusterFormation
     /// Whether this node may found a new incarnation. A majority of the voters, including this node, must have answered, and none of them
     /// may be a member of the newest incarnation.
     /// </summary>
-    private bool CanFoundCluster => IsVoter && _answers.Values.All(IsOutside) && IsMajority([_self.Address, .. _answers.Keys]);
+    private bool CanFoundCluster =>
+        IsVoter && _answers.Values.All(IsOutside) && IsMajority([_self.Address, .. _answers.Keys]);
 
     private bool IsOutside(MembershipResponse answer) =>
-        answer.Standing == ClusterStanding.Outside || (answer.Incarnation != 0 && answer.Incarnation < _newestIncarnation);
+        answer.Standing == ClusterStanding.Outside
+        || (answer.Incarnation != 0 && answer.Incarnation < _newestIncarnation);
 
     private static bool IsUpIn(MembershipResponse answer, ulong incarnation) =>
         answer.Standing == ClusterStanding.Up && answer.Incarnation == incarnation && incarnation != 0;
@@ -377,7 +410,11 @@ internal sealed class ClusterFormation
     private bool IsOutnumbered(List<MembershipResponse> fellows)
     {
         var apart = fellows.Where(f => !f.KnowsAsker).Select(f => f.From.Address).ToList();
-        var with = fellows.Where(f => f.KnowsAsker).Select(f => f.From.Address).Concat(IsVoter ? [_self.Address] : []).ToList();
+        var with = fellows
+            .Where(f => f.KnowsAsker)
+            .Select(f => f.From.Address)
+            .Concat(IsVoter ? [_self.Address] : [])
+            .ToList();
         return apart.Count == with.Count
             ? apart.Contains(apart.Concat(with).Min(StringComparer.Ordinal)!)
             : apart.Count > with.Count;
@@ -393,9 +430,12 @@ internal sealed class ClusterFormation
     private void RestartIfOutdated()
     {
         if (Incarnation != 0 && Incarnation < _newestIncarnation)
-            Restart(new RestartReason(
-                RestartCause.OutdatedIncarnation,
-                $"this node is a member of cluster incarnation {Incarnation}, but the newest is {_newestIncarnation}"));
+            Restart(
+                new RestartReason(
+                    RestartCause.OutdatedIncarnation,
+                    $"this node is a member of cluster incarnation {Incarnation}, but the newest is {_newestIncarnation}"
+                )
+            );
     }
 
     private void Restart(RestartReason reason)

@@ -24,9 +24,17 @@ internal enum MemberPhase
 /// <summary>The state of the Akka cluster as this system sees it.</summary>
 /// <param name="Members">The members of the cluster, including this system, except those that are down.</param>
 /// <param name="Clients">The members that only use the cluster.</param>
-internal sealed record ClusterView(MemberPhase Phase, IReadOnlySet<SystemAddress> Members, IReadOnlySet<SystemAddress> Clients)
+internal sealed record ClusterView(
+    MemberPhase Phase,
+    IReadOnlySet<SystemAddress> Members,
+    IReadOnlySet<SystemAddress> Clients
+)
 {
-    public static readonly ClusterView None = new(MemberPhase.Outside, new HashSet<SystemAddress>(), new HashSet<SystemAddress>());
+    public static readonly ClusterView None = new(
+        MemberPhase.Outside,
+        new HashSet<SystemAddress>(),
+        new HashSet<SystemAddress>()
+    );
 
     public bool IsMember => Phase is MemberPhase.Joining or MemberPhase.Up or MemberPhase.Leaving;
 }

@@ -21,4 +21,3 @@ internal abstract record FormationAction
     /// <summary>Restart the actor system. This is always the last action.</summary>
     public sealed record Restart(RestartReason Reason) : FormationAction;
 }
-

@@ -95,7 +95,8 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
             : new IdentityDecision(
                 IdentityVerdict.Waits,
                 $"the data directory belongs to {Name(own)}, but none of the nodes [{string.Join(", ", Others)}] has confirmed yet "
-                    + "that it belongs to the same cluster");
+                    + "that it belongs to the same cluster"
+            );
     }
 
     private string WhyRefused(ClusterIdentity own, string other) =>
@@ -105,7 +106,8 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
 
     private static bool IsBlank(ClusterIdentity identity) => identity is { ClusterId: 0, GroupId: 0 };
 
-    private static string Name(ClusterIdentity identity) => identity.ClusterId != 0
-        ? $"cluster {identity.ClusterId}"
-        : $"a cluster that has no id yet (meta group {identity.GroupId:x16})";
+    private static string Name(ClusterIdentity identity) =>
+        identity.ClusterId != 0
+            ? $"cluster {identity.ClusterId}"
+            : $"a cluster that has no id yet (meta group {identity.GroupId:x16})";
 }

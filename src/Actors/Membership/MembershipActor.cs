@@ -77,29 +77,40 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private bool _isLeader;
 
     public MembershipActor(
-        Cluster cluster, FormationSettings settings, MetaClient group, IReadOnlyList<MetaMember> listed, TikvMembership membership)
+        Cluster cluster,
+        FormationSettings settings,
+        MetaClient group,
+        IReadOnlyList<MetaMember> listed,
+        TikvMembership membership
+    )
     {
         _cluster = cluster;
         _settings = settings;
         _group = group;
         _membership = membership;
         _identities = new IdentityCheck(HostAndPort(cluster.SelfAddress), VotersOf(listed));
-        _formation = new ClusterFormation(
-            settings, Convert(cluster.SelfUniqueAddress), VotersOf(group.Members), () => (ulong)Random.Shared.NextInt64());
+        _formation = new ClusterFormation(settings, Convert(cluster.SelfUniqueAddress), VotersOf(group.Members), () =>
+            (ulong)Random.Shared.NextInt64()
+        );
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
     /// <param name="listed">The configured members of the meta group.</param>
     public static Props Props(
-        Cluster cluster, FormationSettings settings, MetaClient group, IReadOnlyList<MetaMember> listed, TikvMembership membership) =>
-        Akka.Actor.Props.Create(() => new MembershipActor(cluster, settings, group, listed, membership));
+        Cluster cluster,
+        FormationSettings settings,
+        MetaClient group,
+        IReadOnlyList<MetaMember> listed,
+        TikvMembership membership
+    ) => Akka.Actor.Props.Create(() => new MembershipActor(cluster, settings, group, listed, membership));
 
     /// <summary>
     /// Returns the members' addresses without duplicates. While a member is being replaced, the old and the new one can have the
     /// same address.
     /// </summary>
-    private static IReadOnlyList<string> VotersOf(IReadOnlyList<MetaMember> members) => [.. members.Select(m => m.Address).Distinct()];
+    private static IReadOnlyList<string> VotersOf(IReadOnlyList<MetaMember> members) =>
+        [.. members.Select(m => m.Address).Distinct()];
 
     protected override void PreStart()
     {
@@ -126,14 +137,19 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 if (_view.Phase == MemberPhase.Outside)
                     AskForIdentities();
                 if (_view.Phase == MemberPhase.Outside || !_crashed.IsEmpty)
-                    Context.ActorSelection($"/user/tikv/{NodePaths.MetaName}").Tell(PeerMessage.GetStatus.Instance, Self);
+                    Context
+                        .ActorSelection($"/user/tikv/{NodePaths.MetaName}")
+                        .Tell(PeerMessage.GetStatus.Instance, Self);
                 Advance(now);
                 break;
             case PeerStatus status:
                 _isLeader = status.Leader?.Id == status.Self.Id;
                 _formation.IsMajority = addresses => AreMajority(addresses, status.Region);
                 if (!_crashed.IsEmpty)
-                    _crashed.Advance(_cluster.State.Members.Select(m => Convert(m.UniqueAddress)).ToHashSet(), _isLeader);
+                    _crashed.Advance(
+                        _cluster.State.Members.Select(m => Convert(m.UniqueAddress)).ToHashSet(),
+                        _isLeader
+                    );
                 break;
             case AssociationErrorEvent error when IsQuarantineOfOther(error):
                 _formation.ConnectionRefused(HostAndPort(error.RemoteAddress), View(), now);
@@ -189,7 +205,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 if (removed.Member.UniqueAddress == _cluster.SelfUniqueAddress)
                 {
                     // The system may be removed before this actor sees it with the status Down.
-                    _end = removed.PreviousStatus is MemberStatus.Leaving or MemberStatus.Exiting ? MemberPhase.Left : MemberPhase.Downed;
+                    _end = removed.PreviousStatus is MemberStatus.Leaving or MemberStatus.Exiting
+                        ? MemberPhase.Left
+                        : MemberPhase.Downed;
                 }
 
                 Advance(now);
@@ -236,7 +254,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     {
         if (_group.Identity.Current is not { } own || _version.Refused.IsCompleted)
             return false;
-        var members = (_group.Book.Table?.Members.Select(m => m.Address) ?? []).Concat(_group.Identity.Founders).ToHashSet();
+        var members = (_group.Book.Table?.Members.Select(m => m.Address) ?? [])
+            .Concat(_group.Identity.Founders)
+            .ToHashSet();
         var decision = _identities.Decide(own, members);
         _membership.Obstacle = decision.Why;
         if (decision.Verdict == IdentityVerdict.Refused && !_membership.Refused.IsCompleted)
@@ -276,8 +296,12 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private bool MayJoin(MembershipResponse response, bool isSame)
     {
         // A node that is not Up may still have to learn the cluster's version, so a low one proves nothing.
-        var isEvidence = response.Standing == ClusterStanding.Up || (isSame && response.ClusterVersion > ProgramVersion.Current.Newest);
-        return View().Phase != MemberPhase.Outside || !isEvidence || response.ClusterVersion <= _version.Current
+        var isEvidence =
+            response.Standing == ClusterStanding.Up
+            || (isSame && response.ClusterVersion > ProgramVersion.Current.Newest);
+        return View().Phase != MemberPhase.Outside
+            || !isEvidence
+            || response.ClusterVersion <= _version.Current
             || _version.Check(response.ClusterVersion);
     }
 
@@ -301,13 +325,23 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         switch (action)
         {
             case FormationAction.ReadRecord read:
-                _group.ReadRecordAsync(Record).PipeTo(
-                    Self, success: record => new RecordRead(read.Round, record), failure: e => new RecordReadFailed(read.Round, e));
+                _group
+                    .ReadRecordAsync(Record)
+                    .PipeTo(
+                        Self,
+                        success: record => new RecordRead(read.Round, record),
+                        failure: e => new RecordReadFailed(read.Round, e)
+                    );
                 break;
             case FormationAction.CommitRecord commit:
                 var (number, incarnation) = (commit.ExpectedRevision + 1, commit.Incarnation);
-                _group.PutRecordAsync(Record, commit.ExpectedRevision, incarnation.ToByteString()).PipeTo(
-                    Self, success: done => new CommitEnded(number, incarnation.Id, done), failure: e => new CommitUnknown(e));
+                _group
+                    .PutRecordAsync(Record, commit.ExpectedRevision, incarnation.ToByteString())
+                    .PipeTo(
+                        Self,
+                        success: done => new CommitEnded(number, incarnation.Id, done),
+                        failure: e => new CommitUnknown(e)
+                    );
                 break;
             case FormationAction.Ask ask:
                 Context.ActorSelection(NodePaths.Membership(Context.System, ask.Address)).Tell(ask.Request, Self);
@@ -342,8 +376,11 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private void Disconnected(Address address)
     {
         // Only a member of the meta group can become its leader. A member that is exiting ends its process in order, and is removed anyway.
-        if (_group.MemberAt(HostAndPort(_cluster.SelfAddress)) is not null
-            && _cluster.State.Members.FirstOrDefault(m => m.Address == address && m.Status != MemberStatus.Exiting) is { } member)
+        if (
+            _group.MemberAt(HostAndPort(_cluster.SelfAddress)) is not null
+            && _cluster.State.Members.FirstOrDefault(m => m.Address == address && m.Status != MemberStatus.Exiting)
+                is { } member
+        )
             _crashed.Disconnected(Convert(member.UniqueAddress));
     }
 
@@ -356,8 +393,12 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 IsRefusedAsync(member.Address).PipeTo(Self, success: refused => new Probed(member, refused));
                 break;
             case CrashAction.Record:
-                RecordCrashAsync(member).PipeTo(
-                    Self, success: recorded => new CrashRecorded(member, recorded), failure: _ => new CrashRecorded(member, false));
+                RecordCrashAsync(member)
+                    .PipeTo(
+                        Self,
+                        success: recorded => new CrashRecorded(member, recorded),
+                        failure: _ => new CrashRecorded(member, false)
+                    );
                 break;
             case CrashAction.Remove:
                 var address = Address.Parse(NodePaths.Root(Context.System, member.Address));
@@ -377,7 +418,12 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         using var timeout = new CancellationTokenSource(_probeTimeout);
         try
         {
-            await client.ConnectAsync(address[..port], int.Parse(address[(port + 1)..], CultureInfo.InvariantCulture), timeout.Token)
+            await client
+                .ConnectAsync(
+                    address[..port],
+                    int.Parse(address[(port + 1)..], CultureInfo.InvariantCulture),
+                    timeout.Token
+                )
                 .ConfigureAwait(false);
             return false;
         }
@@ -398,7 +444,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     private async Task<bool> RecordCrashAsync(SystemAddress member)
     {
         var last = await _group.ReadRecordAsync(CrashRecord).ConfigureAwait(false);
-        return await _group.PutRecordAsync(CrashRecord, last?.Revision ?? 0, member.ToByteString()).ConfigureAwait(false);
+        return await _group
+            .PutRecordAsync(CrashRecord, last?.Revision ?? 0, member.ToByteString())
+            .ConfigureAwait(false);
     }
 
     private bool AreMajority(IReadOnlyCollection<string> addresses, Region region)
@@ -427,20 +475,23 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         _view = new ClusterView(
             _end ?? PhaseOf(state.Members.FirstOrDefault(m => m.UniqueAddress == _cluster.SelfUniqueAddress)),
             members.Select(m => Convert(m.UniqueAddress)).ToHashSet(),
-            members.Where(IsClient).Select(m => Convert(m.UniqueAddress)).ToHashSet());
+            members.Where(IsClient).Select(m => Convert(m.UniqueAddress)).ToHashSet()
+        );
         return _view;
     }
 
-    private static MemberPhase PhaseOf(Member? self) => self?.Status switch
-    {
-        null or MemberStatus.Removed => MemberPhase.Outside,
-        MemberStatus.Joining or MemberStatus.WeaklyUp => MemberPhase.Joining,
-        MemberStatus.Up => MemberPhase.Up,
-        MemberStatus.Down => MemberPhase.Downed,
-        _ => MemberPhase.Leaving,
-    };
+    private static MemberPhase PhaseOf(Member? self) =>
+        self?.Status switch
+        {
+            null or MemberStatus.Removed => MemberPhase.Outside,
+            MemberStatus.Joining or MemberStatus.WeaklyUp => MemberPhase.Joining,
+            MemberStatus.Up => MemberPhase.Up,
+            MemberStatus.Down => MemberPhase.Downed,
+            _ => MemberPhase.Leaving,
+        };
 
-    private static SystemAddress Convert(UniqueAddress node) => new() { Address = HostAndPort(node.Address), Uid = node.Uid };
+    private static SystemAddress Convert(UniqueAddress node) =>
+        new() { Address = HostAndPort(node.Address), Uid = node.Uid };
 
     private static string HostAndPort(Address address) => $"{address.Host}:{address.Port}";
 }

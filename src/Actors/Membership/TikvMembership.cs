@@ -15,7 +15,9 @@ public sealed class TikvMembership : IExtension
     /// <summary>The name of every member's actor system. Akka delivers messages only to a system with the name in their address.</summary>
     public const string SystemName = "tikv";
 
-    private readonly TaskCompletionSource<RestartReason> _restartNeeded = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<RestartReason> _restartNeeded = new(
+        TaskCreationOptions.RunContinuationsAsynchronously
+    );
     private readonly TaskCompletionSource<string> _refused = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Cluster _cluster;
     private readonly MetaClient _group;
@@ -24,20 +26,25 @@ public sealed class TikvMembership : IExtension
     private TikvMembership(ExtendedActorSystem system)
     {
         if (system.Provider is not IClusterActorRefProvider)
-            throw new ConfigurationException($"akka.actor.provider must be cluster, not {system.Provider.GetType().Name}");
+            throw new ConfigurationException(
+                $"akka.actor.provider must be cluster, not {system.Provider.GetType().Name}"
+            );
         if (system.Name != SystemName)
             throw new ConfigurationException(
                 $"the actor system \"{system.Name}\" cannot join the cluster, whose members must all be named \"{SystemName}\". "
-                    + "Rename it, or keep it and run the node in a second actor system with AddTiKvActors or WithTikv");
+                    + "Rename it, or keep it and run the node in a second actor system with AddTiKvActors or WithTikv"
+            );
         var meta = TikvSettings.ReadMeta(system.Settings.Config);
         if (meta.Members.Count == 0)
             throw new ArgumentException(
-                "tikv.meta.members is empty: a cluster needs a meta group, which records the newest cluster incarnation");
+                "tikv.meta.members is empty: a cluster needs a meta group, which records the newest cluster incarnation"
+            );
         _cluster = Cluster.Get(system);
         if (!_cluster.Settings.SeedNodes.IsEmpty)
             throw new ArgumentException(
                 "akka.cluster.seed-nodes must be empty if tikv.meta.members is set: the nodes find each other by tikv.meta.members, "
-                    + "and a seed node could form a second cluster");
+                    + "and a seed node could form a second cluster"
+            );
         var settings = TikvSettings.ReadCluster(system.Settings.Config);
         system.RegisterOnTermination(() =>
         {
@@ -46,7 +53,10 @@ public sealed class TikvMembership : IExtension
         });
         QuarantineGuard.Install(system);
         _group = MetaClient.Get(system);
-        system.SystemActorOf(MembershipActor.Props(_cluster, settings, _group, meta.Members, this), NodePaths.MembershipName);
+        system.SystemActorOf(
+            MembershipActor.Props(_cluster, settings, _group, meta.Members, this),
+            NodePaths.MembershipName
+        );
         system.SystemActorOf(VersionReporter.Props(this), VersionReporter.Name);
     }
 
@@ -85,9 +95,18 @@ public sealed class TikvMembership : IExtension
     {
         get
         {
-            var present = ClusterAdministration.State(_cluster).Members.Where(m => !m.Unreachable).Select(m => m.Address);
-            return [.. PdNodes.Except(present).Select(
-                address => $"PD node {address} is not in the cluster, or cannot be reached: PD needs a majority of its nodes")];
+            var present = ClusterAdministration
+                .State(_cluster)
+                .Members.Where(m => !m.Unreachable)
+                .Select(m => m.Address);
+            return
+            [
+                .. PdNodes
+                    .Except(present)
+                    .Select(address =>
+                        $"PD node {address} is not in the cluster, or cannot be reached: PD needs a majority of its nodes"
+                    ),
+            ];
         }
     }
 

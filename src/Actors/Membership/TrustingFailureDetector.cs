@@ -11,15 +11,11 @@ namespace TiKvActors.Actors.Membership;
 public sealed class TrustingFailureDetector : FailureDetector
 {
     /// <summary>The constructor that Akka calls, once for each monitored member.</summary>
-    public TrustingFailureDetector(Config config, EventStream events)
-    {
-    }
+    public TrustingFailureDetector(Config config, EventStream events) { }
 
     public override bool IsAvailable => true;
 
     public override bool IsMonitoring => true;
 
-    public override void HeartBeat()
-    {
-    }
+    public override void HeartBeat() { }
 }

@@ -27,7 +27,8 @@ internal sealed class VersionReporter(TikvMembership membership) : UntypedActor,
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(TikvMembership membership) => Akka.Actor.Props.Create(() => new VersionReporter(membership));
+    public static Props Props(TikvMembership membership) =>
+        Akka.Actor.Props.Create(() => new VersionReporter(membership));
 
     protected override void PreStart()
     {

@@ -14,7 +14,9 @@ internal static class ClusterRecord
 
     /// <summary>Returns the cluster id recorded in a member's rows; 0 if PD has never started.</summary>
     public static ulong ReadId(IMetaView rows) =>
-        MetaRecords.Read(rows, Name) is { } record ? ClusterIdentityDecided.Parser.ParseFrom(record.Value).ClusterId : 0;
+        MetaRecords.Read(rows, Name) is { } record
+            ? ClusterIdentityDecided.Parser.ParseFrom(record.Value).ClusterId
+            : 0;
 
     /// <exception cref="MetaGroupException">There was no answer in time.</exception>
     public static async Task PutAsync(MetaClient group, ClusterIdentityDecided cluster)

@@ -67,9 +67,13 @@ internal sealed class MemberCache
     }
 
     /// <returns>Null if the table has no current members.</returns>
-    private Contents? ContentsOf(MetaMemberBook book) => book.Table is { } table && MemberTable.Present(table) is { Count: > 0 } members
-        ? new Contents(book, [.. members.Select(m => IsNewEntry(m) ? m : _current.Members.First(known => known.Id == m.Id))])
-        : null;
+    private Contents? ContentsOf(MetaMemberBook book) =>
+        book.Table is { } table && MemberTable.Present(table) is { Count: > 0 } members
+            ? new Contents(
+                book,
+                [.. members.Select(m => IsNewEntry(m) ? m : _current.Members.First(known => known.Id == m.Id))]
+            )
+            : null;
 
     private bool IsNewEntry(MetaMember member) =>
         _current.Book.Table is not { } table || !MemberTable.Present(table).Contains(member);

@@ -27,14 +27,18 @@ internal sealed class MembersProxy(MetaSettings settings) : UntypedActor
             AskAsync(MetaClient.Get(Context.System), request, settings.Members).PipeTo(Sender, Self);
     }
 
-    private static MetaMembersResponse NoGroup() => new()
-    {
-        Verdict = Verdict.Refused,
-        Why = "this node does not know the meta group: its tikv.meta.members is empty",
-    };
+    private static MetaMembersResponse NoGroup() =>
+        new()
+        {
+            Verdict = Verdict.Refused,
+            Why = "this node does not know the meta group: its tikv.meta.members is empty",
+        };
 
     private static async Task<MetaMembersResponse> AskAsync(
-        MetaClient group, MetaMembersRequest request, IReadOnlyList<MetaMember> listed)
+        MetaClient group,
+        MetaMembersRequest request,
+        IReadOnlyList<MetaMember> listed
+    )
     {
         try
         {

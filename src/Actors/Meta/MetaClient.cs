@@ -89,7 +89,12 @@ internal sealed class MetaClient : IExtension
     /// <exception cref="AskTimeoutException">The actor system ends.</exception>
     public async Task<bool> PutRecordAsync(string name, ulong expectedRevision, ByteString value)
     {
-        var put = new MetaCommand.Types.PutRecord { Name = name, ExpectedRevision = expectedRevision, Value = value };
+        var put = new MetaCommand.Types.PutRecord
+        {
+            Name = name,
+            ExpectedRevision = expectedRevision,
+            Value = value,
+        };
         var result = await ResultOfAsync(name, new MetaCommand { PutRecord = put }).ConfigureAwait(false);
         return result.KindCase switch
         {
@@ -122,14 +127,20 @@ internal sealed class MetaClient : IExtension
     private async Task<MetaResult> ResultOfAsync(string key, MetaCommand command) =>
         (await CallAsync(key, new MetaRequest { Command = command }).ConfigureAwait(false)).Result;
 
-    private static MetaGroupException Unexpected(string key, MetaResult result) => result.KindCase switch
-    {
-        MetaResult.KindOneofCase.Fenced => new FencedException(
-            $"another incarnation of {key} has written events up to number {result.Fenced.HighestSequenceNr}"
-            + (result.Fenced.Writer.Length == 0 ? "" : $" (writer {result.Fenced.Writer})")),
-        MetaResult.KindOneofCase.Invalid => new MetaGroupException($"the meta group refused a command of {key}: {result.Invalid.Why}"),
-        var other => new MetaGroupException($"the meta group sent an unknown result, {other}, to {key}: it may be newer than this program"),
-    };
+    private static MetaGroupException Unexpected(string key, MetaResult result) =>
+        result.KindCase switch
+        {
+            MetaResult.KindOneofCase.Fenced => new FencedException(
+                $"another incarnation of {key} has written events up to number {result.Fenced.HighestSequenceNr}"
+                    + (result.Fenced.Writer.Length == 0 ? "" : $" (writer {result.Fenced.Writer})")
+            ),
+            MetaResult.KindOneofCase.Invalid => new MetaGroupException(
+                $"the meta group refused a command of {key}: {result.Invalid.Why}"
+            ),
+            var other => new MetaGroupException(
+                $"the meta group sent an unknown result, {other}, to {key}: it may be newer than this program"
+            ),
+        };
 
     private Task<MetaResponse> CallAsync(string persistenceId, MetaRequest request) =>
         _caller.Ask<MetaResponse>(new Caller.Call(persistenceId, request), _askTimeout);
@@ -189,7 +200,8 @@ internal sealed class MetaClient : IExtension
         public static Props Props(MetaSettings settings, MemberCache cache, NodeIdentity identity, string address) =>
             Akka.Actor.Props.Create(() => new Caller(settings, cache, identity, address));
 
-        protected override void PreStart() => Context.System.EventStream.Subscribe(Self, typeof(RemotingLifecycleEvent));
+        protected override void PreStart() =>
+            Context.System.EventStream.Subscribe(Self, typeof(RemotingLifecycleEvent));
 
         protected override void PostStop() => Context.System.EventStream.Unsubscribe(Self);
 
@@ -235,7 +247,8 @@ internal sealed class MetaClient : IExtension
                 attempt.Request.BookRevision = _cache.Current.Book.Revision;
                 attempt.Request.GroupId = _identity.GroupId;
                 attempt.Request.ClusterVersion = _version.Current;
-                Context.ActorSelection(NodePaths.UserActor(Context.System, attempt.To.Address, NodePaths.MetaName))
+                Context
+                    .ActorSelection(NodePaths.UserActor(Context.System, attempt.To.Address, NodePaths.MetaName))
                     .Tell(attempt.Request, Self);
             }
 

@@ -40,8 +40,10 @@ internal sealed partial class MetaGroup
     /// </summary>
     private static readonly TimeSpan _oldAddressTimeout = TimeSpan.FromSeconds(3);
 
-    private static readonly MetaQuery _lastPdEvent =
-        new() { ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = PdSettings.PersistenceId } };
+    private static readonly MetaQuery _lastPdEvent = new()
+    {
+        ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = PdSettings.PersistenceId },
+    };
 
     private sealed class CheckMembers
     {
@@ -53,7 +55,12 @@ internal sealed partial class MetaGroup
     /// <param name="LastPdEvent">The number of the last event in PD's journal.</param>
     /// <param name="PdSites">See <see cref="PdSiteRecord.Read"/>.</param>
     private sealed record RowsRead(
-        Region? Region, MetaMemberBook? Book, ulong ClusterId = 0, long LastPdEvent = 0, IReadOnlyList<string>? PdSites = null);
+        Region? Region,
+        MetaMemberBook? Book,
+        ulong ClusterId = 0,
+        long LastPdEvent = 0,
+        IReadOnlyList<string>? PdSites = null
+    );
 
     private sealed record HelloAnswered(ulong MemberId, IActorRef Sender, MetaHelloResponse? Response);
 
@@ -207,8 +214,17 @@ internal sealed partial class MetaGroup
         if (isNew || now - _askedOldAddress >= _oldAddressTimeout)
         {
             _askedOldAddress = now;
-            Context.ActorSelection(NodePaths.UserActor(Context.System, oldAddress, NodePaths.MetaName))
-                .Tell(new MetaHello { Header = HeaderTo(_self), Token = _admission.Membership.Token, Address = _address }, Self);
+            Context
+                .ActorSelection(NodePaths.UserActor(Context.System, oldAddress, NodePaths.MetaName))
+                .Tell(
+                    new MetaHello
+                    {
+                        Header = HeaderTo(_self),
+                        Token = _admission.Membership.Token,
+                        Address = _address,
+                    },
+                    Self
+                );
         }
 
         if (!isNew)
@@ -225,8 +241,8 @@ internal sealed partial class MetaGroup
     {
         var why =
             $"member {_self} of the meta group runs at {other.Host}:{other.Port}. The directory {_node.Engines.Directory} of this node "
-                + $"at {_address} has the same identity, so it may be a copy. For a new node, start it with an empty directory. "
-                + "To move the member, stop the other process first";
+            + $"at {_address} has the same identity, so it may be a copy. For a new node, start it with an empty directory. "
+            + "To move the member, stop the other process first";
         _log.MetaMemberRefused(_self, why);
         _node.MemberAcceptance = Acceptance.Refused(why);
         Become(Ended);
@@ -262,9 +278,14 @@ internal sealed partial class MetaGroup
     /// </summary>
     private void TryConfiguredAddresses()
     {
-        foreach (var member in _listed.Where(m => m.Id != _self && _services.Addresses.GetValueOrDefault(m.Id, m.Address) != m.Address))
+        foreach (
+            var member in _listed.Where(m =>
+                m.Id != _self && _services.Addresses.GetValueOrDefault(m.Id, m.Address) != m.Address
+            )
+        )
         {
-            Context.ActorSelection(NodePaths.UserActor(Context.System, member.Address, NodePaths.MetaName))
+            Context
+                .ActorSelection(NodePaths.UserActor(Context.System, member.Address, NodePaths.MetaName))
                 .Tell(new StoreRaftBatch { Header = HeaderTo(member.Id) }, Self);
         }
     }
@@ -340,8 +361,12 @@ internal sealed partial class MetaGroup
             var table = record is null ? FirstTable() : MetaMemberTable.Parser.ParseFrom(record.Value);
             var next = change(table);
             // If the put fails, another change was first: read the table and try again.
-            if (ReferenceEquals(next, table)
-                || await _client.PutRecordAsync(MemberTable.Record, record?.Revision ?? 0, next.ToByteString()).ConfigureAwait(false))
+            if (
+                ReferenceEquals(next, table)
+                || await _client
+                    .PutRecordAsync(MemberTable.Record, record?.Revision ?? 0, next.ToByteString())
+                    .ConfigureAwait(false)
+            )
                 return next;
         }
     }
@@ -350,9 +375,14 @@ internal sealed partial class MetaGroup
     /// Returns the table before its first change: the first configuration with the members' current addresses. This member's own entry
     /// keeps its old address, because <see cref="PublishAddress"/> reports the move.
     /// </summary>
-    private MetaMemberTable FirstTable() => _admission.Membership.First is { Count: > 0 } first
-        ? MemberTable.Of(first.Select(f => f.Id == _self ? f : _client.Members.FirstOrDefault(m => m.Id == f.Id) ?? f))
-        : throw new MetaGroupException("the group has no table of members yet, and only a member of the first configuration can create it");
+    private MetaMemberTable FirstTable() =>
+        _admission.Membership.First is { Count: > 0 } first
+            ? MemberTable.Of(
+                first.Select(f => f.Id == _self ? f : _client.Members.FirstOrDefault(m => m.Id == f.Id) ?? f)
+            )
+            : throw new MetaGroupException(
+                "the group has no table of members yet, and only a member of the first configuration can create it"
+            );
 
     // ---- members that ask for admission
 
@@ -370,10 +400,11 @@ internal sealed partial class MetaGroup
             {
                 MemberAdmission decided = null!;
                 await UpdateAsync(table =>
-                {
-                    decided = MemberTable.Admit(id, hello.Token, hello.Address, table);
-                    return decided.Table;
-                }).ConfigureAwait(false);
+                    {
+                        decided = MemberTable.Admit(id, hello.Token, hello.Address, table);
+                        return decided.Table;
+                    })
+                    .ConfigureAwait(false);
                 return new HelloAnswered(id, sender, admission.Answer(hello, decided));
             }
             catch (Exception e) when (e is MetaGroupException or AskTimeoutException)
@@ -411,10 +442,11 @@ internal sealed partial class MetaGroup
             {
                 MemberDecision decided = null!;
                 var table = await UpdateAsync(current =>
-                {
-                    decided = MemberTable.Change(request, current, view);
-                    return decided.Table;
-                }).ConfigureAwait(false);
+                    {
+                        decided = MemberTable.Change(request, current, view);
+                        return decided.Table;
+                    })
+                    .ConfigureAwait(false);
                 (response.Verdict, response.Why) = (decided.Verdict, decided.Why);
                 if (decided.Verdict == Verdict.Accepted)
                     response.Members.Add(MemberPlan.Describe(table, view));
@@ -431,7 +463,9 @@ internal sealed partial class MetaGroup
     private Error WhyNotLeader()
     {
         if (_status is not { } status)
-            return _services.Router.Find(MetaRegion.Id) is null ? NoPeer() : RegionErrors.RegionNotInitialized(MetaRegion.Id);
+            return _services.Router.Find(MetaRegion.Id) is null
+                ? NoPeer()
+                : RegionErrors.RegionNotInitialized(MetaRegion.Id);
         var leads = status.Leader?.Id == _self;
         return RegionErrors.NotLeader(MetaRegion.Id, leads ? null : status.Leader);
     }
@@ -461,15 +495,22 @@ internal sealed partial class MetaGroup
         foreach (var follower in status.Followers.Where(f => f is { RecentlyActive: true, MatchIndex: > 0 }))
             _lastHeardAt[follower.Id] = now;
         _view = new MemberView(
-            status.Region, _self, status.LastIndex,
+            status.Region,
+            _self,
+            status.LastIndex,
             status.Followers.ToDictionary(f => f.Id, f => f.MatchIndex),
-            _lastHeardAt.Where(h => now - h.Value < _livenessTimeout).Select(h => h.Key).Append(_self).ToHashSet());
+            _lastHeardAt.Where(h => now - h.Value < _livenessTimeout).Select(h => h.Key).Append(_self).ToHashSet()
+        );
         var move = _rows.PdSites is { } sites ? _announcer?.Announce(sites, status, _view, now) : null;
         if (_stepDeadline is { } until && now < until)
             return;
         // Plan only if the table and the configuration were read together and are still current. The epoch in the request keeps the step
         // from being applied to a later configuration.
-        if (_rows.Book is { Table: var table } && region.Equals(status.Region) && MemberPlan.Next(table, _view) is { } step)
+        if (
+            _rows.Book is { Table: var table }
+            && region.Equals(status.Region)
+            && MemberPlan.Next(table, _view) is { } step
+        )
             ExecuteStep(step, _rows.Book.Revision, status, now);
         else if (move is not null)
             ExecuteStep(move, revision: 0, status, now);
@@ -483,18 +524,39 @@ internal sealed partial class MetaGroup
         switch (step)
         {
             case MemberStep.Change change:
-                var context = new Context { RegionId = MetaRegion.Id, RegionEpoch = status.Region.RegionEpoch, Peer = status.Self };
-                peer.Tell(new PeerMessage.Submit(
-                    [new MemberChange(context, now + _stepTimeout, change.Changes, e => self.Tell(new StepEnded(number, step, e), self))]));
+                var context = new Context
+                {
+                    RegionId = MetaRegion.Id,
+                    RegionEpoch = status.Region.RegionEpoch,
+                    Peer = status.Self,
+                };
+                peer.Tell(
+                    new PeerMessage.Submit([
+                        new MemberChange(context, now + _stepTimeout, change.Changes, e =>
+                            self.Tell(new StepEnded(number, step, e), self)
+                        ),
+                    ])
+                );
                 break;
             case MemberStep.Transfer transfer:
-                LeaderTransfer.StartAsync(peer, transfer.To, _stepTimeout)
-                    .PipeTo(self, self, success: e => new StepEnded(number, step, e), failure: e => new StepEnded(number, step, e.Message));
+                LeaderTransfer
+                    .StartAsync(peer, transfer.To, _stepTimeout)
+                    .PipeTo(
+                        self,
+                        self,
+                        success: e => new StepEnded(number, step, e),
+                        failure: e => new StepEnded(number, step, e.Message)
+                    );
                 break;
             case MemberStep.Record record:
-                _client.PutRecordAsync(MemberTable.Record, revision, record.Table.ToByteString()).PipeTo(
-                    self, self, success: put => new StepEnded(number, step, put ? null : "another change was faster"),
-                    failure: e => new StepEnded(number, step, e.GetBaseException().Message));
+                _client
+                    .PutRecordAsync(MemberTable.Record, revision, record.Table.ToByteString())
+                    .PipeTo(
+                        self,
+                        self,
+                        success: put => new StepEnded(number, step, put ? null : "another change was faster"),
+                        failure: e => new StepEnded(number, step, e.GetBaseException().Message)
+                    );
                 break;
         }
     }
@@ -516,10 +578,14 @@ internal sealed partial class MetaGroup
         CheckRows();
     }
 
-    private static string Describe(MemberStep step) => step switch
-    {
-        MemberStep.Change change => string.Join(", ", change.Changes.Changes.Select(c => $"{c.ChangeType} of member {c.Peer.Id}")),
-        MemberStep.Transfer transfer => $"transfer of the leadership to member {transfer.To}",
-        _ => "record that a member has been replaced",
-    };
+    private static string Describe(MemberStep step) =>
+        step switch
+        {
+            MemberStep.Change change => string.Join(
+                ", ",
+                change.Changes.Changes.Select(c => $"{c.ChangeType} of member {c.Peer.Id}")
+            ),
+            MemberStep.Transfer transfer => $"transfer of the leadership to member {transfer.To}",
+            _ => "record that a member has been replaced",
+        };
 }

@@ -60,7 +60,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
     private readonly MetaClient _client = MetaClient.Get(Context.System);
     private MetaAdmission _admission = null!;
 
-    public MetaGroup(TikvSettings settings, NodeState node, ulong self, string address) : base(settings, node, NodePaths.MetaName)
+    public MetaGroup(TikvSettings settings, NodeState node, ulong self, string address)
+        : base(settings, node, NodePaths.MetaName)
     {
         _listed = settings.Meta.Members;
         _self = self;
@@ -70,7 +71,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
     /// <param name="self">The member's id.</param>
     /// <param name="address">host:port of this node.</param>
     public static Props Props(TikvSettings settings, NodeState node, ulong self, string address) =>
-        Akka.Actor.Props.Create(() => new MetaGroup(settings, node, self, address)).WithDispatcher("tikv.dispatchers.store");
+        Akka
+            .Actor.Props.Create(() => new MetaGroup(settings, node, self, address))
+            .WithDispatcher("tikv.dispatchers.store");
 
     /// <summary>
     /// Returns the id of the node's member. The configured list may be older than the group's current members, or newer than the directory.
@@ -106,7 +109,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
         _client.NotifyMemberOpened();
         OpenServices(clusterId: 0, _self, APIVersion.V2, new StoreCounters(), ActorRefs.Nobody);
         var (engines, self, listed) = (_node.Engines, _self, _listed);
-        _slowWorker.Tell(new SlowWorker.Run("reading the state of the meta group's member", () => Load(engines, self, listed)));
+        _slowWorker.Tell(
+            new SlowWorker.Run("reading the state of the meta group's member", () => Load(engines, self, listed))
+        );
     }
 
     private static Loaded Load(StoreEngines engines, ulong self, IReadOnlyList<MetaMember> listed)
@@ -122,13 +127,19 @@ internal sealed partial class MetaGroup : PeerSupervisor
         if (membership is { First.Count: 0, Added: false } && state is not (null or { State: PeerState.Tombstone }))
         {
             // The directory is from a version that could not change the configuration, so the current configuration is the first one.
-            membership.First.Add(state.Region.Peers.Select(
-                p => listed.FirstOrDefault(m => m.Id == p.Id) ?? new MetaMember { Id = p.Id }));
+            membership.First.Add(
+                state.Region.Peers.Select(p => listed.FirstOrDefault(m => m.Id == p.Id) ?? new MetaMember { Id = p.Id })
+            );
             engines.SetMetaMembership(membership);
         }
 
         using var snapshot = engines.Data.NewSnapshot();
-        return new Loaded(membership, state, start, engines.Ident?.ClusterId ?? ClusterRecord.ReadId(new MetaSnapshotView(snapshot)));
+        return new Loaded(
+            membership,
+            state,
+            start,
+            engines.Ident?.ClusterId ?? ClusterRecord.ReadId(new MetaSnapshotView(snapshot))
+        );
     }
 
     protected override void OnReceive(object message) => Loading(message);
@@ -155,7 +166,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
     }
 
     /// <summary>Publishes which meta group this directory belongs to, if it has been admitted.</summary>
-    private void Identify() => _client.Identity.SetGroup(GroupId, [.. _admission.Membership.First.Select(m => m.Address)]);
+    private void Identify() =>
+        _client.Identity.SetGroup(GroupId, [.. _admission.Membership.First.Select(m => m.Address)]);
 
     protected override ulong GroupId => MetaAdmission.GroupIdOf(_admission.Membership);
 
@@ -176,8 +188,17 @@ internal sealed partial class MetaGroup : PeerSupervisor
             Sender.Tell(new HandedOver(0));
         else if (message is MetaRequest request)
             Reply(request).Send(new MetaResponse { Error = RegionErrors.RegionNotInitialized(MetaRegion.Id) });
-        else if (message is not (MetaHello or MetaHelloResponse or MetaGroupSuperseded or StoreRaftBatch or SnapshotChunkRequest
-            or PeerMessage.GetStatus))
+        else if (
+            message
+            is not (
+                MetaHello
+                or MetaHelloResponse
+                or MetaGroupSuperseded
+                or StoreRaftBatch
+                or SnapshotChunkRequest
+                or PeerMessage.GetStatus
+            )
+        )
             Unhandled(message);
     }
 
@@ -198,7 +219,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
         {
             case SendHello:
                 foreach (var (to, hello) in _admission.Hellos(_address, _client.Members))
-                    Context.ActorSelection(NodePaths.UserActor(Context.System, to.Address, NodePaths.MetaName)).Tell(hello, Self);
+                    Context
+                        .ActorSelection(NodePaths.UserActor(Context.System, to.Address, NodePaths.MetaName))
+                        .Tell(hello, Self);
                 FoundGroupIfAdmitted();
                 break;
             case MetaHelloResponse response:
@@ -232,7 +255,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
         _node.MemberAcceptance = Acceptance.Refused(
             response.Refused.Length > 0
                 ? $"member {_self} of the meta group is refused: {why}"
-                : $"member {_self} is not in the meta group yet: {why}");
+                : $"member {_self} is not in the meta group yet: {why}"
+        );
         if (!IsNewRefusal(why))
             return;
         if (response.Refused.Length > 0)
@@ -250,10 +274,10 @@ internal sealed partial class MetaGroup : PeerSupervisor
         var self = region.Peers.First(p => p.Id == _self);
         var membership = _admission.Found();
         _slowWorker.Tell(new SlowWorker.Run("writing the meta group's first configuration", () =>
-        {
-            engines.SetMetaMembership(membership);
-            return new Founded(PeerStates.WriteFirst(engines.Data, region, self));
-        }));
+            {
+                engines.SetMetaMembership(membership);
+                return new Founded(PeerStates.WriteFirst(engines.Data, region, self));
+            }));
     }
 
     /// <summary>Records durably that this member was added to the group, then starts to serve.</summary>
@@ -264,10 +288,10 @@ internal sealed partial class MetaGroup : PeerSupervisor
         Timers.Cancel("hello");
         var (engines, membership) = (_node.Engines, _admission.Membership);
         _slowWorker.Tell(new SlowWorker.Run("recording that this member was added", () =>
-        {
-            engines.SetMetaMembership(membership);
-            return Added.Instance;
-        }));
+            {
+                engines.SetMetaMembership(membership);
+                return Added.Instance;
+            }));
     }
 
     private bool OnHello(object message)
@@ -303,11 +327,11 @@ internal sealed partial class MetaGroup : PeerSupervisor
         // Answer from the worker, after any earlier write for the same member.
         var (engines, membership, sender) = (_node.Engines, _admission.Membership, Sender);
         _slowWorker.Tell(new SlowWorker.Run("recording a member of the meta group", () =>
-        {
-            if (!membership.Equals(engines.MetaMembership))
-                engines.SetMetaMembership(membership);
-            return new Recorded(sender, response);
-        }));
+            {
+                if (!membership.Equals(engines.MetaMembership))
+                    engines.SetMetaMembership(membership);
+                return new Recorded(sender, response);
+            }));
     }
 
     // ---- Serving
@@ -321,7 +345,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
         _servesSince = _services.Clock.Now;
         Identify();
         FollowAddresses();
-        var tombstones = state is { State: PeerState.Tombstone } ? new Dictionary<ulong, Region> { [MetaRegion.Id] = state.Region } : [];
+        var tombstones = state is { State: PeerState.Tombstone }
+            ? new Dictionary<ulong, Region> { [MetaRegion.Id] = state.Region }
+            : [];
         _peers.Load(new StoreStates(start is null ? [] : [start], tombstones, new Dictionary<ulong, ulong>()));
         StartTicks();
         Timers.StartPeriodicTimer("members", CheckMembers.Instance, TimeSpan.Zero, _settings.Meta.MemberCheckInterval);
@@ -335,7 +361,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
         {
             case MetaRequest request when request.GroupId != 0 && GroupId != 0 && request.GroupId != GroupId:
                 var other = RegionErrors.RegionNotFound(MetaRegion.Id);
-                other.Message = $"member {_self} belongs to another meta group: check the addresses in tikv.meta.members";
+                other.Message =
+                    $"member {_self} belongs to another meta group: check the addresses in tikv.meta.members";
                 // Don't send this group's table of members to a client of another group.
                 new MetaReply(request.Id, null, Sender, Self).Send(new MetaResponse { Error = other });
                 break;
@@ -350,20 +377,29 @@ internal sealed partial class MetaGroup : PeerSupervisor
                 OnRequest(request);
                 break;
             case NotifySuperseded:
-                var news = new MetaGroupSuperseded { ClusterId = ClusterId, GroupId = GroupId, FounderId = _self };
+                var news = new MetaGroupSuperseded
+                {
+                    ClusterId = ClusterId,
+                    GroupId = GroupId,
+                    FounderId = _self,
+                };
                 foreach (var lost in _admission.Membership.Superseded)
-                    Context.ActorSelection(NodePaths.UserActor(Context.System, lost.Address, NodePaths.MetaName)).Tell(news, Self);
+                    Context
+                        .ActorSelection(NodePaths.UserActor(Context.System, lost.Address, NodePaths.MetaName))
+                        .Tell(news, Self);
                 break;
             case MetaGroupSuperseded notice when _admission.IsSupersededBy(notice, ClusterId):
                 throw new StaleDirectoryException(
                     $"data directory {_node.Engines.Directory} belongs to member {_self} of a meta group that was given up for lost. "
                         + $"Member {notice.FounderId} at {Sender.Path.Address.Host}:{Sender.Path.Address.Port} has founded a new one. "
-                        + "To join the cluster, start this node with an empty directory and the new seeds");
+                        + "To join the cluster, start this node with an empty directory and the new seeds"
+                );
             case MetaGroupSuperseded notice when _admission.GivesWayTo(notice):
                 _node.ReportRemoval(
                     $"PD was reset both on this node and on member {notice.FounderId} at {Sender.Path.Address.Host}:"
-                    + $"{Sender.Path.Address.Port}, which goes on. Delete the files meta and members in {_node.Engines.Directory}, "
-                    + "and start this node with only the role store, and with that member as its seed");
+                        + $"{Sender.Path.Address.Port}, which goes on. Delete the files meta and members in {_node.Engines.Directory}, "
+                        + "and start this node with only the role store, and with that member as its seed"
+                );
                 break;
             case MetaGroupSuperseded:
                 break;
@@ -409,10 +445,14 @@ internal sealed partial class MetaGroup : PeerSupervisor
             // These writes are accepted even if the disk is full. They are small, and without them PD would stop for the whole cluster.
             peer.Tell(new PeerMessage.Submit([wanted]));
         else
-            reply.Send(new MetaResponse
-            {
-                Error = RegionErrors.Other("this member does not support the request: it may run an older version than the sender"),
-            });
+            reply.Send(
+                new MetaResponse
+                {
+                    Error = RegionErrors.Other(
+                        "this member does not support the request: it may run an older version than the sender"
+                    ),
+                }
+            );
     }
 
     private Error NoPeer()

@@ -35,7 +35,8 @@ internal sealed class MetaWrite(MetaReply reply, Context context, TimeSpan deadl
 }
 
 /// <summary>A query, answered from a snapshot that is known to be linearizable.</summary>
-internal sealed class MetaRead(MetaReply reply, Context context, TimeSpan deadline, MetaQuery query) : ReadRequest(context, deadline)
+internal sealed class MetaRead(MetaReply reply, Context context, TimeSpan deadline, MetaQuery query)
+    : ReadRequest(context, deadline)
 {
     public override bool IsScan => query.ReadEvents is not null;
 

@@ -19,9 +19,14 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
     private TimeSpan? _leadsSince;
 
     /// <summary>Returns the site of each member of the meta group, by the roles of its node; empty if it is not known.</summary>
-    public Dictionary<ulong, string> SitesOfMembers() => group.Members.ToDictionary(
-        member => member.Id,
-        member => Sites.OfRoles(Cluster.Get(system).State.Members.FirstOrDefault(m => AddressOf(m) == member.Address)?.Roles ?? []));
+    public Dictionary<ulong, string> SitesOfMembers() =>
+        group.Members.ToDictionary(
+            member => member.Id,
+            member =>
+                Sites.OfRoles(
+                    Cluster.Get(system).State.Members.FirstOrDefault(m => AddressOf(m) == member.Address)?.Roles ?? []
+                )
+        );
 
     /// <summary>Called at each check of the members.</summary>
     /// <returns>The transfer of the leadership to PD's site; null if the leader stays.</returns>
@@ -32,11 +37,23 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
             return null;
 
         var state = cluster.State;
-        var answering = status.Followers.Where(f => f is { SilentChecks: < 3, MatchIndex: > 0 }).Select(f => f.Id).Append(view.Self);
+        var answering = status
+            .Followers.Where(f => f is { SilentChecks: < 3, MatchIndex: > 0 })
+            .Select(f => f.Id)
+            .Append(view.Self);
         // Raft notices a failure sooner than Akka, and only the view of the majority counts in it.
-        var usable = state.Members.Select(m => Sites.OfRoles(m.Roles)).Distinct().Where(site => site.Length > 0
-            && PdSingleton.NodeOf(site, state) is { } node
-            && (group.MemberAt(AddressOf(node)) is { } id ? answering.Contains(id) : !state.Unreachable.Contains(node)));
+        var usable = state
+            .Members.Select(m => Sites.OfRoles(m.Roles))
+            .Distinct()
+            .Where(site =>
+                site.Length > 0
+                && PdSingleton.NodeOf(site, state) is { } node
+                && (
+                    group.MemberAt(AddressOf(node)) is { } id
+                        ? answering.Contains(id)
+                        : !state.Unreachable.Contains(node)
+                )
+            );
         var chosen = _chooser.Choose(preferred, [.. usable], PdSite.Get(system).Current, now);
         var news = new PdSiteChosen { Site = chosen, Term = status.Term };
         foreach (var member in state.Members)

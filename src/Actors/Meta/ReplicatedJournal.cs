@@ -29,15 +29,21 @@ public class ReplicatedJournal : AsyncWriteJournal
         _group = MetaClient.Get(Context.System);
         _codec = new PayloadCodec((ExtendedActorSystem)Context.System);
         _chunkBytes = config.GetByteSize("chunk-size")
-            ?? throw new ArgumentException("akka.persistence.journal.replicated.chunk-size must be a size, such as 1 MiB");
+            ?? throw new ArgumentException(
+                "akka.persistence.journal.replicated.chunk-size must be a size, such as 1 MiB"
+            );
     }
 
     public override async Task<long> ReadHighestSequenceNrAsync(
-        string persistenceId, long fromSequenceNr, CancellationToken cancellationToken)
+        string persistenceId,
+        long fromSequenceNr,
+        CancellationToken cancellationToken
+    )
     {
         var read = new Query.ReadHighestSequenceNr { PersistenceId = persistenceId };
-        return (await _group.QueryAsync(
-            persistenceId, new MetaQuery { ReadHighestSequenceNr = read }).ConfigureAwait(false)).HighestSequenceNr;
+        return (
+            await _group.QueryAsync(persistenceId, new MetaQuery { ReadHighestSequenceNr = read }).ConfigureAwait(false)
+        ).HighestSequenceNr;
     }
 
     /// <exception cref="MetaGroupException">
@@ -50,7 +56,8 @@ public class ReplicatedJournal : AsyncWriteJournal
         long fromSequenceNr,
         long toSequenceNr,
         long max,
-        Action<IPersistentRepresentation> recoveryCallback)
+        Action<IPersistentRepresentation> recoveryCallback
+    )
     {
         var first = Math.Max(1, fromSequenceNr);
         var (next, left) = (first, max);
@@ -64,13 +71,16 @@ public class ReplicatedJournal : AsyncWriteJournal
                 MaxEvents = left,
                 MaxBytes = _chunkBytes,
             };
-            var answer = await _group.QueryAsync(persistenceId, new MetaQuery { ReadEvents = read }).ConfigureAwait(false);
+            var answer = await _group
+                .QueryAsync(persistenceId, new MetaQuery { ReadEvents = read })
+                .ConfigureAwait(false);
             // If there is no newer snapshot, the missing events were deleted on purpose.
             if (answer.DeletedTo >= next && (answer.NewestSnapshot >= next || next > first))
             {
                 throw new MetaGroupException(
                     $"events {next} to {answer.DeletedTo} of {persistenceId} were deleted while it recovered: "
-                    + "another incarnation has probably saved a newer snapshot than the one that was loaded");
+                        + "another incarnation has probably saved a newer snapshot than the one that was loaded"
+                );
             }
 
             foreach (var e in answer.Events)
@@ -83,7 +93,9 @@ public class ReplicatedJournal : AsyncWriteJournal
     }
 
     protected override async Task<IImmutableList<Exception>?> WriteMessagesAsync(
-        IEnumerable<AtomicWrite> messages, CancellationToken cancellationToken)
+        IEnumerable<AtomicWrite> messages,
+        CancellationToken cancellationToken
+    )
     {
         // Encode all events before any of them is sent.
         var appends = new List<Command.AppendEvents>();
@@ -103,11 +115,17 @@ public class ReplicatedJournal : AsyncWriteJournal
 
         // Start all appends before the journal handles its next message, so that later requests are executed after them.
         await Task.WhenAll(
-            appends.Select(a => _group.ExecuteAsync(a.PersistenceId, new MetaCommand { AppendEvents = a }))).ConfigureAwait(false);
+                appends.Select(a => _group.ExecuteAsync(a.PersistenceId, new MetaCommand { AppendEvents = a }))
+            )
+            .ConfigureAwait(false);
         return null;
     }
 
-    protected override Task DeleteMessagesToAsync(string persistenceId, long toSequenceNr, CancellationToken cancellationToken)
+    protected override Task DeleteMessagesToAsync(
+        string persistenceId,
+        long toSequenceNr,
+        CancellationToken cancellationToken
+    )
     {
         var delete = new Command.DeleteEvents { PersistenceId = persistenceId, ToSequenceNr = toSequenceNr };
         return _group.ExecuteAsync(persistenceId, new MetaCommand { DeleteEvents = delete });
@@ -131,6 +149,15 @@ public class ReplicatedJournal : AsyncWriteJournal
     private Persistent Decode(string persistenceId, MetaEvent e)
     {
         var payload = _codec.Decode(e.Payload.Memory, e.SerializerId, e.SerializerManifest);
-        return new Persistent(payload, e.SequenceNr, persistenceId, e.EventManifest, false, ActorRefs.NoSender, e.Writer, e.Timestamp);
+        return new Persistent(
+            payload,
+            e.SequenceNr,
+            persistenceId,
+            e.EventManifest,
+            false,
+            ActorRefs.NoSender,
+            e.Writer,
+            e.Timestamp
+        );
     }
 }

@@ -28,26 +28,42 @@ public sealed class ReplicatedSnapshotStore : SnapshotStore
 
     public ReplicatedSnapshotStore(Config config)
     {
-        _partBytes = (int)(config.GetByteSize("part-size")
-            ?? throw new ArgumentException("akka.persistence.snapshot-store.replicated.part-size must be a size, such as 4 MiB"));
+        _partBytes = (int)(
+            config.GetByteSize("part-size")
+            ?? throw new ArgumentException(
+                "akka.persistence.snapshot-store.replicated.part-size must be a size, such as 4 MiB"
+            )
+        );
         _group = MetaClient.Get(Context.System);
         _codec = new PayloadCodec((ExtendedActorSystem)Context.System);
     }
 
     protected override async Task<SelectedSnapshot?> LoadAsync(
-        string persistenceId, SnapshotSelectionCriteria criteria, CancellationToken cancellationToken)
+        string persistenceId,
+        SnapshotSelectionCriteria criteria,
+        CancellationToken cancellationToken
+    )
     {
         if (await LoadAsync(persistenceId, BoundsOf(criteria)).ConfigureAwait(false) is not { } stored)
             return null;
-        var payload = stored.MoreParts == 0 ? stored.Payload.Memory : await JoinAsync(persistenceId, stored).ConfigureAwait(false);
-        var metadata = new SnapshotMetadata(persistenceId, stored.SequenceNr, new DateTime(stored.Timestamp, DateTimeKind.Utc));
+        var payload =
+            stored.MoreParts == 0
+                ? stored.Payload.Memory
+                : await JoinAsync(persistenceId, stored).ConfigureAwait(false);
+        var metadata = new SnapshotMetadata(
+            persistenceId,
+            stored.SequenceNr,
+            new DateTime(stored.Timestamp, DateTimeKind.Utc)
+        );
         return new SelectedSnapshot(metadata, _codec.Decode(payload, stored.SerializerId, stored.SerializerManifest));
     }
 
     private async Task<MetaSnapshot?> LoadAsync(string persistenceId, SnapshotBounds bounds)
     {
         var load = new Query.LoadSnapshot { PersistenceId = persistenceId, Bounds = bounds };
-        return (await _group.QueryAsync(persistenceId, new MetaQuery { LoadSnapshot = load }).ConfigureAwait(false)).Snapshot;
+        return (
+            await _group.QueryAsync(persistenceId, new MetaQuery { LoadSnapshot = load }).ConfigureAwait(false)
+        ).Snapshot;
     }
 
     private async Task<ReadOnlyMemory<byte>> JoinAsync(string persistenceId, MetaSnapshot first)
@@ -64,9 +80,11 @@ public sealed class ReplicatedSnapshotStore : SnapshotStore
                 MinTimestamp = first.Timestamp,
                 MaxTimestamp = first.Timestamp,
             };
-            var part = await LoadAsync(PartsOf(persistenceId), bounds).ConfigureAwait(false) ?? throw new MetaGroupException(
-                $"part {i} of {first.MoreParts} of snapshot {first.SequenceNr} of {persistenceId} is missing: "
-                    + "another incarnation has probably saved a newer snapshot, and deleted this one");
+            var part = await LoadAsync(PartsOf(persistenceId), bounds).ConfigureAwait(false)
+                ?? throw new MetaGroupException(
+                    $"part {i} of {first.MoreParts} of snapshot {first.SequenceNr} of {persistenceId} is missing: "
+                        + "another incarnation has probably saved a newer snapshot, and deleted this one"
+                );
             payload.Write(part.Payload.Span);
         }
 
@@ -75,12 +93,17 @@ public sealed class ReplicatedSnapshotStore : SnapshotStore
 
     private static string PartsOf(string persistenceId) => $"{persistenceId}/parts";
 
-    protected override async Task SaveAsync(SnapshotMetadata metadata, object snapshot, CancellationToken cancellationToken)
+    protected override async Task SaveAsync(
+        SnapshotMetadata metadata,
+        object snapshot,
+        CancellationToken cancellationToken
+    )
     {
         var (serializerId, manifest, payload) = _codec.Encode(snapshot);
         var more = Math.Max(0, (payload.Length - 1) / _partBytes);
         for (var i = 1; i <= more; i++)
-            await SaveAsync(PartsOf(metadata.PersistenceId), PartOf(i, metadata.SequenceNr * MaxParts + i)).ConfigureAwait(false);
+            await SaveAsync(PartsOf(metadata.PersistenceId), PartOf(i, metadata.SequenceNr * MaxParts + i))
+                .ConfigureAwait(false);
         var first = PartOf(0, metadata.SequenceNr);
         (first.SerializerId, first.SerializerManifest, first.MoreParts) = (serializerId, manifest, more);
         await SaveAsync(metadata.PersistenceId, first).ConfigureAwait(false);
@@ -92,7 +115,9 @@ public sealed class ReplicatedSnapshotStore : SnapshotStore
             {
                 SequenceNr = sequenceNr,
                 Timestamp = metadata.Timestamp.Ticks,
-                Payload = UnsafeByteOperations.UnsafeWrap(payload.AsMemory(start, Math.Min(_partBytes, payload.Length - start))),
+                Payload = UnsafeByteOperations.UnsafeWrap(
+                    payload.AsMemory(start, Math.Min(_partBytes, payload.Length - start))
+                ),
             };
         }
     }
@@ -107,24 +132,33 @@ public sealed class ReplicatedSnapshotStore : SnapshotStore
     {
         // A caller that doesn't know the snapshot's timestamp passes DateTime.MinValue or DateTime.MaxValue.
         var isAnyTime = metadata.Timestamp == DateTime.MinValue || metadata.Timestamp == DateTime.MaxValue;
-        return Delete(metadata.PersistenceId, new SnapshotBounds
-        {
-            MinSequenceNr = metadata.SequenceNr,
-            MaxSequenceNr = metadata.SequenceNr,
-            MinTimestamp = isAnyTime ? DateTime.MinValue.Ticks : metadata.Timestamp.Ticks,
-            MaxTimestamp = isAnyTime ? DateTime.MaxValue.Ticks : metadata.Timestamp.Ticks,
-        });
+        return Delete(
+            metadata.PersistenceId,
+            new SnapshotBounds
+            {
+                MinSequenceNr = metadata.SequenceNr,
+                MaxSequenceNr = metadata.SequenceNr,
+                MinTimestamp = isAnyTime ? DateTime.MinValue.Ticks : metadata.Timestamp.Ticks,
+                MaxTimestamp = isAnyTime ? DateTime.MaxValue.Ticks : metadata.Timestamp.Ticks,
+            }
+        );
     }
 
-    protected override Task DeleteAsync(string persistenceId, SnapshotSelectionCriteria criteria, CancellationToken cancellationToken) =>
-        Delete(persistenceId, BoundsOf(criteria));
+    protected override Task DeleteAsync(
+        string persistenceId,
+        SnapshotSelectionCriteria criteria,
+        CancellationToken cancellationToken
+    ) => Delete(persistenceId, BoundsOf(criteria));
 
     private async Task Delete(string persistenceId, SnapshotBounds bounds)
     {
         await DeleteEntriesAsync(persistenceId, bounds).ConfigureAwait(false);
         var parts = bounds.Clone();
         parts.MinSequenceNr = Math.Min(bounds.MinSequenceNr, long.MaxValue / MaxParts) * MaxParts;
-        parts.MaxSequenceNr = bounds.MaxSequenceNr >= long.MaxValue / MaxParts ? long.MaxValue : (bounds.MaxSequenceNr + 1) * MaxParts - 1;
+        parts.MaxSequenceNr =
+            bounds.MaxSequenceNr >= long.MaxValue / MaxParts
+                ? long.MaxValue
+                : (bounds.MaxSequenceNr + 1) * MaxParts - 1;
         await DeleteEntriesAsync(PartsOf(persistenceId), parts).ConfigureAwait(false);
     }
 
@@ -134,11 +168,12 @@ public sealed class ReplicatedSnapshotStore : SnapshotStore
         return _group.ExecuteAsync(persistenceId, new MetaCommand { DeleteSnapshots = delete });
     }
 
-    private static SnapshotBounds BoundsOf(SnapshotSelectionCriteria criteria) => new()
-    {
-        MinSequenceNr = criteria.MinSequenceNr,
-        MaxSequenceNr = criteria.MaxSequenceNr,
-        MinTimestamp = (criteria.MinTimestamp ?? DateTime.MinValue).Ticks,
-        MaxTimestamp = criteria.MaxTimeStamp.Ticks,
-    };
+    private static SnapshotBounds BoundsOf(SnapshotSelectionCriteria criteria) =>
+        new()
+        {
+            MinSequenceNr = criteria.MinSequenceNr,
+            MaxSequenceNr = criteria.MaxSequenceNr,
+            MinTimestamp = (criteria.MinTimestamp ?? DateTime.MinValue).Ticks,
+            MaxTimestamp = criteria.MaxTimeStamp.Ticks,
+        };
 }

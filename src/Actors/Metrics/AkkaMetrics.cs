@@ -8,29 +8,40 @@ namespace TiKvActors.Actors.Metrics;
 /// <summary>The metrics of a node's actor system: its view of the Akka cluster, the mailboxes of its actors, and dead letters.</summary>
 internal static class AkkaMetrics
 {
-    private static readonly MemberStatus[] _statuses = [.. Enum.GetValues<MemberStatus>().Where(s => s != MemberStatus.Removed)];
+    private static readonly MemberStatus[] _statuses =
+    [
+        .. Enum.GetValues<MemberStatus>().Where(s => s != MemberStatus.Removed),
+    ];
 
     /// <param name="root"><c>/user/tikv</c>.</param>
     public static void Publish(NodeInstruments metrics, ExtendedActorSystem system, IActorRef root)
     {
         var deadLetters = new Tally();
         system.SystemActorOf(Props.Create(() => new DeadLetterCounter(deadLetters)), "tikv-dead-letters");
-        metrics.Counter("akka.dead_letters", "Messages to actors that have stopped or can't be reached", () => deadLetters.Value);
+        metrics.Counter("akka.dead_letters", "Messages to actors that have stopped or can't be reached", () =>
+            deadLetters.Value
+        );
         metrics.Gauge("akka.mailbox.messages", "Messages that wait in the mailboxes of the node's actors", () =>
-            Mailboxes(root).GroupBy(m => m.Actor, m => m.Messages).Select(actor => new Sample(actor.Sum(), ("actor", actor.Key))));
+            Mailboxes(root)
+                .GroupBy(m => m.Actor, m => m.Messages)
+                .Select(actor => new Sample(actor.Sum(), ("actor", actor.Key)))
+        );
         if (system.Provider is not IClusterActorRefProvider)
             return;
         metrics.Gauge("akka.cluster.members", "Members of the Akka cluster, as this node sees them", () =>
         {
             var members = Cluster.Get(system).State.Members;
-            return _statuses.Select(status => new Sample(members.Count(m => m.Status == status), ("status", $"{status}")));
+            return _statuses.Select(status => new Sample(
+                members.Count(m => m.Status == status),
+                ("status", $"{status}")
+            ));
         });
-        metrics.Gauge(
-            "akka.cluster.unreachable_members", "Members that this node takes for unreachable",
-            () => Cluster.Get(system).State.Unreachable.Count);
-        metrics.Gauge(
-            "akka.cluster.leader", "1 if this node leads the Akka cluster, else 0",
-            () => Cluster.Get(system).State.Leader == system.Provider.DefaultAddress ? 1 : 0);
+        metrics.Gauge("akka.cluster.unreachable_members", "Members that this node takes for unreachable", () =>
+            Cluster.Get(system).State.Unreachable.Count
+        );
+        metrics.Gauge("akka.cluster.leader", "1 if this node leads the Akka cluster, else 0", () =>
+            Cluster.Get(system).State.Leader == system.Provider.DefaultAddress ? 1 : 0
+        );
     }
 
     /// <summary>
@@ -53,9 +64,11 @@ internal static class AkkaMetrics
     }
 
     /// <summary>Returns a name without its numbers. Akka's names for actors that were given none begin with a dollar sign.</summary>
-    private static string KindOf(string name) => name.StartsWith('$') ? "other" : name.AsSpan().TrimEnd("-0123456789").ToString();
+    private static string KindOf(string name) =>
+        name.StartsWith('$') ? "other" : name.AsSpan().TrimEnd("-0123456789").ToString();
 
-    private static int MessagesBelow(ActorRefWithCell actor) => actor.Underlying.NumberOfMessages + ChildrenOf(actor).Sum(MessagesBelow);
+    private static int MessagesBelow(ActorRefWithCell actor) =>
+        actor.Underlying.NumberOfMessages + ChildrenOf(actor).Sum(MessagesBelow);
 
     private static IEnumerable<ActorRefWithCell> ChildrenOf(IActorRef actor) =>
         ((ActorRefWithCell)actor).Children.OfType<ActorRefWithCell>();

@@ -21,33 +21,62 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
         metrics.Gauge("tikv.engine.size_bytes", "Table files and write buffers of a column family", () =>
             from engine in Open
             from family in engine.Counters.ReadSizes()
-            select new Sample(family.Value, ("db", engine.Db), ("type", family.Name)));
-        metrics.Gauge("tikv.engine.memory_bytes", "Memory of write buffers, and of the indexes and filters of table files", () =>
-            Property("rocksdb.cur-size-all-mem-tables", ("type", "mem-tables"))
-                .Concat(Property("rocksdb.estimate-table-readers-mem", ("type", "readers-mem"))));
-        metrics.Gauge("tikv.engine.estimate_num_keys", "Estimated rows of a column family", () => Property("rocksdb.estimate-num-keys"));
+            select new Sample(family.Value, ("db", engine.Db), ("type", family.Name))
+        );
         metrics.Gauge(
-            "tikv.engine.pending_compaction_bytes", "Bytes that compactions have yet to rewrite",
-            () => Property("rocksdb.estimate-pending-compaction-bytes"));
+            "tikv.engine.memory_bytes",
+            "Memory of write buffers, and of the indexes and filters of table files",
+            () =>
+                Property("rocksdb.cur-size-all-mem-tables", ("type", "mem-tables"))
+                    .Concat(Property("rocksdb.estimate-table-readers-mem", ("type", "readers-mem")))
+        );
+        metrics.Gauge("tikv.engine.estimate_num_keys", "Estimated rows of a column family", () =>
+            Property("rocksdb.estimate-num-keys")
+        );
+        metrics.Gauge("tikv.engine.pending_compaction_bytes", "Bytes that compactions have yet to rewrite", () =>
+            Property("rocksdb.estimate-pending-compaction-bytes")
+        );
         metrics.Gauge("tikv.engine.num_files_at_level", "Table files at each level", () =>
-            Enumerable.Range(0, Levels).Select(level => level.ToString(CultureInfo.InvariantCulture))
-                .SelectMany(level => Property($"rocksdb.num-files-at-level{level}", ("level", level))));
-        metrics.Gauge("tikv.engine.block_cache_size_bytes", "Memory in use in the block cache, which both engines share", () =>
-            from family in engines()?.Data.Counters.ReadProperty("rocksdb.block-cache-usage").Take(1) ?? []
-            select new Sample(family.Value, ("db", "kv"), ("cf", "all")));
+            Enumerable
+                .Range(0, Levels)
+                .Select(level => level.ToString(CultureInfo.InvariantCulture))
+                .SelectMany(level => Property($"rocksdb.num-files-at-level{level}", ("level", level)))
+        );
+        metrics.Gauge(
+            "tikv.engine.block_cache_size_bytes",
+            "Memory in use in the block cache, which both engines share",
+            () =>
+                from family in engines()?.Data.Counters.ReadProperty("rocksdb.block-cache-usage").Take(1) ?? []
+                select new Sample(family.Value, ("db", "kv"), ("cf", "all"))
+        );
         metrics.CounterWithoutSuffix("tikv.engine.cache_efficiency", "Hits and misses of the block cache", () =>
-            Tickers(("block_cache_hit", "rocksdb.block.cache.hit"), ("block_cache_miss", "rocksdb.block.cache.miss")));
-        metrics.CounterWithoutSuffix("tikv.engine.flow_bytes", "Bytes written to the write-ahead log, and by flushes", () =>
-            Tickers(("wal_file_bytes", "rocksdb.wal.bytes"), ("flush_write_bytes", "rocksdb.flush.write.bytes")));
-        metrics.CounterWithoutSuffix("tikv.engine.compaction_flow_bytes", "Bytes that compactions have read and written", () =>
-            Tickers(("bytes_read", "rocksdb.compact.read.bytes"), ("bytes_written", "rocksdb.compact.write.bytes")));
+            Tickers(("block_cache_hit", "rocksdb.block.cache.hit"), ("block_cache_miss", "rocksdb.block.cache.miss"))
+        );
         metrics.CounterWithoutSuffix(
-            "tikv.engine.stall_micro_seconds", "Time that writes have waited for flushes and compactions",
-            () => Ticker("rocksdb.stall.micros"));
-        metrics.CounterWithoutSuffix("tikv.engine.wal_file_synced", "Syncs of the write-ahead log", () => Ticker("rocksdb.wal.synced"));
-        metrics.Counter("tikv.journal.events", "Events written to the journal", () => engines()?.Journal.Statistics.Events ?? 0);
-        metrics.Counter(
-            "tikv.journal.batches", "Batches of events written to the journal", () => engines()?.Journal.Statistics.Batches ?? 0);
+            "tikv.engine.flow_bytes",
+            "Bytes written to the write-ahead log, and by flushes",
+            () => Tickers(("wal_file_bytes", "rocksdb.wal.bytes"), ("flush_write_bytes", "rocksdb.flush.write.bytes"))
+        );
+        metrics.CounterWithoutSuffix(
+            "tikv.engine.compaction_flow_bytes",
+            "Bytes that compactions have read and written",
+            () =>
+                Tickers(("bytes_read", "rocksdb.compact.read.bytes"), ("bytes_written", "rocksdb.compact.write.bytes"))
+        );
+        metrics.CounterWithoutSuffix(
+            "tikv.engine.stall_micro_seconds",
+            "Time that writes have waited for flushes and compactions",
+            () => Ticker("rocksdb.stall.micros")
+        );
+        metrics.CounterWithoutSuffix("tikv.engine.wal_file_synced", "Syncs of the write-ahead log", () =>
+            Ticker("rocksdb.wal.synced")
+        );
+        metrics.Counter("tikv.journal.events", "Events written to the journal", () =>
+            engines()?.Journal.Statistics.Events ?? 0
+        );
+        metrics.Counter("tikv.journal.batches", "Batches of events written to the journal", () =>
+            engines()?.Journal.Statistics.Batches ?? 0
+        );
     }
 
     private IEnumerable<Sample> Property(string property, params (string, string)[] labels) =>

@@ -9,10 +9,16 @@ internal static class GatewayMetrics
     /// <param name="node">Returns null while the engines are closed.</param>
     public static void Publish(NodeInstruments metrics, Func<NodeState?> node, MemoryQuota responses)
     {
-        metrics.Gauge("tikv.gateway.requests", "Requests in progress on this node", () => node()?.Requests.InFlight ?? 0);
-        metrics.Gauge("tikv.gateway.response_bytes", "Memory of the responses that are being built or sent", () => responses.Bytes);
+        metrics.Gauge("tikv.gateway.requests", "Requests in progress on this node", () =>
+            node()?.Requests.InFlight ?? 0
+        );
+        metrics.Gauge("tikv.gateway.response_bytes", "Memory of the responses that are being built or sent", () =>
+            responses.Bytes
+        );
         metrics.Counter(
-            "tikv.process.refused_connections", "Connections that the process refused because file descriptors were short",
-            () => FileDescriptors.RefusedConnections);
+            "tikv.process.refused_connections",
+            "Connections that the process refused because file descriptors were short",
+            () => FileDescriptors.RefusedConnections
+        );
     }
 }

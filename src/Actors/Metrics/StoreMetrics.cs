@@ -11,18 +11,36 @@ internal static class StoreMetrics
     public static void Publish(NodeInstruments metrics, Func<NodeState?> node, StoreCounters counters, DiskState disk)
     {
         metrics.Gauge("tikv.store.open", "1 if the store's engines are open, else 0", () => node() is null ? 0 : 1);
-        metrics.Gauge("tikv.store.size_bytes", "The disk's capacity, what the store may still fill, and what it uses", () => Sizes());
         metrics.Gauge(
-            "tikv.store.disk_full", "1 if the store refuses writes because its disk is almost full, else 0",
-            () => disk.Full is null ? 0 : 1);
+            "tikv.store.size_bytes",
+            "The disk's capacity, what the store may still fill, and what it uses",
+            () => Sizes()
+        );
         metrics.Gauge(
-            "tikv.store.damaged", "1 if a table file is damaged, so that the store must be replaced, else 0",
-            () => node()?.Engines.Data.Damage is null ? 0 : 1);
-        metrics.Gauge("tikv.store.damaged_replicas", "Damaged replicas that are not replaced yet", () => counters.DamagedReplicas);
-        metrics.Counter("tikv.store.failed_reads", "Reads for clients or snapshots that the disk has failed", () => counters.FailedReads);
-        metrics.Counter("tikv.store.acknowledged_writes", "Keys whose write was acknowledged", () => counters.AcknowledgedWrites);
-        metrics.Gauge("tikv.watch.subscriptions", "Subscriptions of watchers to regions", () => Feeds()?.Subscriptions ?? 0);
-        metrics.Gauge("tikv.watch.backlog_bytes", "The memory of the events that wait for watchers", () => Feeds()?.Bytes ?? 0);
+            "tikv.store.disk_full",
+            "1 if the store refuses writes because its disk is almost full, else 0",
+            () => disk.Full is null ? 0 : 1
+        );
+        metrics.Gauge(
+            "tikv.store.damaged",
+            "1 if a table file is damaged, so that the store must be replaced, else 0",
+            () => node()?.Engines.Data.Damage is null ? 0 : 1
+        );
+        metrics.Gauge("tikv.store.damaged_replicas", "Damaged replicas that are not replaced yet", () =>
+            counters.DamagedReplicas
+        );
+        metrics.Counter("tikv.store.failed_reads", "Reads for clients or snapshots that the disk has failed", () =>
+            counters.FailedReads
+        );
+        metrics.Counter("tikv.store.acknowledged_writes", "Keys whose write was acknowledged", () =>
+            counters.AcknowledgedWrites
+        );
+        metrics.Gauge("tikv.watch.subscriptions", "Subscriptions of watchers to regions", () =>
+            Feeds()?.Subscriptions ?? 0
+        );
+        metrics.Gauge("tikv.watch.backlog_bytes", "The memory of the events that wait for watchers", () =>
+            Feeds()?.Bytes ?? 0
+        );
         metrics.Counter("tikv.watch.sent_rows", "Changes that were sent to watchers", () => Feeds()?.SentRows ?? 0);
 
         StreamTotals? Feeds() => node()?.Services?.FeedTotals;

@@ -11,21 +11,28 @@ internal static class TransactionMetrics
     {
         var locks = counters.Locks;
         metrics.Gauge(
-            "tikv.lock_wait_queue_entries_gauge_vec", "Requests that wait for the lock of another transaction",
-            () => [new Sample(locks.Waiting.Value, ("type", "waiters"))]);
-        metrics.CounterWithoutSuffix(
-            "tikv.lock_manager.task_counter", "Waits for locks that have begun",
-            () => [new Sample(locks.Waits.Value, ("type", "wait_for"))]);
-        metrics.CounterWithoutSuffix(
-            "tikv.lock_manager.error_counter", "Deadlocks that were found",
-            () => [new Sample(locks.Deadlocks.Value, ("type", "deadlock"))]);
+            "tikv.lock_wait_queue_entries_gauge_vec",
+            "Requests that wait for the lock of another transaction",
+            () => [new Sample(locks.Waiting.Value, ("type", "waiters"))]
+        );
+        metrics.CounterWithoutSuffix("tikv.lock_manager.task_counter", "Waits for locks that have begun", () =>
+            [new Sample(locks.Waits.Value, ("type", "wait_for"))]
+        );
+        metrics.CounterWithoutSuffix("tikv.lock_manager.error_counter", "Deadlocks that were found", () =>
+            [new Sample(locks.Deadlocks.Value, ("type", "deadlock"))]
+        );
         metrics.Counter(
-            "tikv.store.expired_locks", "Expired locks that the store has found by itself, and resolved unless their transaction is alive",
-            () => locks.Expired.Value);
+            "tikv.store.expired_locks",
+            "Expired locks that the store has found by itself, and resolved unless their transaction is alive",
+            () => locks.Expired.Value
+        );
         metrics.Gauge(
-            "tikv.gcworker.autogc_safe_point", "The GC safe point as this store knows it, as a timestamp",
-            () => node()?.SafePoints.Gc ?? 0);
-        metrics.Counter(
-            "tikv.store.collected_records", "Old versions removed from regions that this store leads", () => counters.CollectedRecords);
+            "tikv.gcworker.autogc_safe_point",
+            "The GC safe point as this store knows it, as a timestamp",
+            () => node()?.SafePoints.Gc ?? 0
+        );
+        metrics.Counter("tikv.store.collected_records", "Old versions removed from regions that this store leads", () =>
+            counters.CollectedRecords
+        );
     }
 }

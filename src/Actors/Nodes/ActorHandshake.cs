@@ -35,7 +35,10 @@ internal sealed class ActorHandshake(ActorTls tls, Address? target, ILoggingAdap
     private void ReplaceHandler(IChannel channel, TlsSettings settings)
     {
         channel.Pipeline.Remove<TlsHandler>();
-        channel.Pipeline.AddFirst("TlsHandler", new TlsHandler(stream => new ChainStream(stream, _node, IsTrusted), settings));
+        channel.Pipeline.AddFirst(
+            "TlsHandler",
+            new TlsHandler(stream => new ChainStream(stream, _node, IsTrusted), settings)
+        );
 
         bool IsTrusted(object sender, X509Certificate? shown, X509Chain? sent, SslPolicyErrors errors)
         {
@@ -46,7 +49,11 @@ internal sealed class ActorHandshake(ActorTls tls, Address? target, ILoggingAdap
             var peer = new PeerCertificate(certificate, sent);
             if (peer.WhyNotOfNode(_node) is { } reason)
                 return Refuse(reason);
-            _ = peer.CloseWhenUntrustedAsync(() => tls.Current, () => _ = channel.CloseAsync(), channel.CloseCompletion);
+            _ = peer.CloseWhenUntrustedAsync(
+                () => tls.Current,
+                () => _ = channel.CloseAsync(),
+                channel.CloseCompletion
+            );
             return true;
         }
 
@@ -62,28 +69,38 @@ internal sealed class ActorHandshake(ActorTls tls, Address? target, ILoggingAdap
         : SslStream(inner, leaveInnerStreamOpen: true, isTrusted)
     {
         public override Task AuthenticateAsServerAsync(
-            X509Certificate serverCertificate, bool clientCertificateRequired, SslProtocols enabledSslProtocols,
-            bool checkCertificateRevocation) =>
-            AuthenticateAsServerAsync(new SslServerAuthenticationOptions
-            {
-                ServerCertificateContext = node.Own,
-                ClientCertificateRequired = true,
-                CertificateChainPolicy = node.ClientPolicy,
-                EnabledSslProtocols = enabledSslProtocols,
-                // A resumed session has no chain to check.
-                AllowTlsResume = false,
-            });
+            X509Certificate serverCertificate,
+            bool clientCertificateRequired,
+            SslProtocols enabledSslProtocols,
+            bool checkCertificateRevocation
+        ) =>
+            AuthenticateAsServerAsync(
+                new SslServerAuthenticationOptions
+                {
+                    ServerCertificateContext = node.Own,
+                    ClientCertificateRequired = true,
+                    CertificateChainPolicy = node.ClientPolicy,
+                    EnabledSslProtocols = enabledSslProtocols,
+                    // A resumed session has no chain to check.
+                    AllowTlsResume = false,
+                }
+            );
 
         public override Task AuthenticateAsClientAsync(
-            string targetHost, X509CertificateCollection? clientCertificates, SslProtocols enabledSslProtocols,
-            bool checkCertificateRevocation) =>
-            AuthenticateAsClientAsync(new SslClientAuthenticationOptions
-            {
-                TargetHost = targetHost.Trim('[', ']'),
-                ClientCertificateContext = node.Own,
-                CertificateChainPolicy = node.ClientPolicy,
-                EnabledSslProtocols = enabledSslProtocols,
-                AllowTlsResume = false,
-            });
+            string targetHost,
+            X509CertificateCollection? clientCertificates,
+            SslProtocols enabledSslProtocols,
+            bool checkCertificateRevocation
+        ) =>
+            AuthenticateAsClientAsync(
+                new SslClientAuthenticationOptions
+                {
+                    TargetHost = targetHost.Trim('[', ']'),
+                    ClientCertificateContext = node.Own,
+                    CertificateChainPolicy = node.ClientPolicy,
+                    EnabledSslProtocols = enabledSslProtocols,
+                    AllowTlsResume = false,
+                }
+            );
     }
 }

@@ -22,11 +22,15 @@ internal static class AkkaSettingsCheck
         CheckSerializer(system);
         CheckEventAdapters(system.Settings.Config);
         CheckLeases(system.Settings.Config);
-        if (system.Settings.Config.GetByteSize(FrameSize, null) is { } frame && frame < settings.Peer.Raft.MaxEntryBytes)
+        if (
+            system.Settings.Config.GetByteSize(FrameSize, null) is { } frame
+            && frame < settings.Peer.Raft.MaxEntryBytes
+        )
         {
             throw new ConfigurationException(
                 $"{FrameSize} must be at least {settings.Peer.Raft.MaxEntryBytes} bytes, or tikv.region.max-entry-size must be lower: "
-                    + "a region would stop for good at the first write that is too large to be sent to its other replicas");
+                    + "a region would stop for good at the first write that is too large to be sent to its other replicas"
+            );
         }
     }
 
@@ -38,24 +42,35 @@ internal static class AkkaSettingsCheck
         {
             throw new ConfigurationException(
                 $"akka.actor.serialization-bindings gives the node's own messages to {serializer.GetType().FullName}. "
-                    + "Bind the application's classes themselves, not Google.Protobuf.IMessage");
+                    + "Bind the application's classes themselves, not Google.Protobuf.IMessage"
+            );
         }
     }
 
     private static void CheckLeases(Config config)
     {
-        string[] settings = ["singleton.use-lease", "sharding.use-lease", "split-brain-resolver.lease-majority.lease-implementation"];
+        string[] settings =
+        [
+            "singleton.use-lease",
+            "sharding.use-lease",
+            "split-brain-resolver.lease-majority.lease-implementation",
+        ];
         foreach (var setting in settings)
         {
             var lease = config.GetString($"akka.cluster.{setting}", "");
             if (string.IsNullOrEmpty(lease))
                 continue;
-            if (lease == "akka.coordination.lease.tikv"
-                || config.GetString($"{lease}.lease-class", "").StartsWith("TiKvActors.Coordination.", StringComparison.Ordinal))
+            if (
+                lease == "akka.coordination.lease.tikv"
+                || config
+                    .GetString($"{lease}.lease-class", "")
+                    .StartsWith("TiKvActors.Coordination.", StringComparison.Ordinal)
+            )
             {
                 throw new ConfigurationException(
                     $"akka.cluster.{setting} = {lease} is not allowed in the store's own cluster: the lease needs PD, and PD needs "
-                        + "this cluster. Use the lease in an actor system of the application");
+                        + "this cluster. Use the lease in an actor system of the application"
+                );
             }
         }
     }
@@ -71,7 +86,8 @@ internal static class AkkaSettingsCheck
             {
                 throw new ConfigurationException(
                     $"{AdapterBindings} has \"{name}\", so an adapter would change the node's own events. "
-                        + "Move the binding to the section of the application's journal plugin");
+                        + "Move the binding to the section of the application's journal plugin"
+                );
             }
         }
     }

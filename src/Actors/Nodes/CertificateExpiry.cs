@@ -14,8 +14,12 @@ public static class CertificateExpiry
     public static string? Describe(X509Certificate2 certificate, DateTimeOffset now)
     {
         var (begin, end) = (new DateTimeOffset(certificate.NotBefore), new DateTimeOffset(certificate.NotAfter));
-        return end - now > _notice || end - now > (end - begin) / 5 ? null : string.Create(
-            CultureInfo.InvariantCulture, $"{(end > now ? "expires" : "has expired")} at {end.UtcDateTime:yyyy-MM-dd HH:mm} UTC");
+        return end - now > _notice || end - now > (end - begin) / 5
+            ? null
+            : string.Create(
+                CultureInfo.InvariantCulture,
+                $"{(end > now ? "expires" : "has expired")} at {end.UtcDateTime:yyyy-MM-dd HH:mm} UTC"
+            );
     }
 
     /// <summary>Checks the certificate that the node shows at present.</summary>

@@ -33,7 +33,8 @@ internal sealed class ClockWatch : UntypedActor, IWithTimers
 
     public static Props Props() => Akka.Actor.Props.Create(() => new ClockWatch());
 
-    protected override void PreStart() => _cluster.Subscribe(Self, ClusterEvent.InitialStateAsEvents, typeof(ClusterEvent.IMemberEvent));
+    protected override void PreStart() =>
+        _cluster.Subscribe(Self, ClusterEvent.InitialStateAsEvents, typeof(ClusterEvent.IMemberEvent));
 
     protected override void OnReceive(object message)
     {
@@ -63,7 +64,10 @@ internal sealed class ClockWatch : UntypedActor, IWithTimers
 
     private void Note(Member member)
     {
-        if (member.Address == _cluster.SelfAddress || !(member.HasRole(PdSingleton.Role) || member.HasRole(TikvSharding.Role)))
+        if (
+            member.Address == _cluster.SelfAddress
+            || !(member.HasRole(PdSingleton.Role) || member.HasRole(TikvSharding.Role))
+        )
             return;
         if (member.Status is MemberStatus.Joining or MemberStatus.WeaklyUp or MemberStatus.Up)
             _others.Add(member.Address);
@@ -82,7 +86,9 @@ internal sealed class ClockWatch : UntypedActor, IWithTimers
         _awaited.Clear();
         _awaited.UnionWith(_others.Except(_cluster.State.Unreachable.Select(member => member.Address)).Take(MaxAsked));
         foreach (var address in _awaited)
-            Context.ActorSelection(Self.Path.ToStringWithAddress(address)).Tell(new ClockRequest { Round = _round }, Self);
+            Context
+                .ActorSelection(Self.Path.ToStringWithAddress(address))
+                .Tell(new ClockRequest { Round = _round }, Self);
         Timers.StartSingleTimer(nameof(Step), Step.EndRound, AgreedTime.Tolerance);
     }
 
@@ -93,7 +99,9 @@ internal sealed class ClockWatch : UntypedActor, IWithTimers
         // A late answer would look like a clock that is behind.
         if (response.Round != _round || roundTrip > AgreedTime.Tolerance || !_awaited.Remove(Sender.Path.Address))
             return;
-        _readings.Add(new AgreedTime.Reading(DateTimeOffset.FromUnixTimeMilliseconds(response.TimeMillis) + (roundTrip / 2), now));
+        _readings.Add(
+            new AgreedTime.Reading(DateTimeOffset.FromUnixTimeMilliseconds(response.TimeMillis) + (roundTrip / 2), now)
+        );
         if (_awaited.Count == 0)
             EndRound();
     }

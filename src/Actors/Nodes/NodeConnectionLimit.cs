@@ -26,9 +26,11 @@ public sealed class NodeConnectionLimit : ITransportAdapterProvider
         return limited;
     }
 
-    private static FieldInfo FieldOf(Type type, string name) => type.GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)
+    private static FieldInfo FieldOf(Type type, string name) =>
+        type.GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)
         ?? throw new ConfigurationException(
-            $"tikv-connection-limit must be the first of akka.remote.dot-netty.tcp.applied-adapters: {type.Name} has no field {name}");
+            $"tikv-connection-limit must be the first of akka.remote.dot-netty.tcp.applied-adapters: {type.Name} has no field {name}"
+        );
 
     private sealed class LimitedTransport : Transport
     {

@@ -24,7 +24,11 @@ internal sealed class NodeEventWatch : UntypedActor
         Context.System.EventStream.Subscribe(Self, typeof(Warning));
         Context.System.EventStream.Subscribe(Self, typeof(Error));
         _cluster?.Subscribe(
-            Self, ClusterEvent.InitialStateAsEvents, typeof(ClusterEvent.IMemberEvent), typeof(ClusterEvent.IReachabilityEvent));
+            Self,
+            ClusterEvent.InitialStateAsEvents,
+            typeof(ClusterEvent.IMemberEvent),
+            typeof(ClusterEvent.IReachabilityEvent)
+        );
     }
 
     protected override void PostStop()
@@ -42,7 +46,10 @@ internal sealed class NodeEventWatch : UntypedActor
                 break;
             // A node that joins is told of all members as if they had just joined. So each node records only its own arrival.
             case ClusterEvent.MemberUp { Member: var member } when member.UniqueAddress == _cluster!.SelfUniqueAddress:
-                Record(member, $"joined the cluster, with the roles {string.Join(", ", member.Roles.Order(StringComparer.Ordinal))}");
+                Record(
+                    member,
+                    $"joined the cluster, with the roles {string.Join(", ", member.Roles.Order(StringComparer.Ordinal))}"
+                );
                 break;
             case ClusterEvent.UnreachableMember { Member: var member }:
                 Record(member, "is unreachable");
@@ -54,7 +61,10 @@ internal sealed class NodeEventWatch : UntypedActor
             case ClusterEvent.MemberRemoved removed when !_cluster!.IsTerminated:
                 Record(
                     removed.Member,
-                    removed.PreviousStatus == MemberStatus.Down ? "was marked as down and removed from the cluster" : "left the cluster");
+                    removed.PreviousStatus == MemberStatus.Down
+                        ? "was marked as down and removed from the cluster"
+                        : "left the cluster"
+                );
                 break;
             case ClusterEvent.IClusterDomainEvent:
                 break;
@@ -82,5 +92,8 @@ internal sealed class NodeEventWatch : UntypedActor
     }
 
     private static ulong RegionOf(LogEvent entry) =>
-        entry.TryGetProperties(out var properties) && properties!.GetValueOrDefault("RegionId") is ulong id and not MetaRegion.Id ? id : 0;
+        entry.TryGetProperties(out var properties)
+        && properties!.GetValueOrDefault("RegionId") is ulong id and not MetaRegion.Id
+            ? id
+            : 0;
 }

@@ -42,7 +42,9 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     {
         var system = Context.System;
         _tikv = tikv;
-        _roundTrips = new RoundTrips(address => MonitorAt(system, address).Ask<ActorIdentity>(new Identify(null), _patience));
+        _roundTrips = new RoundTrips(address =>
+            MonitorAt(system, address).Ask<ActorIdentity>(new Identify(null), _patience)
+        );
         _reporter = new NodeReporter(system, tikv, _roundTrips);
     }
 
@@ -73,7 +75,8 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
                 _roundTrips.Refresh(OtherMembers(), _busyProbeInterval);
                 _reporter.ReportAsync(request, _storeId).PipeTo(Sender);
                 break;
-            case SetLogLevelRequest request when request.Address.Length == 0 || NetworkAddress.Normalize(request.Address) == _tikv.Address:
+            case SetLogLevelRequest request
+                when request.Address.Length == 0 || NetworkAddress.Normalize(request.Address) == _tikv.Address:
                 Sender.Tell(new SetLogLevelResponse { Error = SetLogLevel(request.Level) });
                 break;
             case SetLogLevelRequest request:
@@ -85,7 +88,8 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
         }
     }
 
-    private void ScheduleSample() => Timers.StartSingleTimer(nameof(TakeSample), TakeSample.Instance, NodeHistory.UntilNext(Now));
+    private void ScheduleSample() =>
+        Timers.StartSingleTimer(nameof(TakeSample), TakeSample.Instance, NodeHistory.UntilNext(Now));
 
     private NodeSample Sample()
     {
@@ -106,15 +110,22 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     }
 
     private List<ClusterMember> OtherMembers() =>
-        _cluster is null ? [] : [.. ClusterAdministration.State(_cluster).Members.Where(m => m.Address != _tikv.Address)];
+        _cluster is null
+            ? []
+            : [.. ClusterAdministration.State(_cluster).Members.Where(m => m.Address != _tikv.Address)];
 
     /// <returns>Why the level has not changed; empty if it has.</returns>
     private string SetLogLevel(string name)
     {
-        LogLevel? wanted = name.ToUpperInvariant() is "DEBUG" or "INFO" or "WARNING" or "ERROR" ? Logging.LogLevelFor(name) : null;
+        LogLevel? wanted = name.ToUpperInvariant() is "DEBUG" or "INFO" or "WARNING" or "ERROR"
+            ? Logging.LogLevelFor(name)
+            : null;
         if (wanted is not { } level)
             return $"\"{Quoted(name)}\" is not a log level: use debug, info, warning or error";
-        if (Context.System.Settings.Setup.Get<LogLevelGuard>() is { HasValue: true } guard && guard.Value.WhyNot(level) is { } why)
+        if (
+            Context.System.Settings.Setup.Get<LogLevelGuard>() is { HasValue: true } guard
+            && guard.Value.WhyNot(level) is { } why
+        )
             return $"the log level of {_tikv.Address} cannot be changed to {NodeReporter.NameOf(level)}: {why}";
         var before = Context.System.EventStream.LogLevel;
         if (level == before)
@@ -126,7 +137,10 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
         if (level < before)
             _log.LogLevelChanged(NodeReporter.NameOf(level));
         _records.ChosenLogLevel = level;
-        _records.Events.Record(NodeEvent.Types.Kind.Action, $"The log level of {_tikv.Address} was set to {NodeReporter.NameOf(level)}");
+        _records.Events.Record(
+            NodeEvent.Types.Kind.Action,
+            $"The log level of {_tikv.Address} was set to {NodeReporter.NameOf(level)}"
+        );
         return "";
     }
 
@@ -134,12 +148,18 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     {
         if (!OtherMembers().Any(m => m.Address == address && !m.Unreachable))
         {
-            Sender.Tell(new SetLogLevelResponse { Error = $"{Quoted(address)} is not a reachable member of the cluster" });
+            Sender.Tell(
+                new SetLogLevelResponse { Error = $"{Quoted(address)} is not a reachable member of the cluster" }
+            );
             return;
         }
 
-        MonitorAt(Context.System, address).Ask<SetLogLevelResponse>(new SetLogLevelRequest { Level = Quoted(level) }, _patience).PipeTo(
-            Sender, failure: _ => new SetLogLevelResponse { Error = $"{address} does not answer, so its log level may not have changed" });
+        MonitorAt(Context.System, address)
+            .Ask<SetLogLevelResponse>(new SetLogLevelRequest { Level = Quoted(level) }, _patience)
+            .PipeTo(Sender, failure: _ => new SetLogLevelResponse
+            {
+                Error = $"{address} does not answer, so its log level may not have changed",
+            });
     }
 
     /// <summary>Shortens a text from a request, so that a message that repeats it can be sent.</summary>

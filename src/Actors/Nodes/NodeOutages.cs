@@ -17,19 +17,38 @@ public static class NodeOutages
         var outages = new List<(string, string)>();
         if (node.WhyClosed is { } failure)
         {
-            outages.Add((failure, node.Damaged.IsCompleted
-                ? "The store stays closed: replace it (docs/operating/operations.md#replace-a-damaged-store)"
-                : "The store is closed, and tries to open again: check its disk, and the node's log"));
+            outages.Add(
+                (
+                    failure,
+                    node.Damaged.IsCompleted
+                        ? "The store stays closed: replace it (docs/operating/operations.md#replace-a-damaged-store)"
+                        : "The store is closed, and tries to open again: check its disk, and the node's log"
+                )
+            );
         }
 
         if (node.Node?.Services?.Router is { Failed: > 0 and var failed, Serving: var serving } && failed >= serving)
-            outages.Add(($"{failed} of the store's {failed + serving} replicas have failed and are restarting", "The node's log says why"));
+            outages.Add(
+                (
+                    $"{failed} of the store's {failed + serving} replicas have failed and are restarting",
+                    "The node's log says why"
+                )
+            );
         if (node.Broken.IsCompleted)
-            outages.Add(("the process ran out of file descriptors while .NET loaded code, and must be restarted", FileDescriptors.Remedy));
+            outages.Add(
+                (
+                    "the process ran out of file descriptors while .NET loaded code, and must be restarted",
+                    FileDescriptors.Remedy
+                )
+            );
         if (FileDescriptors.AreExhausted())
-            outages.Add(($"the process has no free file descriptors (limit {FileDescriptors.Limit})", FileDescriptors.Remedy));
+            outages.Add(
+                ($"the process has no free file descriptors (limit {FileDescriptors.Limit})", FileDescriptors.Remedy)
+            );
         if (HeapWatch.OfProcess.IsNearlyFull())
-            outages.Add((HeapWatch.OfProcess.Description, "Give the process more memory, or send it fewer or smaller requests"));
+            outages.Add(
+                (HeapWatch.OfProcess.Description, "Give the process more memory, or send it fewer or smaller requests")
+            );
         return outages;
     }
 

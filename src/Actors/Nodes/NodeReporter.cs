@@ -23,8 +23,9 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
 
     private readonly NodeRecords _records = NodeRecords.Get(system);
 
-    private readonly Lazy<IReadOnlyList<NodeSetting>> _settings = new(
-        () => NodeSettingList.Of(system.Settings.Config, SettingOrigins.Of(system)));
+    private readonly Lazy<IReadOnlyList<NodeSetting>> _settings = new(() =>
+        NodeSettingList.Of(system.Settings.Config, SettingOrigins.Of(system))
+    );
 
     /// <summary>Returns the name of a level as reports and requests have it.</summary>
     public static string NameOf(LogLevel level) => level.StringFor().ToLowerInvariant();
@@ -39,7 +40,12 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         catch (Exception e)
         {
             var error = ReportSize.Shorten($"the node cannot make its report: {e.Message}", MaxErrorLength);
-            return new NodeReport { Address = tikv.Address, StoreId = storeId, Error = error };
+            return new NodeReport
+            {
+                Address = tikv.Address,
+                StoreId = storeId,
+                Error = error,
+            };
         }
     }
 
@@ -54,7 +60,10 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
             Roles = { Roles() },
             Version = ProgramVersion.Current.Release,
             StartedMillis = _records.StartedMillis,
-            Problems = { Problems(tikv.Removed.IsCompletedSuccessfully ? await tikv.Removed.ConfigureAwait(false) : null) },
+            Problems =
+            {
+                Problems(tikv.Removed.IsCompletedSuccessfully ? await tikv.Removed.ConfigureAwait(false) : null),
+            },
             Resources = Resources(),
             LogLevel = NameOf(system.EventStream.LogLevel),
             RoundTrips = { roundTrips.Read() },
@@ -75,9 +84,14 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         return report;
     }
 
-    private IEnumerable<string> Roles() => system.Settings.HasCluster
-        ? Cluster.Get(system).SelfRoles.Order(StringComparer.Ordinal)
-        : new[] { tikv.Settings.PdEnabled ? PdSingleton.Role : null, tikv.Settings.StoreEnabled ? "store" : null }.OfType<string>();
+    private IEnumerable<string> Roles() =>
+        system.Settings.HasCluster
+            ? Cluster.Get(system).SelfRoles.Order(StringComparer.Ordinal)
+            : new[]
+            {
+                tikv.Settings.PdEnabled ? PdSingleton.Role : null,
+                tikv.Settings.StoreEnabled ? "store" : null,
+            }.OfType<string>();
 
     /// <param name="removal">Why the node was removed from the cluster; null if it was not.</param>
     private IEnumerable<string> Problems(string? removal)
@@ -120,13 +134,16 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
     private async Task<IEnumerable<WaitingTransaction>> LockWaitsAsync()
     {
         var waits = await LockWaitInfo.RunAsync(tikv.Node?.Services?.Router, _patience).ConfigureAwait(false);
-        return waits.Entries.OrderByDescending(w => w.WaitTime).Take(MaxLockWaits).Select(w => new WaitingTransaction
-        {
-            WaitingTs = w.Txn,
-            HolderTs = w.WaitForTxn,
-            Key = w.Key.Length <= MaxKeyBytes ? w.Key : ByteString.CopyFrom(w.Key.Span[..MaxKeyBytes]),
-            WaitedMillis = w.WaitTime,
-        });
+        return waits
+            .Entries.OrderByDescending(w => w.WaitTime)
+            .Take(MaxLockWaits)
+            .Select(w => new WaitingTransaction
+            {
+                WaitingTs = w.Txn,
+                HolderTs = w.WaitForTxn,
+                Key = w.Key.Length <= MaxKeyBytes ? w.Key : ByteString.CopyFrom(w.Key.Span[..MaxKeyBytes]),
+                WaitedMillis = w.WaitTime,
+            });
     }
 
     private async Task<IEnumerable<EntityShards>> ShardsAsync()
@@ -135,7 +152,9 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         if (!system.HasExtension<ClusterSharding>())
             return [];
         var sharding = ClusterSharding.Get(system);
-        var types = sharding.ShardTypeNames.Order(StringComparer.Ordinal).Select(type => ShardsAsync(type, sharding.ShardRegion(type)));
+        var types = sharding
+            .ShardTypeNames.Order(StringComparer.Ordinal)
+            .Select(type => ShardsAsync(type, sharding.ShardRegion(type)));
         return (await Task.WhenAll(types).ConfigureAwait(false)).OfType<EntityShards>();
     }
 
@@ -143,8 +162,15 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
     {
         try
         {
-            var shards = (await region.Ask<ShardRegionStats>(GetShardRegionStats.Instance, _patience).ConfigureAwait(false)).Stats;
-            return new EntityShards { TypeName = typeName, Shards = (uint)shards.Count, Entities = (uint)shards.Values.Sum() };
+            var shards = (
+                await region.Ask<ShardRegionStats>(GetShardRegionStats.Instance, _patience).ConfigureAwait(false)
+            ).Stats;
+            return new EntityShards
+            {
+                TypeName = typeName,
+                Shards = (uint)shards.Count,
+                Entities = (uint)shards.Values.Sum(),
+            };
         }
         catch (AskTimeoutException)
         {

@@ -17,19 +17,36 @@ internal static class NodeSettingList
     private static readonly string[] _perNode =
     [
         // Addresses, ports and files.
-        $"{Tcp}.hostname", $"{Tcp}.port", $"{Tcp}.public-", $"{Tcp}.dns-use-ipv6", $"{Tcp}.ssl.certificate.",
-        "tikv.grpc.host", "tikv.grpc.port", "tikv.grpc.pd-port", "tikv.grpc.status-port", "tikv.grpc.advertised-",
-        "tikv.pd.endpoint", "tikv.data-directory", "tikv.tls.",
-
+        $"{Tcp}.hostname",
+        $"{Tcp}.port",
+        $"{Tcp}.public-",
+        $"{Tcp}.dns-use-ipv6",
+        $"{Tcp}.ssl.certificate.",
+        "tikv.grpc.host",
+        "tikv.grpc.port",
+        "tikv.grpc.pd-port",
+        "tikv.grpc.status-port",
+        "tikv.grpc.advertised-",
+        "tikv.pd.endpoint",
+        "tikv.data-directory",
+        "tikv.tls.",
         // What follows from the node's roles, its place and its machine.
-        "akka.cluster.roles", "akka.cluster.failure-detector.implementation-class", "tikv.pd.enabled", "tikv.store.enabled",
-        "tikv.store.labels", "tikv.resources.",
-
+        "akka.cluster.roles",
+        "akka.cluster.failure-detector.implementation-class",
+        "tikv.pd.enabled",
+        "tikv.store.enabled",
+        "tikv.store.labels",
+        "tikv.resources.",
         // Only a new cluster uses these, so nodes that were added later have other values.
-        "tikv.meta.members", "tikv.pd.initial-stores", "tikv.pd.api-version",
-
+        "tikv.meta.members",
+        "tikv.pd.initial-stores",
+        "tikv.pd.api-version",
         // A node in an application has no management port, and logs as the application does.
-        "tikv.management.", "akka.loggers", "akka.loglevel", "akka.stdout-logger-class", "tikv.monitoring.log-format",
+        "tikv.management.",
+        "akka.loggers",
+        "akka.loglevel",
+        "akka.stdout-logger-class",
+        "tikv.monitoring.log-format",
     ];
 
     private static readonly ConcurrentDictionary<Assembly, (string Name, string Value)[]> _defaults = new();
@@ -38,17 +55,23 @@ internal static class NodeSettingList
     {
         var ofAkka = AkkaDefaults(assembly => assembly.Split('.') is ["Akka", ..] and not [_, "TestKit", ..]);
         var shown = new ShownSettings(origins);
-        var sources = origins.WithDefaults(TikvSettings.Reference()).Sources
-            .Select(source => (source.Origin, Values: ConfigValues.Of(source.Config))).ToList();
+        var sources = origins
+            .WithDefaults(TikvSettings.Reference())
+            .Sources.Select(source => (source.Origin, Values: ConfigValues.Of(source.Config)))
+            .ToList();
         return
         [
-            .. ConfigValues.Of(config).Where(s => !ofAkka.Contains((s.Key, s.Value))).Select(s => new NodeSetting
-            {
-                Name = s.Key,
-                Value = ReportSize.Shorten(shown.ValueOf(s.Key, s.Value), MaxValueLength),
-                Origin = sources.Find(source => source.Values.GetValueOrDefault(s.Key) == s.Value).Origin ?? origins.Other,
-                IsPerNode = _perNode.Any(start => s.Key.StartsWith(start, StringComparison.Ordinal)),
-            }),
+            .. ConfigValues
+                .Of(config)
+                .Where(s => !ofAkka.Contains((s.Key, s.Value)))
+                .Select(s => new NodeSetting
+                {
+                    Name = s.Key,
+                    Value = ReportSize.Shorten(shown.ValueOf(s.Key, s.Value), MaxValueLength),
+                    Origin = sources.Find(source => source.Values.GetValueOrDefault(s.Key) == s.Value).Origin
+                        ?? origins.Other,
+                    IsPerNode = _perNode.Any(start => s.Key.StartsWith(start, StringComparison.Ordinal)),
+                }),
         ];
     }
 
@@ -58,17 +81,21 @@ internal static class NodeSettingList
     /// </summary>
     /// <param name="isPart">Selects the assemblies by their names.</param>
     public static HashSet<(string Name, string Value)> AkkaDefaults(Func<string, bool> isPart) =>
-    [
-        // The node's own defaults name settings of Akka.Persistence, even if the node never loads it.
-        .. AppDomain.CurrentDomain.GetAssemblies().Append(typeof(Eventsourced).Assembly)
-            .Where(a => !a.IsDynamic && isPart(a.GetName().Name ?? ""))
-            .SelectMany(a => _defaults.GetOrAdd(a, DefaultsIn)),
-    ];
+        [
+            // The node's own defaults name settings of Akka.Persistence, even if the node never loads it.
+            .. AppDomain
+                .CurrentDomain.GetAssemblies()
+                .Append(typeof(Eventsourced).Assembly)
+                .Where(a => !a.IsDynamic && isPart(a.GetName().Name ?? ""))
+                .SelectMany(a => _defaults.GetOrAdd(a, DefaultsIn)),
+        ];
 
     private static (string Name, string Value)[] DefaultsIn(Assembly assembly) =>
-    [
-        .. assembly.GetManifestResourceNames().Where(name => name.EndsWith(".conf", StringComparison.Ordinal))
-            .SelectMany(name => ConfigValues.Of(ConfigurationFactory.FromResource(name, assembly)))
-            .Select(setting => (setting.Key, setting.Value)),
-    ];
+        [
+            .. assembly
+                .GetManifestResourceNames()
+                .Where(name => name.EndsWith(".conf", StringComparison.Ordinal))
+                .SelectMany(name => ConfigValues.Of(ConfigurationFactory.FromResource(name, assembly)))
+                .Select(setting => (setting.Key, setting.Value)),
+        ];
 }

@@ -25,17 +25,24 @@ internal static class OutgoingHandshakes
         var handshake = FieldOf("TcpClientHandler", "_tlsHandshakePromise");
         var threads = FieldOf("DotNettyTransport", "_clientEventLoopGroup");
         var replaced = (IEventLoopGroup)threads.GetValue(tcp)!;
-        threads.SetValue(tcp, new MultithreadEventLoopGroup(group => new GuardingLoop(group, handshake, opening), replaced.Items.Count()));
+        threads.SetValue(
+            tcp,
+            new MultithreadEventLoopGroup(group => new GuardingLoop(group, handshake, opening), replaced.Items.Count())
+        );
         _ = replaced.ShutdownGracefullyAsync();
     }
 
     private static FieldInfo FieldOf(string type, string name) =>
-        typeof(Transport).Assembly.GetType($"Akka.Remote.Transport.DotNetty.{type}")
+        typeof(Transport)
+            .Assembly.GetType($"Akka.Remote.Transport.DotNetty.{type}")
             ?.GetField(name, BindingFlags.Instance | BindingFlags.NonPublic)
-        ?? throw new ConfigurationException($"TLS doesn't work with this version of Akka.Remote: {type} has no field {name}");
+        ?? throw new ConfigurationException(
+            $"TLS doesn't work with this version of Akka.Remote: {type} has no field {name}"
+        );
 
     private sealed class GuardingLoop(IEventLoopGroup group, FieldInfo handshake, Action<IChannel> opening)
-        : SingleThreadEventLoop(group), IEventLoop
+        : SingleThreadEventLoop(group),
+            IEventLoop
     {
         Task IEventLoopGroup.RegisterAsync(IChannel channel)
         {
@@ -57,7 +64,9 @@ internal static class OutgoingHandshakes
                 return;
             }
 
-            ((TaskCompletionSource<bool>)handshake.GetValue(context.Channel.Pipeline.Last())!).TrySetException(failure.Exception);
+            ((TaskCompletionSource<bool>)handshake.GetValue(context.Channel.Pipeline.Last())!).TrySetException(
+                failure.Exception
+            );
             _ = context.CloseAsync();
         }
     }

@@ -61,12 +61,17 @@ public sealed class PdReset
         _engines = engines;
         _stores = StoresFile.Load(engines.Directory).Read();
         var membership = engines.MetaMembership;
-        if (membership is not null && engines.Data.ReadRegionState(MetaRegion.Id) is { State: PeerState.Normal, Region: var group }
-            && RegionState.FindPeer(group, membership.MemberId) is not null)
+        if (
+            membership is not null
+            && engines.Data.ReadRegionState(MetaRegion.Id) is { State: PeerState.Normal, Region: var group }
+            && RegionState.FindPeer(group, membership.MemberId) is not null
+        )
         {
             _group = group;
             using var snapshot = engines.Data.NewSnapshot();
-            var members = MemberTable.Present(TableIn(MetaRecords.Read(new MetaSnapshotView(snapshot), MemberTable.Record)));
+            var members = MemberTable.Present(
+                TableIn(MetaRecords.Read(new MetaSnapshotView(snapshot), MemberTable.Record))
+            );
             address ??= members.FirstOrDefault(m => m.Id == membership.MemberId)?.Address;
             Member = new MetaMember { Id = membership.MemberId, Address = address ?? throw NoAddress() };
             Others = [.. members.Where(m => m.Id != Member.Id)];
@@ -74,12 +79,18 @@ public sealed class PdReset
         }
 
         var ident = engines.Ident
-            ?? throw new StorageException($"data directory {engines.Directory} has neither a store nor a copy of PD's state");
+            ?? throw new StorageException(
+                $"data directory {engines.Directory} has neither a store nor a copy of PD's state"
+            );
         if (formerMembers.Count == 0)
             throw new ArgumentException("this node has no copy of PD's state, so the former PD nodes must be given");
         address ??= _stores.FirstOrDefault(s => s.Id == ident.StoreId)?.Address;
         var highest = Math.Max(formerMembers.Max(m => m.Id), membership?.MemberId ?? 0);
-        Member = new MetaMember { Id = (highest / MemberIdBlock + 1) * MemberIdBlock + 1, Address = address ?? throw NoAddress() };
+        Member = new MetaMember
+        {
+            Id = (highest / MemberIdBlock + 1) * MemberIdBlock + 1,
+            Address = address ?? throw NoAddress(),
+        };
         Others = formerMembers;
 
         static ArgumentException NoAddress() =>
@@ -106,7 +117,9 @@ public sealed class PdReset
             ApplyLog();
         // From here until the last write, a member is damaged and doesn't vote: its journal is empty although it has applied entries.
         if (_engines.MetaMembership is { } membership)
-            await _engines.Journal.PurgeAsync(PeerShell.PersistenceIdOf(MetaRegion.Id, membership.MemberId)).ConfigureAwait(false);
+            await _engines
+                .Journal.PurgeAsync(PeerShell.PersistenceIdOf(MetaRegion.Id, membership.MemberId))
+                .ConfigureAwait(false);
         // Record the lost members before WriteGroup removes them. If the reset is interrupted and repeated, they are still known.
         if (HasState && _engines.MetaMembership is { } own)
             _engines.SetMetaMembership(new MetaMembership(own) { Superseded = { Others.Except(own.Superseded) } });
@@ -116,7 +129,9 @@ public sealed class PdReset
     }
 
     private MetaMemberTable TableIn(MetaRecord? record) =>
-        record is null ? MemberTable.Of(_engines.MetaMembership!.First) : MetaMemberTable.Parser.ParseFrom(record.Value);
+        record is null
+            ? MemberTable.Of(_engines.MetaMembership!.First)
+            : MetaMemberTable.Parser.ParseFrom(record.Value);
 
     private PdStateReset DescribeCluster(DateTimeOffset now, TimeSpan skippedTime)
     {
@@ -124,15 +139,25 @@ public sealed class PdReset
         var ident = _engines.Ident;
         return new PdStateReset
         {
-            Identity = ident is null ? null : new ClusterIdentityDecided { ClusterId = ident.ClusterId, ApiVersion = ident.ApiVersion },
+            Identity = ident is null
+                ? null
+                : new ClusterIdentityDecided { ClusterId = ident.ClusterId, ApiVersion = ident.ApiVersion },
             KeyKind = _engines.KeyKind,
             ClusterVersion = _engines.ClusterVersion,
             Stores = { _stores },
             // A store without regions may have joined a cluster that has some, so it must not let PD create a first region either.
-            Replicas = ident is null ? 0 : (uint)regions.Select(r => r.Peers.Count(p => p.Role == PeerRole.Voter)).Append(1).Max(),
-            HighestId = regions.SelectMany(r => r.Peers.Select(p => p.Id).Append(r.Id)).Concat(_stores.Select(s => s.Id))
-                .Append(ident?.StoreId ?? 0).Max(),
-            TimeMillis = Math.Max(now.ToUnixTimeMilliseconds(), TimeOfLastCommit(before: (now + _maxClockError).ToUnixTimeMilliseconds())),
+            Replicas = ident is null
+                ? 0
+                : (uint)regions.Select(r => r.Peers.Count(p => p.Role == PeerRole.Voter)).Append(1).Max(),
+            HighestId = regions
+                .SelectMany(r => r.Peers.Select(p => p.Id).Append(r.Id))
+                .Concat(_stores.Select(s => s.Id))
+                .Append(ident?.StoreId ?? 0)
+                .Max(),
+            TimeMillis = Math.Max(
+                now.ToUnixTimeMilliseconds(),
+                TimeOfLastCommit(before: (now + _maxClockError).ToUnixTimeMilliseconds())
+            ),
             SkippedMillis = (long)skippedTime.TotalMilliseconds,
         };
     }
@@ -159,15 +184,23 @@ public sealed class PdReset
     private void ApplyLog()
     {
         var applied = _engines.Data.ReadApplyState(MetaRegion.Id)!;
-        var events = _engines.Journal.ReadEvents(PeerShell.PersistenceIdOf(MetaRegion.Id, Member.Id), 1, long.MaxValue, long.MaxValue)
+        var events = _engines
+            .Journal.ReadEvents(PeerShell.PersistenceIdOf(MetaRegion.Id, Member.Id), 1, long.MaxValue, long.MaxValue)
             .Select(e => RaftAdvanced.Parser.ParseFrom(e.Payload.Span));
         using var batch = _engines.Data.NewBatch();
         var rows = new MetaBatch(_engines.Data, batch);
-        foreach (var entry in PeerShell.ReadEntries(events, new LogRead(Member.Id, applied.AppliedIndex + 1, ulong.MaxValue, 0)))
+        foreach (
+            var entry in PeerShell.ReadEntries(
+                events,
+                new LogRead(Member.Id, applied.AppliedIndex + 1, ulong.MaxValue, 0)
+            )
+        )
         {
             applied.AppliedIndex = entry.Index;
-            if (entry is { EntryType: EntryType.EntryNormal, Data.IsEmpty: false }
-                && RaftCommandCodec.Decode(entry.Data.Span).MetaCommand is { } command)
+            if (
+                entry is { EntryType: EntryType.EntryNormal, Data.IsEmpty: false }
+                && RaftCommandCodec.Decode(entry.Data.Span).MetaCommand is { } command
+            )
                 MetaStateMachine.Execute(command, rows);
         }
 
@@ -193,7 +226,11 @@ public sealed class PdReset
         if (Kept(MembershipActor.Record) is { } incarnation)
             PutRecord(rows, MembershipActor.Record, incarnation, incarnation.Value);
         AppendEvent(rows, PdSettings.PersistenceId, reset);
-        AppendEvent(rows, EtcdKeeper.JournalId, EtcdStore.SkipUntil(DateTimeOffset.FromUnixTimeMilliseconds(reset.TimeMillis)));
+        AppendEvent(
+            rows,
+            EtcdKeeper.JournalId,
+            EtcdStore.SkipUntil(DateTimeOffset.FromUnixTimeMilliseconds(reset.TimeMillis))
+        );
 
         var region = MetaAdmission.FirstConfiguration([Member]);
         region.RegionEpoch.ConfVer = (_group?.RegionEpoch.ConfVer ?? 0) + SkippedRevisions;
@@ -205,19 +242,31 @@ public sealed class PdReset
     }
 
     private static void AppendEvent(MetaBatch rows, string persistenceId, IMessage @event) =>
-        MetaStateMachine.AppendNext(persistenceId, rows, new MetaEvent
-        {
-            SerializerId = ProtocolSerializer.Id,
-            SerializerManifest = Manifests.Of(@event),
-            Payload = @event.ToByteString(),
-        });
+        MetaStateMachine.AppendNext(
+            persistenceId,
+            rows,
+            new MetaEvent
+            {
+                SerializerId = ProtocolSerializer.Id,
+                SerializerManifest = Manifests.Of(@event),
+                Payload = @event.ToByteString(),
+            }
+        );
 
-    private static void PutRecord(MetaBatch rows, string name, MetaRecord? old, ByteString value) => rows.Put(
-        MetaRegion.Record(name), new MetaRecord { Revision = (old?.Revision ?? 0) + SkippedRevisions, Value = value }.ToByteArray());
+    private static void PutRecord(MetaBatch rows, string name, MetaRecord? old, ByteString value) =>
+        rows.Put(
+            MetaRegion.Record(name),
+            new MetaRecord { Revision = (old?.Revision ?? 0) + SkippedRevisions, Value = value }.ToByteArray()
+        );
 
     private MetaMembership NewMembership()
     {
-        var founder = new MetaMembership { MemberId = Member.Id, Token = MetaAdmission.NewToken(), Superseded = { Others } };
+        var founder = new MetaMembership
+        {
+            MemberId = Member.Id,
+            Token = MetaAdmission.NewToken(),
+            Superseded = { Others },
+        };
         return new MetaAdmission([Member], founder).Found();
     }
 }

@@ -10,12 +10,14 @@ namespace TiKvActors.Actors.Nodes;
 public static partial class RemotingLog
 {
     /// <summary>The log filter that every node's actor system uses.</summary>
-    public static LogFilterSetup WithoutLostConnections { get; } = new LogFilterBuilder().ExcludeMessageRegex(LostConnection()).Build();
+    public static LogFilterSetup WithoutLostConnections { get; } =
+        new LogFilterBuilder().ExcludeMessageRegex(LostConnection()).Build();
 
     // Don't filter failed TLS handshakes.
     [GeneratedRegex(
         "Tried to associate with unreachable|; address is now gated|EndpointDisassociatedException|"
             + "Error caught channel(?!.*AuthenticationException)|Keeping it quarantined|Removing receive buffers",
-        RegexOptions.Singleline)]
+        RegexOptions.Singleline
+    )]
     private static partial Regex LostConnection();
 }

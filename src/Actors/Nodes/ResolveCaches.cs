@@ -16,7 +16,10 @@ internal static class ResolveCaches
     public static void Release(ActorSystem system)
     {
         var field = typeof(RemoteActorRefProvider).GetField("_actorRefResolveThreadLocalCache", Private);
-        if (system is not ExtendedActorSystem { Provider: RemoteActorRefProvider provider } || field?.GetValue(provider) is not { } caches)
+        if (
+            system is not ExtendedActorSystem { Provider: RemoteActorRefProvider provider }
+            || field?.GetValue(provider) is not { } caches
+        )
             return;
         // Without them, the provider still resolves references.
         field.SetValue(provider, null);

@@ -15,7 +15,13 @@ internal sealed class RoundTrips(Func<string, Task> ping)
     public IReadOnlyList<RoundTrip> Read()
     {
         lock (_gate)
-            return [.. _probes.Values.Select(p => p.Result?.Clone()).OfType<RoundTrip>().OrderBy(r => r.Address, StringComparer.Ordinal)];
+            return
+            [
+                .. _probes
+                    .Values.Select(p => p.Result?.Clone())
+                    .OfType<RoundTrip>()
+                    .OrderBy(r => r.Address, StringComparer.Ordinal),
+            ];
     }
 
     /// <summary>Begins to measure the members whose result is too old, and forgets former members. Doesn't wait for answers.</summary>
@@ -36,8 +42,14 @@ internal sealed class RoundTrips(Func<string, Task> ping)
 
                 if (!_probes.TryGetValue(member.Address, out var probe))
                     _probes.Add(member.Address, probe = new Probe());
-                if (probe.Running is null || (probe.Running.IsCompleted && Stopwatch.GetElapsedTime(probe.BeganAt) >= maxAge))
-                    (probe.BeganAt, probe.Running) = (Stopwatch.GetTimestamp(), Task.Run(() => MeasureAsync(member.Address, probe)));
+                if (
+                    probe.Running is null
+                    || (probe.Running.IsCompleted && Stopwatch.GetElapsedTime(probe.BeganAt) >= maxAge)
+                )
+                    (probe.BeganAt, probe.Running) = (
+                        Stopwatch.GetTimestamp(),
+                        Task.Run(() => MeasureAsync(member.Address, probe))
+                    );
             }
         }
     }
@@ -48,7 +60,10 @@ internal sealed class RoundTrips(Func<string, Task> ping)
         try
         {
             // The first message may have to open the connection, or wake a thread.
-            result.Micros = Math.Min(await PingAsync(address).ConfigureAwait(false), await PingAsync(address).ConfigureAwait(false));
+            result.Micros = Math.Min(
+                await PingAsync(address).ConfigureAwait(false),
+                await PingAsync(address).ConfigureAwait(false)
+            );
         }
         catch (AskTimeoutException)
         {

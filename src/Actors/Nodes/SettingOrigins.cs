@@ -30,7 +30,8 @@ public sealed class SettingOrigins(IReadOnlyList<SettingSource> sources, string 
     public SettingOrigins WithDefaults(Config defaults) =>
         new([.. sources, new SettingSource(Default, defaults)], other) { Defaults = [.. Defaults, defaults] };
 
-    internal static SettingOrigins Of(ActorSystem system) => system.Settings.Setup.Get<SettingOrigins>().GetOrElse(OfApplication);
+    internal static SettingOrigins Of(ActorSystem system) =>
+        system.Settings.Setup.Get<SettingOrigins>().GetOrElse(OfApplication);
 }
 
 /// <summary>A part of a node's configuration.</summary>

@@ -17,29 +17,49 @@ public sealed partial class ShownSettings
     /// <summary>The assemblies of Akka itself. The defaults of a plugin may include a password.</summary>
     private static readonly string[] _partsOfAkka =
     [
-        "Akka", "Akka.Cluster", "Akka.Cluster.Sharding", "Akka.Cluster.Tools", "Akka.Coordination", "Akka.DistributedData",
-        "Akka.Persistence", "Akka.Remote", "Akka.Streams",
+        "Akka",
+        "Akka.Cluster",
+        "Akka.Cluster.Sharding",
+        "Akka.Cluster.Tools",
+        "Akka.Coordination",
+        "Akka.DistributedData",
+        "Akka.Persistence",
+        "Akka.Remote",
+        "Akka.Streams",
     ];
 
     private static readonly string[] _harmlessTexts =
     [
-        "akka.actor.provider", "akka.loggers", "akka.loglevel", "akka.stdout-loglevel", "akka.stdout-logger-class", "akka.cluster.roles",
-        "akka.cluster.failure-detector.implementation-class", "akka.cluster.split-brain-resolver.active-strategy",
-        "akka.remote.dot-netty.tcp.hostname", "akka.remote.dot-netty.tcp.public-hostname", "akka.remote.dot-netty.tcp.applied-adapters",
+        "akka.actor.provider",
+        "akka.loggers",
+        "akka.loglevel",
+        "akka.stdout-loglevel",
+        "akka.stdout-logger-class",
+        "akka.cluster.roles",
+        "akka.cluster.failure-detector.implementation-class",
+        "akka.cluster.split-brain-resolver.active-strategy",
+        "akka.remote.dot-netty.tcp.hostname",
+        "akka.remote.dot-netty.tcp.public-hostname",
+        "akka.remote.dot-netty.tcp.applied-adapters",
     ];
 
     private readonly ILookup<string, string> _defaults;
 
-    internal ShownSettings(SettingOrigins origins) => _defaults = origins.WithDefaults(TikvSettings.Reference()).Defaults
-        .SelectMany(ConfigValues.Of).Select(setting => (Name: setting.Key, setting.Value))
-        .Concat(NodeSettingList.AkkaDefaults(assembly => _partsOfAkka.Contains(assembly)))
-        .ToLookup(setting => setting.Name, setting => setting.Value);
+    internal ShownSettings(SettingOrigins origins) =>
+        _defaults = origins
+            .WithDefaults(TikvSettings.Reference())
+            .Defaults.SelectMany(ConfigValues.Of)
+            .Select(setting => (Name: setting.Key, setting.Value))
+            .Concat(NodeSettingList.AkkaDefaults(assembly => _partsOfAkka.Contains(assembly)))
+            .ToLookup(setting => setting.Name, setting => setting.Value);
 
     /// <summary>Returns all settings of a node under <c>akka</c> and <c>tikv</c>, as they may be shown.</summary>
     public static IEnumerable<(string Name, string Value)> Of(ActorSystem system)
     {
         var shown = new ShownSettings(SettingOrigins.Of(system));
-        return ConfigValues.Of(system.Settings.Config).Select(setting => (setting.Key, shown.ValueOf(setting.Key, setting.Value)));
+        return ConfigValues
+            .Of(system.Settings.Config)
+            .Select(setting => (setting.Key, shown.ValueOf(setting.Key, setting.Value)));
     }
 
     internal string ValueOf(string name, string value) => IsHarmless(name, value) ? value : Hidden;

@@ -42,7 +42,9 @@ public sealed class TikvExtension : IExtension
 
     private static readonly TimeSpan _handOverGrace = TimeSpan.FromSeconds(1);
 
-    private readonly TaskCompletionSource<StoreEngines> _started = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<StoreEngines> _started = new(
+        TaskCreationOptions.RunContinuationsAsynchronously
+    );
     private readonly TaskCompletionSource<string> _damaged = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly TaskCompletionSource<string> _removed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Lock _gate = new();
@@ -63,13 +65,17 @@ public sealed class TikvExtension : IExtension
         AkkaSettingsCheck.Run(system, Settings);
         var address = system.Provider.DefaultAddress;
         Address = $"{address.Host}:{address.Port}";
-        Clients = system.Settings.Setup.Get<ClientAddresses>() is { HasValue: true } setup ? setup.Value : ClientAddresses.None;
+        Clients = system.Settings.Setup.Get<ClientAddresses>() is { HasValue: true } setup
+            ? setup.Value
+            : ClientAddresses.None;
         if (Settings is { DataDirectory.Length: 0, PdEnabled: true })
             throw new ArgumentException(
-                "tikv.data-directory is not set: a node that may run PD needs a directory for its member of the meta group");
+                "tikv.data-directory is not set: a node that may run PD needs a directory for its member of the meta group"
+            );
         if (FileDescriptors.Limit is var limit and < FileDescriptors.MinLimit)
             throw new ArgumentException(
-                $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: raise the limit (ulimit -n)");
+                $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: raise the limit (ulimit -n)"
+            );
         RequestMonitor = new RequestMonitor(Address, Settings.RequestMonitor, TimeProvider.System, _log.SlowRequest);
         system.RegisterOnTermination(RequestMonitor.Dispose);
         ResponseMemory = new MemoryQuota(Settings.Gateway.MaxResponsesBytes);
@@ -78,13 +84,19 @@ public sealed class TikvExtension : IExtension
         system.RegisterOnTermination(OnTerminated);
         // Akka runs termination callbacks in reverse order, and Terminate returns after the one registered last. Registering this one again
         // at the end makes Terminate wait until the directory is closed.
-        CoordinatedShutdown.Get(system).AddTask(CoordinatedShutdown.PhaseBeforeActorSystemTerminate, "tikv-close", () =>
-        {
-            system.RegisterOnTermination(OnTerminated);
-            return Task.FromResult(Done.Instance);
-        });
-        CoordinatedShutdown.Get(system).AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "tikv-hand-over", HandOverAsync);
-        CoordinatedShutdown.Get(system).AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "tikv-pd-release", ReleasePdAsync);
+        CoordinatedShutdown
+            .Get(system)
+            .AddTask(CoordinatedShutdown.PhaseBeforeActorSystemTerminate, "tikv-close", () =>
+            {
+                system.RegisterOnTermination(OnTerminated);
+                return Task.FromResult(Done.Instance);
+            });
+        CoordinatedShutdown
+            .Get(system)
+            .AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "tikv-hand-over", HandOverAsync);
+        CoordinatedShutdown
+            .Get(system)
+            .AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "tikv-pd-release", ReleasePdAsync);
         if (system.Provider is IClusterActorRefProvider && Settings.Meta.Members.Count > 0)
             Membership = TikvMembership.Get(system);
         NodeConnections.Get(system);
@@ -227,7 +239,8 @@ public sealed class TikvExtension : IExtension
     /// </summary>
     public IReadOnlyList<string> Refusals => [.. Acceptances.Select(a => a.Refusal).Where(why => why.Length > 0)];
 
-    private IEnumerable<Acceptance> Acceptances => Node is { } node ? [node.StoreAcceptance, node.MemberAcceptance] : [];
+    private IEnumerable<Acceptance> Acceptances =>
+        Node is { } node ? [node.StoreAcceptance, node.MemberAcceptance] : [];
 
     /// <summary>Null while the store doesn't serve.</summary>
     public HealthFeedback? Health => Node?.Services?.Health;
@@ -250,8 +263,13 @@ public sealed class TikvExtension : IExtension
     public async Task<IReadOnlyList<string>> WhyUnsafeToStopAsync() =>
         !KeepsData ? []
         : ServingNode is { } node
-            ? [.. (await ReplicaSurveys.OfAsync(node).ConfigureAwait(false)).SelectMany(s => s.WhyUnsafeToStop()).Distinct()]
-            : [NotServing];
+            ?
+            [
+                .. (await ReplicaSurveys.OfAsync(node).ConfigureAwait(false))
+                    .SelectMany(s => s.WhyUnsafeToStop())
+                    .Distinct(),
+            ]
+        : [NotServing];
 
     /// <summary>
     /// Reserves the stop of this node if the cluster can spare it. Other nodes then count it as stopped, so of two nodes that can't both be
@@ -262,9 +280,12 @@ public sealed class TikvExtension : IExtension
     /// doesn't serve, or that the cluster has not accepted, has none.
     /// </returns>
     public async Task<IReadOnlyList<string>> TryReserveStopAsync() =>
-        IsAccepted && ServingNode is { } node ? await ReplicaSurveys.TryReserveStopAsync(node).ConfigureAwait(false) : [];
+        IsAccepted && ServingNode is { } node
+            ? await ReplicaSurveys.TryReserveStopAsync(node).ConfigureAwait(false)
+            : [];
 
-    private NodeState? ServingNode => Node is { } node && (node.Services is not null || !Settings.StoreEnabled) ? node : null;
+    private NodeState? ServingNode =>
+        Node is { } node && (node.Services is not null || !Settings.StoreEnabled) ? node : null;
 
     /// <summary>Transfers the leadership of a region from this node to the peer on another store.</summary>
     /// <returns>
@@ -285,9 +306,9 @@ public sealed class TikvExtension : IExtension
     {
         AkkaMetrics.Publish(metrics, system, Root);
         GatewayMetrics.Publish(metrics, () => Node, ResponseMemory);
-        metrics.Gauge(
-            "tikv.certificate.expiring", "1 if the node's certificate expires soon",
-            () => CertificateExpiry.OfNode(system) is null ? 0 : 1);
+        metrics.Gauge("tikv.certificate.expiring", "1 if the node's certificate expires soon", () =>
+            CertificateExpiry.OfNode(system) is null ? 0 : 1
+        );
         if (!KeepsData)
             return;
         StoreMetrics.Publish(metrics, () => Node, Counters, Disk);
@@ -303,7 +324,10 @@ public sealed class TikvExtension : IExtension
     {
         var settings = TikvSettings.From(system.Settings.Config);
         return PdSingleton.IsUsedBy(system, settings)
-            ? settings with { PdEnabled = Cluster.Get(system).SelfRoles.Contains(PdSingleton.Role) }
+            ? settings with
+            {
+                PdEnabled = Cluster.Get(system).SelfRoles.Contains(PdSingleton.Role),
+            }
             : settings;
     }
 
@@ -325,24 +349,31 @@ public sealed class TikvExtension : IExtension
         lock (_gate)
         {
             ObjectDisposedException.ThrowIf(_terminated, _system);
-            if (FreeSpace(Settings.DataDirectory) is var free && free < Math.Min(Settings.Disk.ReserveBytes, RecoveryBytes))
+            if (
+                FreeSpace(Settings.DataDirectory) is var free
+                && free < Math.Min(Settings.Disk.ReserveBytes, RecoveryBytes)
+            )
             {
                 throw _hasBeenOpen
                     ? new StorageException(
                         $"the disk of {Settings.DataDirectory} has only {free >> 20} MiB free: "
-                            + "free some space, then the store restarts by itself")
+                            + "free some space, then the store restarts by itself"
+                    )
                     : DiskSpace.Exhausted(Settings.DataDirectory, free);
             }
 
             var storage = StorageExtension.Get(_system);
-            var engines = StoreEngines.Open(Settings.DataDirectory, new StoreEnginesOptions
-            {
-                Settings = Settings.Storage,
-                BlockCache = BlockCache ??= new SharedBlockCache(Settings.Storage.BlockCacheBytes),
-                FailPoints = FailPoints,
-                // Only nodes that may run PD are configured with the API mode; other nodes learn it from PD.
-                Expected = new ExpectedIdentity(ApiVersion: Settings.PdEnabled ? Settings.ApiVersion : null),
-            });
+            var engines = StoreEngines.Open(
+                Settings.DataDirectory,
+                new StoreEnginesOptions
+                {
+                    Settings = Settings.Storage,
+                    BlockCache = BlockCache ??= new SharedBlockCache(Settings.Storage.BlockCacheBytes),
+                    FailPoints = FailPoints,
+                    // Only nodes that may run PD are configured with the API mode; other nodes learn it from PD.
+                    Expected = new ExpectedIdentity(ApiVersion: Settings.PdEnabled ? Settings.ApiVersion : null),
+                }
+            );
             _open = engines;
             storage.Attach(_open);
             _hasBeenOpen = true;
@@ -394,7 +425,10 @@ public sealed class TikvExtension : IExtension
         var patience = Settings.HandOverTimeout;
         if (!HandsOver || patience == TimeSpan.Zero || Node is not { } node)
             return Done.Instance;
-        await Task.WhenAll(HandOverAsync("store", node.Services?.Store), HandOverAsync("member of the meta group", node.MetaGroup))
+        await Task.WhenAll(
+                HandOverAsync("store", node.Services?.Store),
+                HandOverAsync("member of the meta group", node.MetaGroup)
+            )
             .ConfigureAwait(false);
         return Done.Instance;
 
@@ -405,8 +439,9 @@ public sealed class TikvExtension : IExtension
             try
             {
                 // The actor answers within its patience, unless it fails in the meantime.
-                await leads.Ask<PeerSupervisor.HandedOver>(
-                    new PeerSupervisor.HandOver(patience), patience + _handOverGrace).ConfigureAwait(false);
+                await leads
+                    .Ask<PeerSupervisor.HandedOver>(new PeerSupervisor.HandOver(patience), patience + _handOverGrace)
+                    .ConfigureAwait(false);
             }
             catch (AskTimeoutException)
             {
@@ -417,8 +452,12 @@ public sealed class TikvExtension : IExtension
 
     private async Task<Done> ReleasePdAsync()
     {
-        if (HandsOver && Pd is { } pd
-            && !await pd.GracefulStop(Settings.Pd.ReleaseTimeout + _handOverGrace, Placement.Pd.Release.Instance).ConfigureAwait(false))
+        if (
+            HandsOver
+            && Pd is { } pd
+            && !await pd.GracefulStop(Settings.Pd.ReleaseTimeout + _handOverGrace, Placement.Pd.Release.Instance)
+                .ConfigureAwait(false)
+        )
         {
             _log.PdNotReleased(Address);
         }

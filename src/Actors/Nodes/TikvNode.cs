@@ -49,11 +49,12 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     }
 
     /// <summary>Stops a part that fails. A failure of the storage is no bug, so only TKA103 logs it, without a stack trace.</summary>
-    private sealed class StopOnFailure(Action<Exception> note) : OneForOneStrategy(e =>
-    {
-        note(e);
-        return Directive.Stop;
-    })
+    private sealed class StopOnFailure(Action<Exception> note)
+        : OneForOneStrategy(e =>
+        {
+            note(e);
+            return Directive.Stop;
+        })
     {
         protected override void LogFailure(IActorContext context, IActorRef child, Exception cause, Directive directive)
         {
@@ -120,7 +121,11 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     {
         var extension = _extension;
         var counters = _settings.StoreEnabled ? extension.Counters : null;
-        var props = HeatKeeper.Props(counters, () => extension.Node?.KnownStores.Select(store => store.Address) ?? [], _clock);
+        var props = HeatKeeper.Props(
+            counters,
+            () => extension.Node?.KnownStores.Select(store => store.Address) ?? [],
+            _clock
+        );
         Context.ActorOf(props, HeatKeeper.Name);
     }
 
@@ -139,7 +144,10 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         foreach (var site in sites.Distinct())
         {
             var seat = PdSeat.Props(site, PdProps(), _settings.Pd.ReleaseTimeout);
-            Context.ActorOf(PdSingleton.Manager(system, site, seat, Pd.Release.Instance), PdSingleton.ManagerName(site));
+            Context.ActorOf(
+                PdSingleton.Manager(system, site, seat, Pd.Release.Instance),
+                PdSingleton.ManagerName(site)
+            );
         }
 
         Context.ActorOf(PdRouter.Props(), "pd");
@@ -160,20 +168,20 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         Become(Opening);
         var (extension, listed) = (_extension, _settings.Meta.Members);
         _slowWorker.Tell(new SlowWorker.Run("opening the engines", () =>
-        {
-            var engines = extension.OpenEngines();
-            try
             {
-                var member = MetaGroup.IdOf(engines, listed, extension.Address);
-                return new Opened(engines, StoresFile.Load(engines.Directory), member);
-            }
-            catch
-            {
-                // If the engines stayed open, the next attempt would find the directory in use by this process.
-                extension.CloseEnginesEventually();
-                throw;
-            }
-        }));
+                var engines = extension.OpenEngines();
+                try
+                {
+                    var member = MetaGroup.IdOf(engines, listed, extension.Address);
+                    return new Opened(engines, StoresFile.Load(engines.Directory), member);
+                }
+                catch
+                {
+                    // If the engines stayed open, the next attempt would find the directory in use by this process.
+                    extension.CloseEnginesEventually();
+                    throw;
+                }
+            }));
     }
 
     private void Opening(object message)
@@ -214,7 +222,9 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
             _log.NodeDamaged(_settings.DataDirectory, failure!);
             Become(Damaged);
             // A failed write says what is damaged, but not what to do.
-            _extension.ReportDamage(failure is StorageException ? failure.Message : $"{failure!.Message}. {CorruptionException.Remedy}");
+            _extension.ReportDamage(
+                failure is StorageException ? failure.Message : $"{failure!.Message}. {CorruptionException.Remedy}"
+            );
             return;
         }
 
@@ -230,7 +240,14 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         Become(Serving);
         _failure = null;
         var group = _settings.Meta.Members.Count > 0 ? MetaClient.Get(Context.System) : null;
-        var node = new NodeState(opened.Engines, _extension.Snapshots, opened.StoresFile, _clock, _extension.Counters, _extension.Disk)
+        var node = new NodeState(
+            opened.Engines,
+            _extension.Snapshots,
+            opened.StoresFile,
+            _clock,
+            _extension.Counters,
+            _extension.Disk
+        )
         {
             Requests = new Admission(_settings.Gateway.MaxRequests, _settings.Gateway.MaxRequestsBytes),
             RoutedRequests = new Admission(_settings.Gateway.MaxRoutedRequests),
@@ -244,7 +261,16 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         };
         ClusterVersionGate.Get(Context.System).Raise(opened.Engines.ClusterVersion);
         Start(VersionRecorder.Props(opened.Engines), "version");
-        Start(DiskWatch.Props(_settings.DataDirectory, _settings.Disk, _extension.FreeSpace, opened.Engines, _extension.Disk), "disk");
+        Start(
+            DiskWatch.Props(
+                _settings.DataDirectory,
+                _settings.Disk,
+                _extension.FreeSpace,
+                opened.Engines,
+                _extension.Disk
+            ),
+            "disk"
+        );
         Start(SpaceKeeper.Props(node, _settings.Disk, _extension.FreeSpace), "space");
         if (opened.MemberId is { } member)
             node.MetaGroup = Start(MetaGroup.Props(_settings, node, member, _extension.Address), "meta");
@@ -270,13 +296,19 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         return part;
     }
 
-    private Props PdProps() => Pd.Props(
-        _settings.Pd with
-        {
-            Config = _settings.Pd.Config with { Address = _extension.Address, ClientUrl = _extension.Clients.PdUrl },
-            Gateway = _settings.Gateway,
-        },
-        PdRandom.Secure);
+    private Props PdProps() =>
+        Pd.Props(
+            _settings.Pd with
+            {
+                Config = _settings.Pd.Config with
+                {
+                    Address = _extension.Address,
+                    ClientUrl = _extension.Clients.PdUrl,
+                },
+                Gateway = _settings.Gateway,
+            },
+            PdRandom.Secure
+        );
 
     private void Serving(object message)
     {
@@ -288,15 +320,17 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
                 break;
             case Terminated terminated:
                 _parts.Remove(terminated.ActorRef);
-                StopParts($"actor {terminated.ActorRef.Path.Name} has stopped{(_failure is null ? "" : $": {_failure.Message}")}");
+                StopParts(
+                    $"actor {terminated.ActorRef.Path.Name} has stopped{(_failure is null ? "" : $": {_failure.Message}")}"
+                );
                 break;
             case SaveEvidence:
                 var (extension, engines) = (_extension, _engines!);
                 _slowWorker.Tell(new SlowWorker.Run("saving the evidence of writes", () =>
-                {
-                    extension.TrySave(engines.SaveEvidence);
-                    return Done.Instance;
-                }));
+                    {
+                        extension.TrySave(engines.SaveEvidence);
+                        return Done.Instance;
+                    }));
                 break;
             case EnginesFailed or Done:
                 break;
@@ -339,13 +373,13 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         Become(Closing);
         var (extension, engines, failure) = (_extension, _engines!, _failure);
         _slowWorker.Tell(new SlowWorker.Run("closing the engines", () =>
-        {
-            // Otherwise the node could vote again after a restart, as long as the node that knows better is away.
-            if (failure is StaleDirectoryException stale)
-                extension.TrySave(() => engines.MarkStale(stale));
-            extension.CloseEngines();
-            return Closed.Instance;
-        }));
+            {
+                // Otherwise the node could vote again after a restart, as long as the node that knows better is away.
+                if (failure is StaleDirectoryException stale)
+                    extension.TrySave(() => engines.MarkStale(stale));
+                extension.CloseEngines();
+                return Closed.Instance;
+            }));
     }
 
     private void Closing(object message)

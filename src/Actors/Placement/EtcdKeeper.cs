@@ -54,7 +54,12 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
     public EtcdKeeper(IActorRef pd, ulong clusterId, PdSettings settings)
     {
         _pd = pd;
-        _header = new ResponseHeader { ClusterId = clusterId, MemberId = _group.MemberAt(settings.Config.Address) ?? 0, RaftTerm = 1 };
+        _header = new ResponseHeader
+        {
+            ClusterId = clusterId,
+            MemberId = _group.MemberAt(settings.Config.Address) ?? 0,
+            RaftTerm = 1,
+        };
         _store = new EtcdStore(settings.Etcd, new Random());
         JournalPluginId = "akka.persistence.journal.replicated";
         SnapshotPluginId = "akka.persistence.snapshot-store.replicated";
@@ -69,12 +74,23 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
     /// <summary>Returns a supervisor that starts a new incarnation when one stops.</summary>
     public static Props Props(IActorRef pd, ulong clusterId, PdSettings settings)
     {
-        var keeper = Akka.Actor.Props.Create(() => new EtcdKeeper(pd, clusterId, settings)).WithDispatcher("tikv.dispatchers.etcd");
+        var keeper = Akka
+            .Actor.Props.Create(() => new EtcdKeeper(pd, clusterId, settings))
+            .WithDispatcher("tikv.dispatchers.etcd");
         return BackoffSupervisor.Props(
-            Backoff.OnStop(keeper, "keeper", settings.RestartBackoff, settings.RestartBackoffMax, randomFactor: 0.2, maxNrOfRetries: -1)
+            Backoff
+                .OnStop(
+                    keeper,
+                    "keeper",
+                    settings.RestartBackoff,
+                    settings.RestartBackoffMax,
+                    randomFactor: 0.2,
+                    maxNrOfRetries: -1
+                )
                 .WithAutoReset(settings.RestartBackoffMax)
                 .WithDefaultStoppingStrategy()
-                .WithReplyWhileStopped(NotServing));
+                .WithReplyWhileStopped(NotServing)
+        );
     }
 
     protected override void OnRecover(object message)
@@ -151,7 +167,9 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
         }
 
         var query = new MetaQuery { ReadHighestSequenceNr = new() { PersistenceId = PersistenceId } };
-        _group.QueryAsync(PersistenceId, query).PipeTo(Self, success: answer => new JournalEnd(answer.HighestSequenceNr));
+        _group
+            .QueryAsync(PersistenceId, query)
+            .PipeTo(Self, success: answer => new JournalEnd(answer.HighestSequenceNr));
     }
 
     private void EndRound()
@@ -168,7 +186,8 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
         BeginRound();
     }
 
-    private void Count(EtcdChanged changes) => _sinceSnapshot = (_sinceSnapshot.Events + 1, _sinceSnapshot.Bytes + changes.CalculateSize());
+    private void Count(EtcdChanged changes) =>
+        _sinceSnapshot = (_sinceSnapshot.Events + 1, _sinceSnapshot.Bytes + changes.CalculateSize());
 
     private void ReportTidb()
     {
@@ -191,9 +210,12 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
         base.PostStop();
     }
 
-    protected override void OnPersistFailure(Exception cause, object @event, long sequenceNr) => Stop(cause.GetBaseException().Message);
+    protected override void OnPersistFailure(Exception cause, object @event, long sequenceNr) =>
+        Stop(cause.GetBaseException().Message);
 
-    protected override void OnPersistRejected(Exception cause, object @event, long sequenceNr) => Stop(cause.GetBaseException().Message);
+    protected override void OnPersistRejected(Exception cause, object @event, long sequenceNr) =>
+        Stop(cause.GetBaseException().Message);
 
-    protected override void OnRecoveryFailure(Exception reason, object? message = null) => Stop(reason.GetBaseException().Message);
+    protected override void OnRecoveryFailure(Exception reason, object? message = null) =>
+        Stop(reason.GetBaseException().Message);
 }

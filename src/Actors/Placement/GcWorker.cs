@@ -74,8 +74,12 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
                 break;
             case AdvanceTxnSafePointResponse begun:
                 var (safePoint, pd) = (begun.NewTxnSafePoint, Context.Parent);
-                ResolveAsync(safePoint, pd, Context.System).PipeTo(
-                    Self, success: locks => new Resolved(safePoint, locks), failure: e => new Failed(e.GetBaseException().Message));
+                ResolveAsync(safePoint, pd, Context.System)
+                    .PipeTo(
+                        Self,
+                        success: locks => new Resolved(safePoint, locks),
+                        failure: e => new Failed(e.GetBaseException().Message)
+                    );
                 break;
             case Resolved resolved:
                 if (resolved.Locks > 0)
@@ -110,9 +114,16 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     private async Task<int> ResolveAsync(ulong safePoint, IActorRef pd, ActorSystem system)
     {
         var stores = await pd.Ask<GetAllStoresResponse>(
-            new GetAllStoresRequest { Header = _header, ExcludeTombstoneStores = true }, RequestTimeout, _end.Token);
+            new GetAllStoresRequest { Header = _header, ExcludeTombstoneStores = true },
+            RequestTimeout,
+            _end.Token
+        );
         var lockless = await FindLockFreeRangesAsync(safePoint, [.. stores.Stores.Select(s => s.Address)], system);
-        var regions = new RegionCaller(new ActorTransport(system, pd, _gateway, _header.ClusterId), RequestTimeout, _end.Token);
+        var regions = new RegionCaller(
+            new ActorTransport(system, pd, _gateway, _header.ClusterId),
+            RequestTimeout,
+            _end.Token
+        );
         return await new OldLocks(regions, _mode).ResolveAllAsync(safePoint, lockless);
     }
 
@@ -122,7 +133,10 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     /// <see cref="MaxAttempts"/> times.
     /// </summary>
     private async Task<Dictionary<ByteString, ByteString>> FindLockFreeRangesAsync(
-        ulong safePoint, IReadOnlyCollection<string> addresses, ActorSystem system)
+        ulong safePoint,
+        IReadOnlyCollection<string> addresses,
+        ActorSystem system
+    )
     {
         var lockless = new Dictionary<ByteString, ByteString>();
         for (var asked = 1; ; asked++)
@@ -141,8 +155,13 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     {
         try
         {
-            return await system.ActorSelection(NodePaths.UserActor(system, address, NodePaths.StoreName))
-                .Ask<LocklessRangesResponse>(new LocklessRangesRequest { SafePoint = safePoint }, PauseBetween, _end.Token);
+            return await system
+                .ActorSelection(NodePaths.UserActor(system, address, NodePaths.StoreName))
+                .Ask<LocklessRangesResponse>(
+                    new LocklessRangesRequest { SafePoint = safePoint },
+                    PauseBetween,
+                    _end.Token
+                );
         }
         catch (AskTimeoutException)
         {
@@ -157,8 +176,7 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
         {
             if (!ranges.TryGetValue(end, out end!))
                 return false;
-        }
-        while (!end.IsEmpty);
+        } while (!end.IsEmpty);
         return true;
     }
 }

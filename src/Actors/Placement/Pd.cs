@@ -24,9 +24,13 @@ namespace TiKvActors.Actors.Placement;
 /// <param name="IncarnationId">Returns a new incarnation id of 16 bytes.</param>
 internal sealed record PdRandom(Func<ulong> ClusterId, Func<ByteString> IncarnationId)
 {
-    public static PdRandom Secure { get; } = new(
-        () => (ulong)RandomNumberGenerator.GetInt32(1, int.MaxValue) << 32 | (uint)RandomNumberGenerator.GetInt32(int.MaxValue),
-        () => ByteString.CopyFrom(RandomNumberGenerator.GetBytes(16)));
+    public static PdRandom Secure { get; } =
+        new(
+            () =>
+                (ulong)RandomNumberGenerator.GetInt32(1, int.MaxValue) << 32
+                | (uint)RandomNumberGenerator.GetInt32(int.MaxValue),
+            () => ByteString.CopyFrom(RandomNumberGenerator.GetBytes(16))
+        );
 }
 
 /// <summary>
@@ -51,12 +55,15 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     /// <param name="Request">The caller's request, which decides the type of the response.</param>
     private readonly record struct TimestampCaller(IActorRef Ref, IPdRequest Request)
     {
-        public void Tell(TsoResponse answer) => Ref.Tell(Request switch
-        {
-            GetMinTSRequest => new GetMinTSResponse { Header = answer.Header, Timestamp = answer.Timestamp },
-            RaiseTimestampsRequest => new RaiseTimestampsResponse { Header = answer.Header },
-            _ => answer,
-        });
+        public void Tell(TsoResponse answer) =>
+            Ref.Tell(
+                Request switch
+                {
+                    GetMinTSRequest => new GetMinTSResponse { Header = answer.Header, Timestamp = answer.Timestamp },
+                    RaiseTimestampsRequest => new RaiseTimestampsResponse { Header = answer.Header },
+                    _ => answer,
+                }
+            );
     }
 
     private sealed class ReleaseTimedOut
@@ -126,8 +133,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         (_settings, _random, _clock) = (settings, random, _group.Clock);
         var cluster = Context.System.Settings.HasCluster ? Cluster.Get(Context.System) : null;
         _state = new PdState(
-            settings.Config, random.IncarnationId(), () => _group.Members,
-            () => cluster is null ? [] : ClusterAdministration.State(cluster).Members);
+            settings.Config,
+            random.IncarnationId(),
+            () => _group.Members,
+            () => cluster is null ? [] : ClusterAdministration.State(cluster).Members
+        );
         _timestamps = new TimestampOracle<TimestampCaller>(settings.Timestamps);
         _metrics = new PdMetrics(settings.Config.Address, _state);
         JournalPluginId = "akka.persistence.journal.replicated";
@@ -145,11 +155,19 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         // The back-off is reset only after PD has run for a long time. Otherwise two PDs that supersede each other would both restart at
         // once, forever, and clients that retry after a timeout could always reach the one that has just been superseded.
         return BackoffSupervisor.Props(
-            Backoff.OnStop(
-                incarnation, "incarnation", settings.RestartBackoff, settings.RestartBackoffMax, randomFactor: 0.2, maxNrOfRetries: -1)
+            Backoff
+                .OnStop(
+                    incarnation,
+                    "incarnation",
+                    settings.RestartBackoff,
+                    settings.RestartBackoffMax,
+                    randomFactor: 0.2,
+                    maxNrOfRetries: -1
+                )
                 .WithAutoReset(settings.RestartBackoffMax)
                 .WithDefaultStoppingStrategy()
-                .WithFinalStopMessage(message => message is Release));
+                .WithFinalStopMessage(message => message is Release)
+        );
     }
 
     // ---- Beginning
@@ -190,18 +208,18 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
         var why =
             $"the data directory of {_settings.Config.Address} belongs to cluster {existing}, but this meta group has no state of that "
-                + "cluster's PD: check tikv.meta.members";
+            + "cluster's PD: check tikv.meta.members";
         _state.RefuseRequests(why);
         _log.PdCannotStart(why);
     }
 
     // Requests are refused, not queued, until the events are durable.
     private void Start(IReadOnlyList<IMessage> founding) => PersistAllAsync(_state.Start(founding), @event =>
-    {
-        Apply(@event);
-        if (@event is IncarnationStarted && !_isReleasing)
-            Serve();
-    });
+        {
+            Apply(@event);
+            if (@event is IncarnationStarted && !_isReleasing)
+                Serve();
+        });
 
     private void Serve()
     {
@@ -244,8 +262,9 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
             case DeleteMessagesSuccess or DeleteMessagesFailure or DeleteSnapshotsSuccess or DeleteSnapshotsFailure:
                 break;
             case RecordCluster:
-                ClusterRecord.PutAsync(_group, _state.Cluster).PipeTo(
-                    Self, success: () => ClusterRecorded.Instance, failure: _ => ClusterRecordFailed.Instance);
+                ClusterRecord
+                    .PutAsync(_group, _state.Cluster)
+                    .PipeTo(Self, success: () => ClusterRecorded.Instance, failure: _ => ClusterRecordFailed.Instance);
                 break;
             case ClusterRecordFailed:
                 // If the meta group doesn't answer, PD itself can't go on for long, either.
@@ -257,7 +276,10 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 TakeTimestamps(request, new TimestampCaller(Sender, request));
                 break;
             case GetMinTSRequest request:
-                TakeTimestamps(new TsoRequest { Header = request.Header, Count = 1 }, new TimestampCaller(Sender, request));
+                TakeTimestamps(
+                    new TsoRequest { Header = request.Header, Count = 1 },
+                    new TimestampCaller(Sender, request)
+                );
                 break;
             case RaiseTimestampsRequest request:
                 RaiseTimestamps(request);
@@ -272,7 +294,11 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 NoteTidb(tidb.IsPresent);
                 break;
             case StoreStatistics answer:
-                _state.StoreAnswered(answer.StoreId, $"{Sender.Path.Address.Host}:{Sender.Path.Address.Port}", _clock.Now);
+                _state.StoreAnswered(
+                    answer.StoreId,
+                    $"{Sender.Path.Address.Host}:{Sender.Path.Address.Port}",
+                    _clock.Now
+                );
                 break;
             case Schedule:
                 NoteClock();
@@ -312,7 +338,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         }
 
         if (decision.StoreToProbe is { } address)
-            Context.ActorSelection(NodePaths.UserActor(Context.System, address, NodePaths.StoreName))
+            Context
+                .ActorSelection(NodePaths.UserActor(Context.System, address, NodePaths.StoreName))
                 .Tell(new StoreStatisticsRequest(), Self);
         var sender = Sender;
         PersistThen(decision.Events, () =>
@@ -330,7 +357,9 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private void CallStores(IReadOnlyList<StoreCall> calls)
     {
         foreach (var call in calls)
-            Context.ActorSelection(NodePaths.UserActor(Context.System, call.Address, NodePaths.StoreName)).Tell(call.Message, Self);
+            Context
+                .ActorSelection(NodePaths.UserActor(Context.System, call.Address, NodePaths.StoreName))
+                .Tell(call.Message, Self);
     }
 
     /// <param name="then">Called once the events are durable and applied. Other commands wait until then.</param>
@@ -357,7 +386,9 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private void PushOperatorSteps()
     {
         foreach (var push in _state.TakePushes())
-            Context.ActorSelection(NodePaths.UserActor(Context.System, push.Address, NodePaths.StoreName)).Tell(push.Steps, Self);
+            Context
+                .ActorSelection(NodePaths.UserActor(Context.System, push.Address, NodePaths.StoreName))
+                .Tell(push.Steps, Self);
     }
 
     private void SendBackupOrders()
@@ -372,7 +403,13 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         {
             _metrics.CountEndedOperator(ended.Goal.Kind, ended.Status);
             _log.OperatorEnded(
-                ended.Goal.Kind, ended.Goal.RegionId, ended.Goal.Reason, $"{ended.Status}", ended.EndedAt - ended.Began, ended.Detail);
+                ended.Goal.Kind,
+                ended.Goal.RegionId,
+                ended.Goal.Reason,
+                $"{ended.Status}",
+                ended.EndedAt - ended.Began,
+                ended.Detail
+            );
             _events.OperatorEnded(ended);
         }
     }
@@ -407,7 +444,10 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _state.Apply(@event);
         _appliedSequenceNr++;
         if (@event is ClusterBootstrapped bootstrapped)
-            _log.ClusterBootstrapped(bootstrapped.FirstRegion.Id, string.Join(", ", bootstrapped.FirstRegion.Peers.Select(p => p.StoreId)));
+            _log.ClusterBootstrapped(
+                bootstrapped.FirstRegion.Id,
+                string.Join(", ", bootstrapped.FirstRegion.Peers.Select(p => p.StoreId))
+            );
         else if (@event is StoreTableChanged { Store: var store })
             _log.StoreChanged(store.Id, store.Address, store.NodeState);
         else if (@event is ClusterVersionChanged changed)

@@ -30,7 +30,10 @@ internal sealed class PdEvents(EventLog events)
             if (isKnown && before == condition)
                 continue;
             _conditions[store.Id] = condition;
-            events.Record(Kind.Membership, $"Store {store.Id} at {store.Address} {(isKnown ? Describe(condition) : "was registered")}");
+            events.Record(
+                Kind.Membership,
+                $"Store {store.Id} at {store.Address} {(isKnown ? Describe(condition) : "was registered")}"
+            );
         }
     }
 
@@ -39,36 +42,48 @@ internal sealed class PdEvents(EventLog events)
 
     public void OperatorEnded(RegionOperator ended)
     {
-        var (goal, seconds) = (ended.Goal, (ended.EndedAt - ended.Began).TotalSeconds.ToString("0.#", CultureInfo.InvariantCulture));
+        var (goal, seconds) = (
+            ended.Goal,
+            (ended.EndedAt - ended.Began).TotalSeconds.ToString("0.#", CultureInfo.InvariantCulture)
+        );
         events.Record(
             Kind.Move,
             $"Operator {goal.Kind} of region {goal.RegionId} ({Describe(goal)}) {Describe(ended.Status)} after {seconds} s"
                 + (ended.Detail.Length > 0 ? $": {ended.Detail}" : ""),
-            goal.RegionId);
+            goal.RegionId
+        );
     }
 
-    private static string Describe(RegionGoal goal) => string.Join("; ", ((string[])
-    [
-        goal.MergeInto == 0 ? "" : $"merge into region {goal.MergeInto}",
-        goal.Stores.Count == 0 ? "" : $"voters on stores {string.Join(", ", goal.Stores)}",
-        goal.Leader == 0 ? "" : $"leader on store {goal.Leader}",
-        goal.Reason,
-    ]).Where(part => part.Length > 0));
+    private static string Describe(RegionGoal goal) =>
+        string.Join(
+            "; ",
+            (
+                (string[])
+                    [
+                        goal.MergeInto == 0 ? "" : $"merge into region {goal.MergeInto}",
+                        goal.Stores.Count == 0 ? "" : $"voters on stores {string.Join(", ", goal.Stores)}",
+                        goal.Leader == 0 ? "" : $"leader on store {goal.Leader}",
+                        goal.Reason,
+                    ]
+            ).Where(part => part.Length > 0)
+        );
 
-    private static string Describe(OperatorStatus status) => status switch
-    {
-        OperatorStatus.Success => "succeeded",
-        OperatorStatus.Timeout => "timed out",
-        OperatorStatus.Replace => "was replaced",
-        _ => "was cancelled",
-    };
+    private static string Describe(OperatorStatus status) =>
+        status switch
+        {
+            OperatorStatus.Success => "succeeded",
+            OperatorStatus.Timeout => "timed out",
+            OperatorStatus.Replace => "was replaced",
+            _ => "was cancelled",
+        };
 
-    private static string Describe(StoreCondition condition) => condition switch
-    {
-        StoreCondition.Up => "is up again",
-        StoreCondition.Disconnected => "is disconnected: it sends no heartbeats",
-        StoreCondition.Down => "is down: PD replaces its replicas",
-        StoreCondition.Removing => "is being removed",
-        _ => "was removed",
-    };
+    private static string Describe(StoreCondition condition) =>
+        condition switch
+        {
+            StoreCondition.Up => "is up again",
+            StoreCondition.Disconnected => "is disconnected: it sends no heartbeats",
+            StoreCondition.Down => "is down: PD replaces its replicas",
+            StoreCondition.Removing => "is being removed",
+            _ => "was removed",
+        };
 }

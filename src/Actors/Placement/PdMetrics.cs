@@ -59,39 +59,65 @@ internal sealed class PdMetrics : IDisposable
     public PdMetrics(string address, PdState state)
     {
         _metrics = new NodeInstruments(address);
-        _metrics.Gauge("pd.tso.role", "1 if PD serves on this node, 0 while it starts or ends", () => state.IsServing ? 1 : 0);
-        _metrics.Counter("pd.tso.requests", "Requests for timestamps that PD has granted", () => _timestampRequests.Value);
+        _metrics.Gauge("pd.tso.role", "1 if PD serves on this node, 0 while it starts or ends", () =>
+            state.IsServing ? 1 : 0
+        );
+        _metrics.Counter("pd.tso.requests", "Requests for timestamps that PD has granted", () =>
+            _timestampRequests.Value
+        );
         _metrics.Counter("pd.tso.timestamps", "Timestamps that PD has issued", () => _timestamps.Value);
         _metrics.Gauge("pd.cluster.status", "Stores in each state, regions, and leaders", () => ClusterStatus());
         _metrics.Gauge("pd.scheduler.store_status", "Replicas, leaders and scores of each store", () => StoreStatus());
         _metrics.Gauge("pd.regions.status", "Regions with each kind of problem", () => RegionStatus());
-        _metrics.Gauge("pd.schedule.running_operators", "Changes of regions that are under way", () => state.RunningOperators);
+        _metrics.Gauge("pd.schedule.running_operators", "Changes of regions that are under way", () =>
+            state.RunningOperators
+        );
         _metrics.CounterWithoutSuffix("pd.schedule.operators_count", "Changes of regions that have ended", () =>
             from kind in _ended.Keys.Select(key => key.Kind).Distinct()
             from end in _events
-            select new Sample(_ended.GetValueOrDefault((kind, end.Status)), ("type", kind), ("event", end.Event)));
-        _metrics.Gauge("pd.gc.gc_safepoint", "The safe points, as timestamps", () => FromGc(gc =>
-            [new(gc.GcState.GcSafePoint, ("type", "gc_safepoint")), new(gc.GcState.TxnSafePoint, ("type", "txn_safepoint"))]));
+            select new Sample(_ended.GetValueOrDefault((kind, end.Status)), ("type", kind), ("event", end.Event))
+        );
+        _metrics.Gauge("pd.gc.gc_safepoint", "The safe points, as timestamps", () =>
+            FromGc(gc =>
+                [
+                    new(gc.GcState.GcSafePoint, ("type", "gc_safepoint")),
+                    new(gc.GcState.TxnSafePoint, ("type", "txn_safepoint")),
+                ]
+            )
+        );
         _metrics.Gauge(
-            "pd.gc.safepoint_age_seconds", "How far the GC safe point is behind PD's time; 0 until there is one",
-            () => FromGc(gc => [new(AgeOfSafePoint(gc))]));
-        _metrics.Gauge("pd.gc.barriers", "Barriers that keep old versions", () => FromGc(gc => [new(gc.GcState.GcBarriers.Count)]));
+            "pd.gc.safepoint_age_seconds",
+            "How far the GC safe point is behind PD's time; 0 until there is one",
+            () => FromGc(gc => [new(AgeOfSafePoint(gc))])
+        );
+        _metrics.Gauge("pd.gc.barriers", "Barriers that keep old versions", () =>
+            FromGc(gc => [new(gc.GcState.GcBarriers.Count)])
+        );
         _metrics.Gauge(
-            "pd.backup.age_seconds", "The age of a schedule's last good backup, or of the schedule if it has none",
-            () => BySchedule((s, now) => Math.Max(0, now - (s.Record.LastGood?.StartedAt ?? s.Record.AddedAt)) / 1000.0));
+            "pd.backup.age_seconds",
+            "The age of a schedule's last good backup, or of the schedule if it has none",
+            () => BySchedule((s, now) => Math.Max(0, now - (s.Record.LastGood?.StartedAt ?? s.Record.AddedAt)) / 1000.0)
+        );
+        _metrics.Gauge("pd.backup.overdue", "1 if a backup was still not complete when the next one became due", () =>
+            BySchedule((s, _) => s.IsOverdue ? 1 : 0)
+        );
         _metrics.Gauge(
-            "pd.backup.overdue", "1 if a backup was still not complete when the next one became due",
-            () => BySchedule((s, _) => s.IsOverdue ? 1 : 0));
-        _metrics.Gauge(
-            "pd.backup.failures", "Failed attempts since a schedule's last good backup; 0 while it is paused",
-            () => BySchedule((s, _) => s.Record.IsPaused ? 0 : s.Record.Failures));
-        _metrics.Gauge("pd.feed.lag_seconds", "The age of a feed's checkpoint", () => ByFeed(feed => feed.LagMillis / 1000.0));
-        _metrics.Gauge(
-            "pd.feed.failing", "1 if a feed can't write its log or its full backup",
-            () => ByFeed(feed => feed.State == FeedStatus.Types.State.Failing ? 1 : 0));
-        _metrics.Gauge("tikv.pd.inconsistent_regions", "Regions whose replicas differ", () => state.InconsistentRegions);
-        _metrics.Counter(
-            "tikv.pd.verifications", "Comparisons of a region in which all replicas took part", () => state.CompletedVerifications);
+            "pd.backup.failures",
+            "Failed attempts since a schedule's last good backup; 0 while it is paused",
+            () => BySchedule((s, _) => s.Record.IsPaused ? 0 : s.Record.Failures)
+        );
+        _metrics.Gauge("pd.feed.lag_seconds", "The age of a feed's checkpoint", () =>
+            ByFeed(feed => feed.LagMillis / 1000.0)
+        );
+        _metrics.Gauge("pd.feed.failing", "1 if a feed can't write its log or its full backup", () =>
+            ByFeed(feed => feed.State == FeedStatus.Types.State.Failing ? 1 : 0)
+        );
+        _metrics.Gauge("tikv.pd.inconsistent_regions", "Regions whose replicas differ", () =>
+            state.InconsistentRegions
+        );
+        _metrics.Counter("tikv.pd.verifications", "Comparisons of a region in which all replicas took part", () =>
+            state.CompletedVerifications
+        );
     }
 
     public void CountTimestamps(uint count)
@@ -100,7 +126,8 @@ internal sealed class PdMetrics : IDisposable
         _timestamps.Add(count);
     }
 
-    public void CountEndedOperator(string kind, OperatorStatus status) => _ended.AddOrUpdate((kind, status), 1, (_, count) => count + 1);
+    public void CountEndedOperator(string kind, OperatorStatus status) =>
+        _ended.AddOrUpdate((kind, status), 1, (_, count) => count + 1);
 
     public void Update(GetStoreStatusResponse stores) => _stores = stores;
 
@@ -114,12 +141,18 @@ internal sealed class PdMetrics : IDisposable
 
     public void Dispose() => _metrics.Dispose();
 
-    private IEnumerable<Sample> ClusterStatus() => _stores is not { Stores: var stores } status ? [] :
-    [
-        .. _conditions.Select(c => new Sample(stores.Count(store => store.Condition == c.Condition), ("type", c.Type))),
-        new Sample(status.Replication.Regions, ("type", "region_count")),
-        new Sample(stores.Sum(store => (long)store.Leaders), ("type", "leader_count")),
-    ];
+    private IEnumerable<Sample> ClusterStatus() =>
+        _stores is not { Stores: var stores } status
+            ? []
+            :
+            [
+                .. _conditions.Select(c => new Sample(
+                    stores.Count(store => store.Condition == c.Condition),
+                    ("type", c.Type)
+                )),
+                new Sample(status.Replication.Regions, ("type", "region_count")),
+                new Sample(stores.Sum(store => (long)store.Leaders), ("type", "leader_count")),
+            ];
 
     private IEnumerable<Sample> StoreStatus()
     {
@@ -134,11 +167,18 @@ internal sealed class PdMetrics : IDisposable
         }
     }
 
-    private IEnumerable<Sample> RegionStatus() => _regions is not { Problems: var found } ? [] :
-        _problems.Select(p => new Sample(found.FirstOrDefault(count => count.Problem == p.Problem)?.Regions ?? 0, ("type", p.Type)));
+    private IEnumerable<Sample> RegionStatus() =>
+        _regions is not { Problems: var found }
+            ? []
+            : _problems.Select(p => new Sample(
+                found.FirstOrDefault(count => count.Problem == p.Problem)?.Regions ?? 0,
+                ("type", p.Type)
+            ));
 
-    private IEnumerable<Sample> BySchedule(Func<BackupScheduleStatus, long, double> read) => _backups is not { } backups ? [] :
-        backups.Schedules.Select(s => new Sample(read(s, backups.NowMillis), ("schedule", s.Record.Spec.Name)));
+    private IEnumerable<Sample> BySchedule(Func<BackupScheduleStatus, long, double> read) =>
+        _backups is not { } backups
+            ? []
+            : backups.Schedules.Select(s => new Sample(read(s, backups.NowMillis), ("schedule", s.Record.Spec.Name)));
 
     private IEnumerable<Sample> ByFeed(Func<FeedStatus, double> read) =>
         _feeds?.Feeds.Select(feed => new Sample(read(feed), ("feed", feed.Record.Spec.Name))) ?? [];
@@ -146,5 +186,7 @@ internal sealed class PdMetrics : IDisposable
     private Sample[] FromGc(Func<GetGCStateResponse, Sample[]> read) => _gc is { } gc ? read(gc) : [];
 
     private static double AgeOfSafePoint(GetGCStateResponse gc) =>
-        gc.GcState.GcSafePoint == 0 ? 0 : ((long)gc.NowMillis - TimestampLayout.Physical((long)gc.GcState.GcSafePoint)) / 1000.0;
+        gc.GcState.GcSafePoint == 0
+            ? 0
+            : ((long)gc.NowMillis - TimestampLayout.Physical((long)gc.GcState.GcSafePoint)) / 1000.0;
 }

@@ -10,7 +10,9 @@ namespace TiKvActors.Actors.Placement;
 /// <param name="releaseTimeout">
 /// How long to wait for the PD of the previous site to give up its lease. It can't do that any more once the next one has started.
 /// </param>
-internal sealed class PdSeat(string site, Props pdProps, TimeSpan releaseTimeout) : UntypedActorWithUnboundedStash, IWithTimers
+internal sealed class PdSeat(string site, Props pdProps, TimeSpan releaseTimeout)
+    : UntypedActorWithUnboundedStash,
+        IWithTimers
 {
     private IActorRef? _pd;
     private bool _isLeaving;

@@ -22,7 +22,8 @@ internal sealed class PdSurvey(ulong clusterId, PdMetrics metrics) : UntypedActo
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    public static Props Props(ulong clusterId, PdMetrics metrics) => Akka.Actor.Props.Create(() => new PdSurvey(clusterId, metrics));
+    public static Props Props(ulong clusterId, PdMetrics metrics) =>
+        Akka.Actor.Props.Create(() => new PdSurvey(clusterId, metrics));
 
     protected override void PreStart() => Self.Tell(Poll.Instance);
 

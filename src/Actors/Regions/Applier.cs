@@ -43,15 +43,27 @@ internal sealed class Applier : UntypedActor, IWithTimers
     private readonly StoreQueues _queues;
 
     public Applier(
-        ApplierInbox inbox, IDataEngine engine, StoreSettings settings, StoreQueues queues, ReplicaHashes hashes, IActorRef hasher,
-        IChangeSink changes)
+        ApplierInbox inbox,
+        IDataEngine engine,
+        StoreSettings settings,
+        StoreQueues queues,
+        ReplicaHashes hashes,
+        IActorRef hasher,
+        IChangeSink changes
+    )
     {
         (_inbox, _queues) = (inbox, queues);
         var self = Self;
         _applier = new EntryApplier<IActorRef>(
-            engine, settings.ApplyBatchBytes, (peer, message) => peer.Tell(message, self), () => self.Tell(Flush.Instance),
-            () => StartGathering(settings.ApplyGatherTime), new RegionLog(LiveLog.Of(Context)),
-            (peer, wanted) => hasher.Tell(new SlowWorker.Run("hashing the region's rows", hashes.Begin(wanted)), peer), changes);
+            engine,
+            settings.ApplyBatchBytes,
+            (peer, message) => peer.Tell(message, self),
+            () => self.Tell(Flush.Instance),
+            () => StartGathering(settings.ApplyGatherTime),
+            new RegionLog(LiveLog.Of(Context)),
+            (peer, wanted) => hasher.Tell(new SlowWorker.Run("hashing the region's rows", hashes.Begin(wanted)), peer),
+            changes
+        );
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
@@ -59,9 +71,14 @@ internal sealed class Applier : UntypedActor, IWithTimers
     /// <param name="queues">Senders must add all entries to <see cref="StoreQueues.Applying"/> before they send them here.</param>
     /// <param name="hasher">The <see cref="SlowWorker"/> that runs the jobs of <paramref name="hashes"/>.</param>
     public static Props Props(
-        ApplierInbox inbox, IDataEngine engine, StoreSettings settings, StoreQueues queues, ReplicaHashes hashes, IActorRef hasher,
-        IChangeSink changes) =>
-        Akka.Actor.Props.Create(() => new Applier(inbox, engine, settings, queues, hashes, hasher, changes));
+        ApplierInbox inbox,
+        IDataEngine engine,
+        StoreSettings settings,
+        StoreQueues queues,
+        ReplicaHashes hashes,
+        IActorRef hasher,
+        IChangeSink changes
+    ) => Akka.Actor.Props.Create(() => new Applier(inbox, engine, settings, queues, hashes, hasher, changes));
 
     protected override void PostStop() => _applier.Dispose();
 

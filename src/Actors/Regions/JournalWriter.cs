@@ -43,8 +43,9 @@ internal sealed class JournalWriter : UntypedActor
     private const int Together = 0;
     private const int Alone = 1;
 
-    private readonly IActorRef _journal =
-        Akka.Persistence.Persistence.Instance.Apply(Context.System).JournalFor(StorageHocon.JournalPluginId);
+    private readonly IActorRef _journal = Akka
+        .Persistence.Persistence.Instance.Apply(Context.System)
+        .JournalFor(StorageHocon.JournalPluginId);
 
     private List<IPersistentEnvelope> _waiting = [];
 
@@ -57,8 +58,17 @@ internal sealed class JournalWriter : UntypedActor
             case Write write:
                 if (_waiting.Count == 0)
                     Self.Tell(Flush.Instance);
-                _waiting.Add(new AtomicWrite(new Persistent(
-                    write.Event, write.SequenceNr, write.PersistenceId, sender: Sender, writerGuid: write.WriterId)));
+                _waiting.Add(
+                    new AtomicWrite(
+                        new Persistent(
+                            write.Event,
+                            write.SequenceNr,
+                            write.PersistenceId,
+                            sender: Sender,
+                            writerGuid: write.WriterId
+                        )
+                    )
+                );
                 break;
             case Flush:
                 SubmitWaiting();

@@ -75,7 +75,8 @@ internal sealed class ReaderPool(IReadOnlyList<IActorRef> pointReaders, IReadOnl
     private uint _nextPoint;
     private uint _nextScan;
 
-    public IActorRef ForPoint() => pointReaders[(int)(Interlocked.Increment(ref _nextPoint) % (uint)pointReaders.Count)];
+    public IActorRef ForPoint() =>
+        pointReaders[(int)(Interlocked.Increment(ref _nextPoint) % (uint)pointReaders.Count)];
 
     public IActorRef ForScan() => scanReaders[(int)(Interlocked.Increment(ref _nextScan) % (uint)scanReaders.Count)];
 }

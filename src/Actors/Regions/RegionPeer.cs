@@ -69,7 +69,8 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     public override string PersistenceId { get; }
 
-    public static Props Props(StoreServices services, PeerStart start) => Akka.Actor.Props.Create(() => new RegionPeer(services, start));
+    public static Props Props(StoreServices services, PeerStart start) =>
+        Akka.Actor.Props.Create(() => new RegionPeer(services, start));
 
     protected override void OnRecover(object message)
     {
@@ -118,7 +119,12 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
                 break;
             case JournalWriter.NotWritten failed:
                 // A Raft peer must not continue without a vote or entries that it may have announced.
-                _log.PeerFailed(_start.RegionId, _start.Self.Id, $"event {failed.SequenceNr} was not persisted", failed.Cause);
+                _log.PeerFailed(
+                    _start.RegionId,
+                    _start.Self.Id,
+                    $"event {failed.SequenceNr} was not persisted",
+                    failed.Cause
+                );
                 Context.Stop(Self);
                 return;
             case PeerMessage.GetStatus:
@@ -243,7 +249,10 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     void IPeerHost.Persist(RaftAdvanced advanced)
     {
         _monitor.OnPersisting(advanced);
-        _services.JournalWriter.Tell(new JournalWriter.Write(PersistenceId, _writerId, ++_lastSequenceNr, advanced), Self);
+        _services.JournalWriter.Tell(
+            new JournalWriter.Write(PersistenceId, _writerId, ++_lastSequenceNr, advanced),
+            Self
+        );
     }
 
     /// <summary>
@@ -253,28 +262,41 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     void IPeerHost.SaveSnapshot(long sequenceNr, RaftTruncated snapshot)
     {
         var metadata = new Akka.Persistence.SnapshotMetadata(
-            PersistenceId, sequenceNr, new DateTime(_services.Clock.UtcTicks, DateTimeKind.Utc));
+            PersistenceId,
+            sequenceNr,
+            new DateTime(_services.Clock.UtcTicks, DateTimeKind.Utc)
+        );
         SnapshotStore.Tell(new SaveSnapshot(metadata, snapshot), Self);
     }
 
     /// <summary>Asks the journal itself, because <see cref="Eventsourced.DeleteMessages"/> knows only the events of the recovery.</summary>
-    void IPeerHost.DeleteEvents(long toSequenceNr) => Journal.Tell(new DeleteMessagesTo(PersistenceId, toSequenceNr, Self), Self);
+    void IPeerHost.DeleteEvents(long toSequenceNr) =>
+        Journal.Tell(new DeleteMessagesTo(PersistenceId, toSequenceNr, Self), Self);
 
     void IPeerHost.DeleteSnapshots(long toSequenceNr) => DeleteSnapshots(new SnapshotSelectionCriteria(toSequenceNr));
 
-    void IPeerHost.PurgeJournal() => _services.Engines.Journal.PurgeAsync(PersistenceId)
-        .PipeTo(Self, success: () => JournalPurged.Instance, failure: e => new JobFailed("deleting the log of a removed peer", e));
+    void IPeerHost.PurgeJournal() =>
+        _services
+            .Engines.Journal.PurgeAsync(PersistenceId)
+            .PipeTo(
+                Self,
+                success: () => JournalPurged.Instance,
+                failure: e => new JobFailed("deleting the log of a removed peer", e)
+            );
 
     /// <summary>Reads the journal directly, not through Akka.Persistence, on a worker's thread.</summary>
     void IPeerHost.ReadLog(LogReadTask task)
     {
         var (storage, id) = (_services.Storage, PersistenceId);
-        _services.SlowWorker.Tell(new SlowWorker.Run($"reading entries {task.Read.FirstIndex} to {task.Read.LastIndex}", () =>
-        {
-            var events = storage.ReadEvents(id, task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes)
-                .Select(e => (RaftAdvanced)e.Event);
-            return new PeerShell.LogEntriesRead(task.Read, PeerShell.ReadEntries(events, task.Read));
-        }));
+        _services.SlowWorker.Tell(
+            new SlowWorker.Run($"reading entries {task.Read.FirstIndex} to {task.Read.LastIndex}", () =>
+            {
+                var events = storage
+                    .ReadEvents(id, task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes)
+                    .Select(e => (RaftAdvanced)e.Event);
+                return new PeerShell.LogEntriesRead(task.Read, PeerShell.ReadEntries(events, task.Read));
+            })
+        );
     }
 
     void IPeerHost.RegisterApplier(RegionApplier applier) => _applier.Tell(new Applier.Register(Self, applier), Self);
@@ -287,7 +309,10 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         if (entries.Count > 0 && isAwaited && _shell.Peer is { IsLeader: true })
             _monitor.OnApplying(entries[^1].Index);
         _services.Queues.Applying.Enter(entries.Count);
-        _applier.Tell(new Applier.Apply(_start.RegionId, entries, isAwaited || _services.Changes.IsWatched(_start.RegionId)), Self);
+        _applier.Tell(
+            new Applier.Apply(_start.RegionId, entries, isAwaited || _services.Changes.IsWatched(_start.RegionId)),
+            Self
+        );
     }
 
     void IPeerHost.Resolve(SafeTsQuestion question) => _applier.Tell(question, _services.Store);
@@ -354,17 +379,17 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     {
         var services = _services;
         services.Measurer.Tell(new SlowWorker.Run("measuring the region's data", () =>
-        {
-            try
             {
-                return Measure();
-            }
-            catch (Exception e) when (DiskErrors.IsLocalDamage(e))
-            {
-                // A restart would not help, and a region without other replicas should serve what it can.
-                return new PeerMessage.DamageFound(e);
-            }
-        }));
+                try
+                {
+                    return Measure();
+                }
+                catch (Exception e) when (DiskErrors.IsLocalDamage(e))
+                {
+                    // A restart would not help, and a region without other replicas should serve what it can.
+                    return new PeerMessage.DamageFound(e);
+                }
+            }));
 
         RegionMeasured Measure()
         {
@@ -372,7 +397,11 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
             // Without the kind of keys, a split could separate the versions of a transactional key. The search is repeated later.
             if (!isSearch || !services.KnowsKeyKind)
                 return new RegionMeasured(
-                    region.RegionEpoch.Version, engine.EstimateSize(region.StartKey.Span, region.EndKey.Span), IsExact: false, []);
+                    region.RegionEpoch.Version,
+                    engine.EstimateSize(region.StartKey.Span, region.EndKey.Span),
+                    IsExact: false,
+                    []
+                );
             using var snapshot = engine.NewSnapshot();
             return SplitKeySearch.Run(snapshot, region, services.PeerConfig.Split, services.IsTransactional);
         }
@@ -392,16 +421,19 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 
     void IPeerHost.TellPd(IMessage message) => _services.Pd.Tell(message, Self);
 
-    void IPeerHost.SendHeartbeat(RegionHeartbeat heartbeat) => _services.Store.Tell(new StoreMessage.LeaderHeartbeat(heartbeat));
+    void IPeerHost.SendHeartbeat(RegionHeartbeat heartbeat) =>
+        _services.Store.Tell(new StoreMessage.LeaderHeartbeat(heartbeat));
 
-    void IPeerHost.Slept(Hibernation hibernation) => _services.Store.Tell(new StoreMessage.PeerSlept(hibernation), Self);
+    void IPeerHost.Slept(Hibernation hibernation) =>
+        _services.Store.Tell(new StoreMessage.PeerSlept(hibernation), Self);
 
     void IPeerHost.Woke() => _services.Store.Tell(StoreMessage.PeerWoke.Instance, Self);
 
     void IPeerHost.MakeSnapshot(SnapshotRequest request) =>
         _services.SnapshotSource.Tell(new SnapshotSource.MakeSnapshot(_start.RegionId, request.To, request.MinIndex));
 
-    void IPeerHost.PullSnapshot(RaftMessage announcement) => _services.Store.Tell(new StoreMessage.PullSnapshot(announcement));
+    void IPeerHost.PullSnapshot(RaftMessage announcement) =>
+        _services.Store.Tell(new StoreMessage.PullSnapshot(announcement));
 
     void IPeerHost.ExpeditePull() => _services.Store.Tell(StoreMessage.ExpeditePull.Instance, Self);
 

@@ -32,7 +32,9 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
     public SnapshotReceiver(StoreServices services, RaftMessage announcement, IActorRef peer, string address)
     {
         _window = new SnapshotWindow(
-            services.Topology.RoundTripTo(SnapshotPull.SourceOf(announcement)), services.Settings.Snapshot.MaxRate);
+            services.Topology.RoundTripTo(SnapshotPull.SourceOf(announcement)),
+            services.Settings.Snapshot.MaxRate
+        );
         _services = services;
         _announcement = announcement;
         _peer = peer;
@@ -42,7 +44,9 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
     public ITimerScheduler Timers { get; set; } = null!;
 
     public static Props Props(StoreServices services, RaftMessage announcement, IActorRef peer, string address) =>
-        Akka.Actor.Props.Create(() => new SnapshotReceiver(services, announcement, peer, address)).WithDispatcher("tikv.dispatchers.slow");
+        Akka
+            .Actor.Props.Create(() => new SnapshotReceiver(services, announcement, peer, address))
+            .WithDispatcher("tikv.dispatchers.slow");
 
     protected override void PreStart()
     {
@@ -59,7 +63,10 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
         switch (message)
         {
             case SnapshotChunkResponse { Compressed: { } compressed }:
-                if (LinkCompression.Expand(compressed, SnapshotChunkResponse.Parser) is var plain && _pull!.IsFor(plain))
+                if (
+                    LinkCompression.Expand(compressed, SnapshotChunkResponse.Parser) is var plain
+                    && _pull!.IsFor(plain)
+                )
                     OnChunk(plain);
                 break;
             case SnapshotChunkResponse response when _pull!.IsFor(response):
@@ -96,7 +103,9 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
             return;
         _window.NoteAnswer(response.Chunk, _services.Clock.Now);
         _services.Counters.AddReceivedSnapshotChunk();
-        var pause = _pull.IsUrgent ? TimeSpan.Zero : _services.ReceiveRate.Add(response.CalculateSize(), _services.Clock.Now);
+        var pause = _pull.IsUrgent
+            ? TimeSpan.Zero
+            : _services.ReceiveRate.Add(response.CalculateSize(), _services.Clock.Now);
         if (!_pull.IsComplete)
         {
             AskAfter(pause);

@@ -27,7 +27,13 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
     private readonly Predicate<ulong> _compresses;
 
     public SnapshotSource(
-        IDataEngine engine, MonotonicClock clock, SnapshotSettings settings, ulong clusterId, ulong storeId, Predicate<ulong> compresses)
+        IDataEngine engine,
+        MonotonicClock clock,
+        SnapshotSettings settings,
+        ulong clusterId,
+        ulong storeId,
+        Predicate<ulong> compresses
+    )
     {
         _compresses = compresses;
         _clock = clock;
@@ -35,18 +41,29 @@ internal sealed class SnapshotSource : UntypedActor, IWithTimers
         _rate = new SnapshotRate(settings);
         var self = Self;
         _offers = new SnapshotOffers<IActorRef>(
-            engine, settings.ChunkTimeout, clusterId, storeId, (peer, message) => peer.Tell(message, self),
-            new RegionLog(LiveLog.Of(Context)));
+            engine,
+            settings.ChunkTimeout,
+            clusterId,
+            storeId,
+            (peer, message) => peer.Tell(message, self),
+            new RegionLog(LiveLog.Of(Context))
+        );
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
     /// <param name="compresses">Returns whether the chunks for a store are compressed.</param>
     public static Props Props(
-        IDataEngine engine, MonotonicClock clock, SnapshotSettings settings, ulong clusterId, ulong storeId, Predicate<ulong> compresses) =>
-        Akka.Actor.Props.Create(() => new SnapshotSource(engine, clock, settings, clusterId, storeId, compresses));
+        IDataEngine engine,
+        MonotonicClock clock,
+        SnapshotSettings settings,
+        ulong clusterId,
+        ulong storeId,
+        Predicate<ulong> compresses
+    ) => Akka.Actor.Props.Create(() => new SnapshotSource(engine, clock, settings, clusterId, storeId, compresses));
 
-    protected override void PreStart() => Timers.StartPeriodicTimer("drop-idle", DropIdle.Instance, _settings.ChunkTimeout / 2);
+    protected override void PreStart() =>
+        Timers.StartPeriodicTimer("drop-idle", DropIdle.Instance, _settings.ChunkTimeout / 2);
 
     protected override void PostStop() => _offers.Dispose();
 

@@ -127,13 +127,14 @@ internal sealed record StoreServices
     public int SlowScore => Math.Max(Engines.Journal.SlowScore, Network.At(Clock.Now));
 
     /// <summary>The store's health, in the form that TiKV's clients expect.</summary>
-    public HealthFeedback Health => new()
-    {
-        // Clients ignore feedback whose number is not above the last one. PD's time is used because this machine's clock may be set back.
-        StoreId = StoreId,
-        FeedbackSeqNo = (ulong)(PdTime.Milliseconds ?? 1),
-        SlowScore = SlowScore,
-    };
+    public HealthFeedback Health =>
+        new()
+        {
+            // Clients ignore feedback whose number is not above the last one. PD's time is used because this machine's clock may be set back.
+            StoreId = StoreId,
+            FeedbackSeqNo = (ulong)(PdTime.Milliseconds ?? 1),
+            SlowScore = SlowScore,
+        };
 
     /// <summary>Sends a message to a peer on another store. Drops it if there is no link yet.</summary>
     public void Send(RaftMessage message)

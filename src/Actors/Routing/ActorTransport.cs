@@ -13,9 +13,7 @@ namespace TiKvActors.Actors.Routing;
 internal sealed class RegionCallException(Error error) : Exception(error.Message)
 {
     public RegionCallException(string message)
-        : this(RegionErrors.Other(message))
-    {
-    }
+        : this(RegionErrors.Other(message)) { }
 
     public Error Error => error;
 }
@@ -24,8 +22,14 @@ internal sealed class RegionCallException(Error error) : Exception(error.Message
 /// <param name="storeId">The store of this node; 0 if it has none.</param>
 /// <param name="gateway">The gateway of this node; null if it has no store.</param>
 internal sealed class ActorTransport(
-    ActorSystem system, ICanTell pd, GatewaySettings settings, ulong clusterId, ulong storeId = 0, ICanTell? gateway = null,
-    TimeProvider? time = null) : IStoreTransport, IPdCalls
+    ActorSystem system,
+    ICanTell pd,
+    GatewaySettings settings,
+    ulong clusterId,
+    ulong storeId = 0,
+    ICanTell? gateway = null,
+    TimeProvider? time = null
+) : IStoreTransport, IPdCalls
 {
     /// <summary>How long callers should wait before they repeat a request that this node could not route or serve.</summary>
     public static readonly TimeSpan RetryAfter = TimeSpan.FromMilliseconds(500);
@@ -41,12 +45,18 @@ internal sealed class ActorTransport(
 
     public RegionRouter NewRouter(KeySpace keys) => new(keys, this, this, Environment);
 
-    public async Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt)
+    public async Task<IRegionResponse> SendAsync(
+        string address,
+        IRegionRequest request,
+        Delivery delivery,
+        CallAttempt attempt
+    )
     {
         if (request.Context.Sender == RequestSender.Client)
             request.Context.Sender = RequestSender.Node;
         var isLocal = request.Context.Peer.StoreId == storeId;
-        var loss = isLocal ? CancellationToken.None
+        var loss = isLocal
+            ? CancellationToken.None
             : _connections.LossOf(address) ?? throw new StoreUnreachableException(address, "the connection was lost");
         using var end = CancellationTokenSource.CreateLinkedTokenSource(attempt.Token, loss);
         // While the thread pool is busy, responses wait for it, and the readers go on making more.
@@ -57,8 +67,13 @@ internal sealed class ActorTransport(
             end.Token.ThrowIfCancellationRequested();
             delivery.TryMarkSent();
             response = isLocal
-                ? await gateway!.Ask<IRegionResponse>(new RoutedPart(request, memory), Timeout.InfiniteTimeSpan, end.Token)
-                : await system.ActorSelection(NodePaths.Kv(system, address))
+                ? await gateway!.Ask<IRegionResponse>(
+                    new RoutedPart(request, memory),
+                    Timeout.InfiniteTimeSpan,
+                    end.Token
+                )
+                : await system
+                    .ActorSelection(NodePaths.Kv(system, address))
                     .Ask<IRegionResponse>(request, Timeout.InfiniteTimeSpan, end.Token);
         }
         catch (OperationCanceledException) when (loss.IsCancellationRequested)
@@ -67,13 +82,20 @@ internal sealed class ActorTransport(
         }
 
         // The sender of the original request decides what to do about these errors.
-        if (response.RegionError is { } error && error.Kind() is RegionErrorKind.UndeterminedResult or RegionErrorKind.RaftEntryTooLarge
-            or RegionErrorKind.DiskFull or RegionErrorKind.Unknown)
+        if (
+            response.RegionError is { } error
+            && error.Kind()
+                is RegionErrorKind.UndeterminedResult
+                    or RegionErrorKind.RaftEntryTooLarge
+                    or RegionErrorKind.DiskFull
+                    or RegionErrorKind.Unknown
+        )
             throw new RegionCallException(error);
         return response;
     }
 
-    public async Task<TResponse> AskAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse
+    public async Task<TResponse> AskAsync<TResponse>(Call call, Func<IPdRequest> build)
+        where TResponse : class, IPdResponse
     {
         while (true)
         {
@@ -83,7 +105,8 @@ internal sealed class ActorTransport(
         }
     }
 
-    public async Task<TResponse?> AskOnceAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse
+    public async Task<TResponse?> AskOnceAsync<TResponse>(Call call, Func<IPdRequest> build)
+        where TResponse : class, IPdResponse
     {
         call.ThrowIfEnded();
         var request = build();
@@ -105,8 +128,11 @@ internal sealed class ActorTransport(
     }
 
     /// <summary>Calls of a node fail with a <see cref="RegionCallException"/>, whose error can be the answer to a request.</summary>
-    private sealed class NodeEnvironment(TimeProvider time, GatewaySettings settings) : CallEnvironment(
-        time, new RoutingLimits(settings.AttemptTimeout, settings.AttemptTimeout, settings.AttemptTimeout))
+    private sealed class NodeEnvironment(TimeProvider time, GatewaySettings settings)
+        : CallEnvironment(
+            time,
+            new RoutingLimits(settings.AttemptTimeout, settings.AttemptTimeout, settings.AttemptTimeout)
+        )
     {
         public override double NextRandom() => Random.Shared.NextDouble();
 
@@ -117,10 +143,14 @@ internal sealed class ActorTransport(
         public override Exception Undetermined(Operation operation, string text) =>
             new RegionCallException(RegionErrors.UndeterminedResult(text));
 
-        public override bool IsUndetermined(Exception exception) => exception is RegionCallException { Error.UndeterminedResult: not null };
+        public override bool IsUndetermined(Exception exception) =>
+            exception is RegionCallException { Error.UndeterminedResult: not null };
 
-        public override Exception TimedOut(CallTimeout timeout) => new RegionCallException(
-            timeout.Last == CallFailure.None ? RegionErrors.DeadlineExceeded()
-                : timeout.Last.Error ?? RegionErrors.ServerIsBusy(timeout.Last.Text, RetryAfter));
+        public override Exception TimedOut(CallTimeout timeout) =>
+            new RegionCallException(
+                timeout.Last == CallFailure.None
+                    ? RegionErrors.DeadlineExceeded()
+                    : timeout.Last.Error ?? RegionErrors.ServerIsBusy(timeout.Last.Text, RetryAfter)
+            );
     }
 }

@@ -48,7 +48,12 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
             var page = await regions.AskAsync<ScanLockResponse>(start, ContextOf(APIVersion.V1), asked =>
             {
                 region = asked;
-                return new ScanLockRequest { MaxVersion = safePoint - 1, Limit = LocksPerPage, AllKeyspaces = true };
+                return new ScanLockRequest
+                {
+                    MaxVersion = safePoint - 1,
+                    Limit = LocksPerPage,
+                    AllKeyspaces = true,
+                };
             });
             if (page.Error is { } error)
                 throw new RegionCallException($"the locks of region {region.Id} cannot be read: {error}");
@@ -75,17 +80,24 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
         regions.AskAsync<T>(RegionKeys.FromTxnKey(key), ContextFor(key), _ => build());
 
     async Task ILockRequests.SendAllAsync(
-        IEnumerable<ByteString> keys, Func<IEnumerable<ByteString>, IRegionRequest> build, Action<IRegionResponse, int>? take)
+        IEnumerable<ByteString> keys,
+        Func<IEnumerable<ByteString>, IRegionRequest> build,
+        Action<IRegionResponse, int>? take
+    )
     {
         var left = keys.ToList();
         while (left.Count > 0)
         {
             List<ByteString> share = [];
-            var response = await regions.AskAsync<IRegionResponse>(RegionKeys.FromTxnKey(left[0]), ContextFor(left[0]), region =>
-            {
-                share = left.FindAll(key => KeyRanges.Contains(region, RegionKeys.FromTxnKey(key)));
-                return build(share);
-            });
+            var response = await regions.AskAsync<IRegionResponse>(
+                RegionKeys.FromTxnKey(left[0]),
+                ContextFor(left[0]),
+                region =>
+                {
+                    share = left.FindAll(key => KeyRanges.Contains(region, RegionKeys.FromTxnKey(key)));
+                    return build(share);
+                }
+            );
             if (response is IKeyErrorResponse { Error: { } error })
                 throw ToException(error);
             if (response is IKeyErrorsResponse { Errors: [var first, ..] })
@@ -102,5 +114,6 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
     private Context ContextFor(ByteString txnKey) =>
         ContextOf(mode == APIVersion.V2 && txnKey is [TxnKeySpace.TxnPrefix, ..] ? APIVersion.V2 : APIVersion.V1);
 
-    private static Context ContextOf(APIVersion version) => new() { ApiVersion = version, MaxResponseBytes = MaxPageBytes };
+    private static Context ContextOf(APIVersion version) =>
+        new() { ApiVersion = version, MaxResponseBytes = MaxPageBytes };
 }

@@ -20,18 +20,47 @@ internal sealed class AllowedTypes
 
     private static readonly FrozenSet<Type> _values =
     [
-        typeof(bool), typeof(byte), typeof(sbyte), typeof(short), typeof(ushort), typeof(int), typeof(uint), typeof(long), typeof(ulong),
-        typeof(float), typeof(double), typeof(decimal), typeof(char), typeof(string), typeof(Guid), typeof(DateTime),
-        typeof(DateTimeOffset), typeof(TimeSpan), typeof(DateOnly), typeof(TimeOnly),
+        typeof(bool),
+        typeof(byte),
+        typeof(sbyte),
+        typeof(short),
+        typeof(ushort),
+        typeof(int),
+        typeof(uint),
+        typeof(long),
+        typeof(ulong),
+        typeof(float),
+        typeof(double),
+        typeof(decimal),
+        typeof(char),
+        typeof(string),
+        typeof(Guid),
+        typeof(DateTime),
+        typeof(DateTimeOffset),
+        typeof(TimeSpan),
+        typeof(DateOnly),
+        typeof(TimeOnly),
     ];
 
     private static readonly FrozenSet<Type> _sequenceInterfaces =
-        [typeof(IEnumerable<>), typeof(IReadOnlyCollection<>), typeof(IReadOnlyList<>), typeof(ICollection<>), typeof(IList<>)];
+    [
+        typeof(IEnumerable<>),
+        typeof(IReadOnlyCollection<>),
+        typeof(IReadOnlyList<>),
+        typeof(ICollection<>),
+        typeof(IList<>),
+    ];
 
     private static readonly FrozenSet<Type> _containers =
     [
-        typeof(List<>), typeof(HashSet<>), typeof(Dictionary<,>), typeof(KeyValuePair<,>),
-        typeof(ImmutableArray<>), typeof(ImmutableList<>), typeof(ImmutableHashSet<>), typeof(ImmutableDictionary<,>),
+        typeof(List<>),
+        typeof(HashSet<>),
+        typeof(Dictionary<,>),
+        typeof(KeyValuePair<,>),
+        typeof(ImmutableArray<>),
+        typeof(ImmutableList<>),
+        typeof(ImmutableHashSet<>),
+        typeof(ImmutableDictionary<,>),
     ];
 
     /// <summary>The classes that a field of each interface may hold.</summary>
@@ -61,7 +90,10 @@ internal sealed class AllowedTypes
         {
             // Akka would send all subclasses and implementations to this serializer, or messages that nodes send themselves.
             if (type is null || type.IsAbstract || type.ContainsGenericParameters || !IsOwn(type))
-                throw new ArgumentException($"{type?.ToString() ?? "null"} is not a concrete type of the application", nameof(types));
+                throw new ArgumentException(
+                    $"{type?.ToString() ?? "null"} is not a concrete type of the application",
+                    nameof(types)
+                );
             Add(type, type.Name, depth: 0);
         }
     }
@@ -73,16 +105,24 @@ internal sealed class AllowedTypes
     public IReadOnlySet<Type> Concrete => _concrete;
 
     /// <summary>Returns whether a type belongs to the application, and not to .NET, Akka or protobuf.</summary>
-    public static bool IsOwn(Type type) => !type.HasElementType && !_libraries.Contains(type.Namespace?.Split('.')[0] ?? "");
+    public static bool IsOwn(Type type) =>
+        !type.HasElementType && !_libraries.Contains(type.Namespace?.Split('.')[0] ?? "");
 
     /// <summary>
     /// Returns the <see cref="List{T}"/> type to send in place of a sequence whose own class is not allowed; null if no such type fits. For
     /// example, a collection expression in a field of type IReadOnlyList has a compiler-generated class, which an application can't list.
     /// </summary>
-    public Type? ListFor(Type sequence) => sequence.GetInterfaces()
-        .Where(i => i.IsGenericType && i.GetGenericTypeDefinition() == typeof(IEnumerable<>))
-        .SelectMany(i => _sequenceElements.Where(i.GenericTypeArguments[0].IsAssignableTo).OrderBy(e => e != i.GenericTypeArguments[0]))
-        .Select(element => typeof(List<>).MakeGenericType(element)).FirstOrDefault();
+    public Type? ListFor(Type sequence) =>
+        sequence
+            .GetInterfaces()
+            .Where(i => i.IsGenericType && i.GetGenericTypeDefinition() == typeof(IEnumerable<>))
+            .SelectMany(i =>
+                _sequenceElements
+                    .Where(i.GenericTypeArguments[0].IsAssignableTo)
+                    .OrderBy(e => e != i.GenericTypeArguments[0])
+            )
+            .Select(element => typeof(List<>).MakeGenericType(element))
+            .FirstOrDefault();
 
     /// <param name="path">Names the field in errors.</param>
     private void Add(Type type, string path, int depth)
@@ -127,7 +167,8 @@ internal sealed class AllowedTypes
             _concrete.Add(typeof(DictionaryEntry));
         if (definition == typeof(ImmutableDictionary<,>))
             return [typeof(KeyValuePair<,>).MakeGenericType(arguments)];
-        return _containers.Contains(definition) || definition == typeof(Nullable<>) || type.IsAssignableTo(typeof(ITuple))
+        return
+            _containers.Contains(definition) || definition == typeof(Nullable<>) || type.IsAssignableTo(typeof(ITuple))
             ? arguments
             : null;
     }
@@ -137,20 +178,28 @@ internal sealed class AllowedTypes
         if (type.IsFunctionPointer || type.IsByRefLike)
             throw Refused(type, path);
         List<(Type, string)> fields = [];
-        for (var level = type; level is not null && level != typeof(object) && level != typeof(ValueType); level = level.BaseType)
+        for (
+            var level = type;
+            level is not null && level != typeof(object) && level != typeof(ValueType);
+            level = level.BaseType
+        )
         {
             // This refuses delegates, exceptions, and subclasses of Type and of collections.
             if (!IsOwn(level))
                 throw Refused(level, path);
             var declared = level.GetTypeInfo().DeclaredFields.Where(field => !field.IsStatic);
             // The field of a property is named <Name>k__BackingField.
-            fields.AddRange(declared.Select(field => (field.FieldType, $"{path}.{field.Name.TrimStart('<').Split('>')[0]}")));
+            fields.AddRange(
+                declared.Select(field => (field.FieldType, $"{path}.{field.Name.TrimStart('<').Split('>')[0]}"))
+            );
         }
 
         return fields;
     }
 
-    private static ArgumentException Refused(Type type, string path) => new(
-        $"{path} can't be sent with Hyperion, because it is or contains a {type}. Use numbers, strings, times, enums, actor references, "
-        + "the application's own types, and collections of these (docs/start/applications.md, \"Messages of your own\")");
+    private static ArgumentException Refused(Type type, string path) =>
+        new(
+            $"{path} can't be sent with Hyperion, because it is or contains a {type}. Use numbers, strings, times, enums, actor references, "
+                + "the application's own types, and collections of these (docs/start/applications.md, \"Messages of your own\")"
+        );
 }

@@ -41,7 +41,9 @@ public sealed class GuardedSerializer : SerializerWithStringManifest
         // The class doesn't exist if the application doesn't use its package.
         if (Type.GetType(settings.GetString("inner", "")) is { } type)
             _inner = (Serializer)Activator.CreateInstance(type, system)!;
-        _allowed = settings.GetStringList("manifests", []).ToDictionary(manifest => manifest, manifest => Type.GetType(manifest));
+        _allowed = settings
+            .GetStringList("manifests", [])
+            .ToDictionary(manifest => manifest, manifest => Type.GetType(manifest));
     }
 
     public override int Identifier { get; }
@@ -78,7 +80,8 @@ public sealed class GuardedSerializer : SerializerWithStringManifest
         try
         {
             var message = _inner is SerializerWithStringManifest inner
-                ? inner.FromBinary(bytes, manifest) : _inner.FromBinary(bytes, _allowed[manifest]!);
+                ? inner.FromBinary(bytes, manifest)
+                : _inner.FromBinary(bytes, _allowed[manifest]!);
             return WhyRefused(message) is { } why ? throw Refused(manifest, why) : message;
         }
         catch (Exception e) when (e is not SerializationException)
@@ -94,31 +97,40 @@ public sealed class GuardedSerializer : SerializerWithStringManifest
     private bool IsAllowed(string manifest) => _allowed.ContainsKey(manifest) || _allowed.ContainsKey(Any);
 
     /// <returns>The reason to refuse the message; null if it is allowed.</returns>
-    private static string? WhyRefused(object? message) => message switch
-    {
-        ActorSelectionMessage { Elements.Length: > MaxSteps } => $"the path of the actor selection has more than {MaxSteps} elements",
-        // Matching a wildcard takes exponential time for some patterns.
-        ActorSelectionMessage selection when selection.Elements.Any(e => e is SelectChildPattern) =>
-            "the actor selection contains a wildcard",
-        // A node may only report on its own actors.
-        DeathWatchNotification { Actor: IActorRefScope { IsLocal: true } } => "another node reports the end of an actor of this node",
-        Watch { Watcher: IActorRefScope { IsLocal: true } } or Unwatch { Watcher: IActorRefScope { IsLocal: true } } =>
-            "another node names an actor of this node as the watcher",
-        _ => null,
-    };
+    private static string? WhyRefused(object? message) =>
+        message switch
+        {
+            ActorSelectionMessage { Elements.Length: > MaxSteps } =>
+                $"the path of the actor selection has more than {MaxSteps} elements",
+            // Matching a wildcard takes exponential time for some patterns.
+            ActorSelectionMessage selection when selection.Elements.Any(e => e is SelectChildPattern) =>
+                "the actor selection contains a wildcard",
+            // A node may only report on its own actors.
+            DeathWatchNotification { Actor: IActorRefScope { IsLocal: true } } =>
+                "another node reports the end of an actor of this node",
+            Watch { Watcher: IActorRefScope { IsLocal: true } }
+            or Unwatch { Watcher: IActorRefScope { IsLocal: true } } =>
+                "another node names an actor of this node as the watcher",
+            _ => null,
+        };
 
-    private SerializationException NotSent(object message) => new(
-        $"{message.GetType()} cannot be sent to other nodes or persisted: "
-        + (_inner is null
-            ? "list it in TikvHyperion.Allow, or bind a SerializerWithStringManifest to its type "
-                + "(docs/start/applications.md, \"Messages of your own\")"
-            : $"{_name} is not allowed to serialize it"));
+    private SerializationException NotSent(object message) =>
+        new(
+            $"{message.GetType()} cannot be sent to other nodes or persisted: "
+                + (
+                    _inner is null
+                        ? "list it in TikvHyperion.Allow, or bind a SerializerWithStringManifest to its type "
+                            + "(docs/start/applications.md, \"Messages of your own\")"
+                        : $"{_name} is not allowed to serialize it"
+                )
+        );
 
     private SerializationException Refused(string manifest, string why)
     {
         const int shown = 100;
         var text = manifest.Length > shown ? manifest[..shown] + "..." : manifest;
         return new SerializationException(
-            string.Create(CultureInfo.InvariantCulture, $"serializer {Identifier}, manifest \"{text}\": {why}"));
+            string.Create(CultureInfo.InvariantCulture, $"serializer {Identifier}, manifest \"{text}\": {why}")
+        );
     }
 }

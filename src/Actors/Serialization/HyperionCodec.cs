@@ -26,11 +26,13 @@ internal sealed class HyperionCodec
         _allowed = allowed;
         var types = allowed.Concrete.Append(typeof(ActorRefPath)).ToList();
         // Without object references, what is read is a tree. A cycle would overflow the stack in a record's GetHashCode or ToString.
-        _hyperion = new Serializer(SerializerOptions.Default
-            .WithPreserveObjectReferences(false)
-            .WithDisallowUnsafeType(true)
-            .WithTypeFilter(new ExactNames(types))
-            .WithSerializerFactory([new Writers(allowed), new Readers()]));
+        _hyperion = new Serializer(
+            SerializerOptions
+                .Default.WithPreserveObjectReferences(false)
+                .WithDisallowUnsafeType(true)
+                .WithTypeFilter(new ExactNames(types))
+                .WithSerializerFactory([new Writers(allowed), new Readers()])
+        );
         // Generates the code now, so that a type with which Hyperion can't cope fails the start.
         foreach (var type in types)
             _hyperion.GetSerializerByType(type);
@@ -76,10 +78,13 @@ internal sealed class HyperionCodec
             throw NotListed(message?.GetType().ToString() ?? "null");
         return payload.Position == payload.Length
             ? message
-            : throw new SerializationException($"bytes follow the {message.GetType()}: the sender may have another version of the type");
+            : throw new SerializationException(
+                $"bytes follow the {message.GetType()}: the sender may have another version of the type"
+            );
     }
 
-    private static SerializationException NotListed(object type) => new($"TikvHyperion.Allow doesn't list the type {type}");
+    private static SerializationException NotListed(object type) =>
+        new($"TikvHyperion.Allow doesn't list the type {type}");
 
     private static void WriteWithManifest(Stream stream, object value, SerializerSession session)
     {
@@ -94,7 +99,8 @@ internal sealed class HyperionCodec
         public static ActorRefPath Of(IActorRef actor) =>
             new(actor is Nobody ? "" : Akka.Serialization.Serialization.SerializedActorPath(actor));
 
-        public IActorRef Resolve(ExtendedActorSystem system) => Path.Length == 0 ? ActorRefs.Nobody : system.Provider.ResolveActorRef(Path);
+        public IActorRef Resolve(ExtendedActorSystem system) =>
+            Path.Length == 0 ? ActorRefs.Nobody : system.Provider.ResolveActorRef(Path);
     }
 
     /// <summary>The bytes of one message. Hyperion passes the stream to every serializer, so it also carries the call's state.</summary>
@@ -114,7 +120,10 @@ internal sealed class HyperionCodec
     private sealed class ExactNames(IEnumerable<Type> types) : ITypeFilter
     {
         // Hyperion asks with the full name when it writes, and with its own short name when it reads.
-        private readonly HashSet<string> _names = [.. types.SelectMany(type => new[] { type.AssemblyQualifiedName!, ShortNameOf(type) })];
+        private readonly HashSet<string> _names =
+        [
+            .. types.SelectMany(type => new[] { type.AssemblyQualifiedName!, ShortNameOf(type) }),
+        ];
 
         public bool IsAllowed(string typeName) => _names.Contains(typeName) ? true : throw NotListed(typeName);
 
@@ -136,7 +145,10 @@ internal sealed class HyperionCodec
         public override bool CanDeserialize(Serializer serializer, Type type) => false;
 
         public override ValueSerializer BuildSerializer(
-            Serializer serializer, Type type, ConcurrentDictionary<Type, ValueSerializer> typeMapping)
+            Serializer serializer,
+            Type type,
+            ConcurrentDictionary<Type, ValueSerializer> typeMapping
+        )
         {
             if (!allowed.Concrete.Contains(type))
                 return typeMapping.GetOrAdd(type, new ConvertingWriter(ConversionOf(type)));
@@ -172,21 +184,27 @@ internal sealed class HyperionCodec
         public override bool CanDeserialize(Serializer serializer, Type type) => true;
 
         public override ValueSerializer BuildSerializer(
-            Serializer serializer, Type type, ConcurrentDictionary<Type, ValueSerializer> typeMapping) =>
-            typeMapping.GetOrAdd(type, new DepthLimitedReader(serializer.GetSerializerByType(type)));
+            Serializer serializer,
+            Type type,
+            ConcurrentDictionary<Type, ValueSerializer> typeMapping
+        ) => typeMapping.GetOrAdd(type, new DepthLimitedReader(serializer.GetSerializerByType(type)));
     }
 
     /// <summary>A serializer that supports only what its subclass overrides.</summary>
     private abstract class PartialSerializer : ValueSerializer
     {
-        public override void WriteManifest(Stream stream, SerializerSession session) => throw new NotSupportedException();
+        public override void WriteManifest(Stream stream, SerializerSession session) =>
+            throw new NotSupportedException();
 
-        public override void WriteValue(Stream stream, object value, SerializerSession session) => throw new NotSupportedException();
+        public override void WriteValue(Stream stream, object value, SerializerSession session) =>
+            throw new NotSupportedException();
 
-        public override object ReadValue(Stream stream, DeserializerSession session) => throw new NotSupportedException();
+        public override object ReadValue(Stream stream, DeserializerSession session) =>
+            throw new NotSupportedException();
 
         // Hyperion calls this for the elements of its compact arrays.
-        public override Type GetElementType() => throw new SerializationException("a compact array can only contain primitive values");
+        public override Type GetElementType() =>
+            throw new SerializationException("a compact array can only contain primitive values");
     }
 
     /// <summary>Writes another value in the place of the given one.</summary>
@@ -203,18 +221,22 @@ internal sealed class HyperionCodec
 
     private sealed class DepthLimitedWriter(ObjectSerializer fields) : PartialSerializer
     {
-        public override void WriteManifest(Stream stream, SerializerSession session) => fields.WriteManifest(stream, session);
+        public override void WriteManifest(Stream stream, SerializerSession session) =>
+            fields.WriteManifest(stream, session);
 
         public override void WriteValue(Stream stream, object value, SerializerSession session)
         {
             var payload = (Payload)stream;
             if (++payload.Depth > MaxObjectDepth)
-                throw new SerializationException($"a {fields.Type} is nested more than {MaxObjectDepth} levels deep, or contains itself");
+                throw new SerializationException(
+                    $"a {fields.Type} is nested more than {MaxObjectDepth} levels deep, or contains itself"
+                );
             fields.WriteValue(stream, value, session);
             payload.Depth--;
         }
 
-        public override object ReadValue(Stream stream, DeserializerSession session) => fields.ReadValue(stream, session);
+        public override object ReadValue(Stream stream, DeserializerSession session) =>
+            fields.ReadValue(stream, session);
     }
 
     private sealed class DepthLimitedReader(ValueSerializer inner) : PartialSerializer

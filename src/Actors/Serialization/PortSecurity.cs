@@ -19,7 +19,8 @@ public static class PortSecurity
     /// <summary>The former name of <see cref="ActorProtocol"/>. Akka prefers the settings under it.</summary>
     private const string Helios = "akka.remote.helios.tcp";
 
-    private const string Remedy = "Set tikv.tls, which secures all ports of a node (docs/operating/operations.md, \"TLS\"), "
+    private const string Remedy =
+        "Set tikv.tls, which secures all ports of a node (docs/operating/operations.md, \"TLS\"), "
         + "or allow this with tikv.allow-plaintext = on";
 
     /// <summary>Checks a port that has no TLS.</summary>
@@ -33,7 +34,9 @@ public static class PortSecurity
         if (system.GetBoolean($"{ActorProtocol}.enable-ssl", false))
             throw new ConfigurationException($"{what} would have no TLS, but the actor protocol has it. {Remedy}");
         if (!IsLoopback(host))
-            throw new ConfigurationException($"{what} would be open without TLS to every machine that can reach {host}. {Remedy}");
+            throw new ConfigurationException(
+                $"{what} would be open without TLS to every machine that can reach {host}. {Remedy}"
+            );
     }
 
     /// <summary>Checks the port of the actor protocol. With TLS, both ends of a connection must present a certificate.</summary>
@@ -42,13 +45,17 @@ public static class PortSecurity
     {
         var config = system.Config;
         if (config.HasPath(Helios))
-            throw new ConfigurationException($"{Helios} would override the node's settings: move its settings to {ActorProtocol}");
+            throw new ConfigurationException(
+                $"{Helios} would override the node's settings: move its settings to {ActorProtocol}"
+            );
         if (ActorTls.Of(system) is { } tls)
             CheckInForce(system, tls);
         if (config.GetBoolean("tikv.allow-plaintext", false))
             return;
         if (HasOtherTransport(config))
-            throw new ConfigurationException($"{Transports} may list only {ActorProtocol}, unless tikv.allow-plaintext is on");
+            throw new ConfigurationException(
+                $"{Transports} may list only {ActorProtocol}, unless tikv.allow-plaintext is on"
+            );
         const string what = "the actor protocol's port";
         if (!config.GetBoolean($"{ActorProtocol}.enable-ssl", false))
             CheckPlaintext(config, config.GetString($"{ActorProtocol}.hostname", ""), what);
@@ -67,8 +74,9 @@ public static class PortSecurity
         {
             throw new ConfigurationException(
                 $"{what} needs the actor protocol's port ({ActorProtocol}) on loopback or under mutual TLS, even with "
-                + "tikv.allow-plaintext: a stranger could exhaust the memory with a few bytes. "
-                + "Set tikv.tls (docs/operating/operations.md, \"TLS\")");
+                    + "tikv.allow-plaintext: a stranger could exhaust the memory with a few bytes. "
+                    + "Set tikv.tls (docs/operating/operations.md, \"TLS\")"
+            );
         }
     }
 
@@ -79,16 +87,22 @@ public static class PortSecurity
         if (!ReferenceEquals(system.Setup.Get<DotNettySslSetup>().Value, tls.ForAkka))
         {
             throw new ConfigurationException(
-                $"another {nameof(DotNettySslSetup)} replaces tikv.tls: remove it, or the certificate in the options of WithRemoting");
+                $"another {nameof(DotNettySslSetup)} replaces tikv.tls: remove it, or the certificate in the options of WithRemoting"
+            );
         }
 
         if (!tcp.GetBoolean("enable-ssl", false))
-            throw new ConfigurationException($"{ActorProtocol}.enable-ssl is off although tikv.tls is set: remove that setting");
+            throw new ConfigurationException(
+                $"{ActorProtocol}.enable-ssl is off although tikv.tls is set: remove that setting"
+            );
         if (!tcp.GetStringList("applied-adapters", []).Contains(Adapter))
-            throw new ConfigurationException($"tikv.tls needs {Adapter} as the first of {ActorProtocol}.applied-adapters");
+            throw new ConfigurationException(
+                $"tikv.tls needs {Adapter} as the first of {ActorProtocol}.applied-adapters"
+            );
     }
 
-    private static bool HasOtherTransport(Config system) => system.GetStringList(Transports, []).Any(name => name != ActorProtocol);
+    private static bool HasOtherTransport(Config system) =>
+        system.GetStringList(Transports, []).Any(name => name != ActorProtocol);
 
     private static bool RequiresCertificates(Settings system)
     {
@@ -96,7 +110,8 @@ public static class PortSecurity
         if (system.Setup.Get<DotNettySslSetup>().Value is { } setup)
             return setup is { SuppressValidation: false, RequireMutualAuthentication: true };
         var tcp = system.Config.GetConfig(ActorProtocol);
-        return !tcp.GetBoolean("ssl.suppress-validation", false) && tcp.GetBoolean("ssl.require-mutual-authentication", true);
+        return !tcp.GetBoolean("ssl.suppress-validation", false)
+            && tcp.GetBoolean("ssl.require-mutual-authentication", true);
     }
 
     /// <returns>Also true if a host name has no address, because then nothing can listen there.</returns>

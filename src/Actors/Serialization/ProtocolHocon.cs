@@ -10,7 +10,9 @@ public static class ProtocolHocon
 
     private static string Read()
     {
-        using var resource = typeof(ProtocolHocon).Assembly.GetManifestResourceStream("TiKvActors.Actors.Serialization.reference.conf")!;
+        using var resource = typeof(ProtocolHocon).Assembly.GetManifestResourceStream(
+            "TiKvActors.Actors.Serialization.reference.conf"
+        )!;
         using var reader = new StreamReader(resource);
         return reader.ReadToEnd();
     }

@@ -15,11 +15,15 @@ internal static class SerializerCheck
     /// <exception cref="ConfigurationException">The actor system has such a serializer.</exception>
     public static void Run(ExtendedActorSystem system)
     {
-        var configured = system.Settings.Config.GetConfig("akka.actor.serializers").AsEnumerable()
+        var configured = system
+            .Settings.Config.GetConfig("akka.actor.serializers")
+            .AsEnumerable()
             .Select(entry => (Name: entry.Key, Type: Type.GetType(entry.Value.GetString())));
         var setup = system.Settings.Setup.Get<SerializationSetup>();
         var added = setup.HasValue
-            ? setup.Value.CreateSerializers(system).Select(details => (Name: details.Alias, Type: (Type?)details.Serializer.GetType()))
+            ? setup
+                .Value.CreateSerializers(system)
+                .Select(details => (Name: details.Alias, Type: (Type?)details.Serializer.GetType()))
             : [];
         foreach (var (name, type) in configured.Concat(added))
         {
@@ -27,8 +31,9 @@ internal static class SerializerCheck
             {
                 throw new ConfigurationException(
                     $"akka.actor.serializers.{name} = {type.FullName} is not allowed: "
-                    + "any program that can reach the actor protocol's port could create objects of any type. "
-                    + "Use TikvHyperion.Allow or a SerializerWithStringManifest (docs/start/applications.md, \"Messages of your own\")");
+                        + "any program that can reach the actor protocol's port could create objects of any type. "
+                        + "Use TikvHyperion.Allow or a SerializerWithStringManifest (docs/start/applications.md, \"Messages of your own\")"
+                );
             }
         }
     }

@@ -38,12 +38,20 @@ public static class TikvHyperion
         {
             if (system.Provider is not LocalActorRefProvider)
                 PortSecurity.CheckNoStrangers(system.Settings, $"{nameof(TikvHyperion)}.{nameof(Allow)}");
-            return [SerializerDetails.Create("tikvactors-hyperion", new HyperionSerializer(system, codec), [.. allowed.Messages])];
+            return
+            [
+                SerializerDetails.Create(
+                    "tikvactors-hyperion",
+                    new HyperionSerializer(system, codec),
+                    [.. allowed.Messages]
+                ),
+            ];
         });
     }
 
     /// <summary>Has a constant manifest, because Akka would load the type that any other kind of manifest names.</summary>
-    private sealed class HyperionSerializer(ExtendedActorSystem owner, HyperionCodec codec) : SerializerWithStringManifest(owner)
+    private sealed class HyperionSerializer(ExtendedActorSystem owner, HyperionCodec codec)
+        : SerializerWithStringManifest(owner)
     {
         private const string OnlyManifest = "H";
 
@@ -53,8 +61,11 @@ public static class TikvHyperion
 
         public override byte[] ToBinary(object obj) => codec.Write(obj, system);
 
-        public override object FromBinary(byte[] bytes, string manifest) => manifest == OnlyManifest
-            ? codec.Read(bytes, system)
-            : throw new SerializationException($"serializer {SerializerId} accepts only the manifest \"{OnlyManifest}\"");
+        public override object FromBinary(byte[] bytes, string manifest) =>
+            manifest == OnlyManifest
+                ? codec.Read(bytes, system)
+                : throw new SerializationException(
+                    $"serializer {SerializerId} accepts only the manifest \"{OnlyManifest}\""
+                );
     }
 }

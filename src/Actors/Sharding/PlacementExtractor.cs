@@ -11,7 +11,10 @@ namespace TiKvActors.Actors.Sharding;
 /// Returns the part of a message that the entity receives. Without it, the entity receives the whole message.
 /// </param>
 public sealed class PlacementExtractor(
-    PlacementShards shards, Func<object, string?>? entityId = null, Func<object, object>? entityMessage = null) : IMessageExtractor
+    PlacementShards shards,
+    Func<object, string?>? entityId = null,
+    Func<object, object>? entityMessage = null
+) : IMessageExtractor
 {
     public string? EntityId(object message) => entityId?.Invoke(message);
 

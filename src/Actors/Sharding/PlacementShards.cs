@@ -62,7 +62,9 @@ public sealed class PlacementShards
 
     /// <returns>Null if the id was not made by <see cref="EntityId"/> with this prefix length.</returns>
     public string? ShardIdOf(string entityId) =>
-        entityId.Length > IdLength && entityId[IdLength] == Separator && IsShardId(entityId[..IdLength]) ? entityId[..IdLength] : null;
+        entityId.Length > IdLength && entityId[IdLength] == Separator && IsShardId(entityId[..IdLength])
+            ? entityId[..IdLength]
+            : null;
 
     /// <summary>Whether the text is an id made by <see cref="ShardId"/>, with any prefix length.</summary>
     public static bool IsShardId(string text) => TryParse(text, out _, out _, out _);
@@ -94,11 +96,18 @@ public sealed class PlacementShards
     {
         (mode, keyspace, start) = (default, default, []);
         var digits = text.Length - HeadLength;
-        if (digits < 2 || digits > 2 * MaxPrefixBytes || digits % 2 != 0 || text[0] is not ((char)KeyMode.Raw or (char)KeyMode.Txn)
-            || !text.AsSpan(1).ContainsOnlyLowerHex())
+        if (
+            digits < 2
+            || digits > 2 * MaxPrefixBytes
+            || digits % 2 != 0
+            || text[0] is not ((char)KeyMode.Raw or (char)KeyMode.Txn)
+            || !text.AsSpan(1).ContainsOnlyLowerHex()
+        )
             return false;
         mode = (KeyMode)text[0];
-        keyspace = new KeyspaceId(uint.Parse(text.AsSpan(1, HeadLength - 1), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture));
+        keyspace = new KeyspaceId(
+            uint.Parse(text.AsSpan(1, HeadLength - 1), NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture)
+        );
         // Zeros at the end may stand for missing bytes. The key without them is the smallest one in the range.
         start = Convert.FromHexString(text.AsSpan(HeadLength)).AsSpan().TrimEnd((byte)0).ToArray();
         return true;
@@ -107,5 +116,6 @@ public sealed class PlacementShards
 
 file static class Hex
 {
-    public static bool ContainsOnlyLowerHex(this ReadOnlySpan<char> text) => !text.ContainsAnyExcept("0123456789abcdef");
+    public static bool ContainsOnlyLowerHex(this ReadOnlySpan<char> text) =>
+        !text.ContainsAnyExcept("0123456789abcdef");
 }

@@ -24,35 +24,59 @@ public sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSyst
     /// <param name="Self">host:port of this node.</param>
     /// <param name="Members">Returns the current members.</param>
     private sealed record Running(
-        string Self, Func<IReadOnlyList<ShardMember>> Members, RegionLeaders Leaders, ShardMoves Moves, ShardingSettings Settings,
-        ILoggingAdapter Log);
+        string Self,
+        Func<IReadOnlyList<ShardMember>> Members,
+        RegionLeaders Leaders,
+        ShardMoves Moves,
+        ShardingSettings Settings,
+        ILoggingAdapter Log
+    );
 
     /// <summary>Called by Akka when the coordinator of the entity type starts on this node.</summary>
     public void Start(ActorSystem system)
     {
         var cluster = Cluster.Get(system);
         Start(
-            system, HostAndPort(cluster.SelfAddress), () => MembersOf(cluster.State), system.ActorSelection("/user/tikv/pd"),
-            TikvSettings.ReadSharding(system.Settings.Config));
+            system,
+            HostAndPort(cluster.SelfAddress),
+            () => MembersOf(cluster.State),
+            system.ActorSelection("/user/tikv/pd"),
+            TikvSettings.ReadSharding(system.Settings.Config)
+        );
         TikvSharding.Get(system).Register(typeName, this);
     }
 
     internal void Start(
-        ActorSystem system, string self, Func<IReadOnlyList<ShardMember>> members, ICanTell pd, ShardingSettings settings)
+        ActorSystem system,
+        string self,
+        Func<IReadOnlyList<ShardMember>> members,
+        ICanTell pd,
+        ShardingSettings settings
+    )
     {
         lock (_gate)
             _running = new Running(
-                self, members, new RegionLeaders(pd, _clock, settings.RetryInterval), new ShardMoves(settings.MoveTimeout), settings,
-                LiveLog.Of(system, typeof(RegionLeaderAllocationStrategy)));
+                self,
+                members,
+                new RegionLeaders(pd, _clock, settings.RetryInterval),
+                new ShardMoves(settings.MoveTimeout),
+                settings,
+                LiveLog.Of(system, typeof(RegionLeaderAllocationStrategy))
+            );
     }
 
     public async Task<IActorRef> AllocateShard(
-        IActorRef requester, string shardId, IImmutableDictionary<IActorRef, IImmutableList<string>> currentShardAllocations)
+        IActorRef requester,
+        string shardId,
+        IImmutableDictionary<IActorRef, IImmutableList<string>> currentShardAllocations
+    )
     {
         var running = Current;
         var isRange = PlacementShards.IsShardId(shardId);
         var leader = isRange
-            ? await running.Leaders.FindAsync(shardId, _clock.Now + running.Settings.LeaderTimeout).ConfigureAwait(false)
+            ? await running
+                .Leaders.FindAsync(shardId, _clock.Now + running.Settings.LeaderTimeout)
+                .ConfigureAwait(false)
             : null;
         var chosen = ShardPlacement.Choose(Hosts(running.Self, currentShardAllocations), running.Members(), leader);
         if (isRange && chosen.Address != leader)
@@ -61,10 +85,13 @@ public sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSyst
     }
 
     public async Task<IImmutableSet<string>> Rebalance(
-        IImmutableDictionary<IActorRef, IImmutableList<string>> currentShardAllocations, IImmutableSet<string> rebalanceInProgress)
+        IImmutableDictionary<IActorRef, IImmutableList<string>> currentShardAllocations,
+        IImmutableSet<string> rebalanceInProgress
+    )
     {
         var running = Current;
-        var homes = currentShardAllocations.SelectMany(r => r.Value.Select(shard => (shard, r.Key)))
+        var homes = currentShardAllocations
+            .SelectMany(r => r.Value.Select(shard => (shard, r.Key)))
             .ToDictionary(s => s.shard, s => s.Key);
         IReadOnlyList<string> due;
         lock (_gate)
@@ -77,7 +104,8 @@ public sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSyst
             if (moved.Count >= free || !ShardPlacement.MayMove(running.Members()))
                 break;
             var leader = PlacementShards.IsShardId(shard)
-                ? await running.Leaders.TryFindAsync(shard, deadline).ConfigureAwait(false) : null;
+                ? await running.Leaders.TryFindAsync(shard, deadline).ConfigureAwait(false)
+                : null;
             var target = ShardPlacement.Find(Hosts(running.Self, currentShardAllocations), running.Members(), leader);
             if (target is not { Region: var region })
                 continue;
@@ -104,19 +132,31 @@ public sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSyst
         get
         {
             lock (_gate)
-                return _running ?? throw new InvalidOperationException($"the strategy of {typeName} has not been started");
+                return _running
+                    ?? throw new InvalidOperationException($"the strategy of {typeName} has not been started");
         }
     }
 
     private static IReadOnlyList<ShardMember> MembersOf(ClusterEvent.CurrentClusterState state) =>
-        [.. state.Members.Select(m => new ShardMember(HostAndPort(m.Address), m.Status, !state.Unreachable.Contains(m)))];
+        [
+            .. state.Members.Select(m => new ShardMember(
+                HostAndPort(m.Address),
+                m.Status,
+                !state.Unreachable.Contains(m)
+            )),
+        ];
 
     private static List<ShardHost<IActorRef>> Hosts(
-        string self, IImmutableDictionary<IActorRef, IImmutableList<string>> allocations) =>
-    [
-        .. allocations.Select(r => new ShardHost<IActorRef>(
-            r.Key, r.Key.Path.Address.HasLocalScope ? self : HostAndPort(r.Key.Path.Address), r.Value.Count)),
-    ];
+        string self,
+        IImmutableDictionary<IActorRef, IImmutableList<string>> allocations
+    ) =>
+        [
+            .. allocations.Select(r => new ShardHost<IActorRef>(
+                r.Key,
+                r.Key.Path.Address.HasLocalScope ? self : HostAndPort(r.Key.Path.Address),
+                r.Value.Count
+            )),
+        ];
 
     private static string HostAndPort(Address address) => $"{address.Host}:{address.Port}";
 }

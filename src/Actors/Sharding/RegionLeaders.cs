@@ -41,18 +41,30 @@ internal sealed class RegionLeaders(ICanTell pd, MonotonicClock clock, TimeSpan 
         if (_identity is not { } cluster)
             return null;
         var key = PlacementShards.RegionKeyOf(shardId, cluster.ApiVersion);
-        var region = await AskAsync<GetRegionResponse>(new GetRegionRequest { Header = cluster.Header, RegionKey = key }, deadline)
+        var region = await AskAsync<GetRegionResponse>(
+                new GetRegionRequest { Header = cluster.Header, RegionKey = key },
+                deadline
+            )
             .ConfigureAwait(false);
         if (region?.Leader is not { StoreId: not 0 } leader)
             return null;
-        var store = await AskAsync<GetStoreResponse>(new GetStoreRequest { Header = cluster.Header, StoreId = leader.StoreId }, deadline)
+        var store = await AskAsync<GetStoreResponse>(
+                new GetStoreRequest { Header = cluster.Header, StoreId = leader.StoreId },
+                deadline
+            )
             .ConfigureAwait(false);
         return store?.Store?.Address;
     }
 
     private async Task<Identity?> IdentifyAsync(TimeSpan deadline) =>
-        await AskAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest { Header = new RequestHeader() }, deadline)
-            .ConfigureAwait(false) is { } identity ? new Identity(identity.Header.ClusterId, identity.ApiVersion) : null;
+        await AskAsync<GetClusterIdentityResponse>(
+                new GetClusterIdentityRequest { Header = new RequestHeader() },
+                deadline
+            )
+            .ConfigureAwait(false)
+            is { } identity
+            ? new Identity(identity.Header.ClusterId, identity.ApiVersion)
+            : null;
 
     /// <returns>Null if PD refused or didn't answer in time; it may be moving to another node.</returns>
     private async Task<T?> AskAsync<T>(IPdRequest request, TimeSpan deadline)

@@ -19,8 +19,14 @@ internal static class ShardPlacement
 {
     /// <summary>Returns the host on the given node, if the node accepts shards.</summary>
     public static ShardHost<T>? Find<T>(
-        IReadOnlyCollection<ShardHost<T>> hosts, IReadOnlyCollection<ShardMember> members, string? address) =>
-        hosts.Where(h => h.Address == address && TakesShards(members, h.Address)).Select(h => (ShardHost<T>?)h).FirstOrDefault();
+        IReadOnlyCollection<ShardHost<T>> hosts,
+        IReadOnlyCollection<ShardMember> members,
+        string? address
+    ) =>
+        hosts
+            .Where(h => h.Address == address && TakesShards(members, h.Address))
+            .Select(h => (ShardHost<T>?)h)
+            .FirstOrDefault();
 
     /// <summary>
     /// Returns the leader's host. If there is none, returns the host with the fewest shards among those that accept shards; among equals,
@@ -29,10 +35,16 @@ internal static class ShardPlacement
     /// <param name="leader">host:port of the leader's node; null if it isn't known.</param>
     /// <exception cref="InvalidOperationException">There are no hosts.</exception>
     public static ShardHost<T> Choose<T>(
-        IReadOnlyCollection<ShardHost<T>> hosts, IReadOnlyCollection<ShardMember> members, string? leader) =>
+        IReadOnlyCollection<ShardHost<T>> hosts,
+        IReadOnlyCollection<ShardMember> members,
+        string? leader
+    ) =>
         Find(hosts, members, leader)
-        ?? hosts.OrderByDescending(h => TakesShards(members, h.Address)).ThenBy(h => h.Shards)
-            .ThenBy(h => h.Address, StringComparer.Ordinal).First();
+        ?? hosts
+            .OrderByDescending(h => TakesShards(members, h.Address))
+            .ThenBy(h => h.Shards)
+            .ThenBy(h => h.Address, StringComparer.Ordinal)
+            .First();
 
     /// <summary>
     /// Whether shards may move. They may not while a member joins, leaves or is unreachable, because leaders are about to change.

@@ -31,7 +31,9 @@ public sealed class TikvSharding : IExtension
         _settings = TikvSettings.ReadSharding(system.Settings.Config);
         _cluster = Cluster.Get(system);
         if (TikvSettings.ReadMeta(system.Settings.Config).Members.Count == 0)
-            throw new ArgumentException("tikv.meta.members is empty: sharding needs a meta group, which stores the places of the shards");
+            throw new ArgumentException(
+                "tikv.meta.members is empty: sharding needs a meta group, which stores the places of the shards"
+            );
         system.SystemActorOf(ShardMoveReceiver.Props(Accept), NodePaths.ShardMovesName);
     }
 
@@ -59,7 +61,8 @@ public sealed class TikvSharding : IExtension
         Func<string, Props> entityProps,
         IMessageExtractor extractor,
         object? stopMessage = null,
-        Func<ClusterShardingSettings, ClusterShardingSettings>? tune = null)
+        Func<ClusterShardingSettings, ClusterShardingSettings>? tune = null
+    )
     {
         var sharding = ClusterSharding.Get(_system);
         var given = ClusterShardingSettings.Create(_system).WithPassivateIdleAfter(_settings.PassivateIdleAfter);
@@ -70,7 +73,13 @@ public sealed class TikvSharding : IExtension
             .WithJournalPluginId(JournalPlugin)
             .WithSnapshotPluginId(SnapshotPlugin);
         return sharding.StartAsync(
-            typeName, entityProps, settings, extractor, new RegionLeaderAllocationStrategy(typeName), stopMessage ?? PoisonPill.Instance);
+            typeName,
+            entityProps,
+            settings,
+            extractor,
+            new RegionLeaderAllocationStrategy(typeName),
+            stopMessage ?? PoisonPill.Instance
+        );
     }
 
     /// <summary>
@@ -93,8 +102,10 @@ public sealed class TikvSharding : IExtension
         var request = new MoveShardsRequest { TypeName = typeName, ShardIds = { chosen ?? [] } };
         try
         {
-            var response = await _system.ActorSelection($"{oldest}/system/{NodePaths.ShardMovesName}")
-                .Ask<MoveShardsResponse>(request, timeout).ConfigureAwait(false);
+            var response = await _system
+                .ActorSelection($"{oldest}/system/{NodePaths.ShardMovesName}")
+                .Ask<MoveShardsResponse>(request, timeout)
+                .ConfigureAwait(false);
             return response.Error.Length == 0 ? null : response.Error;
         }
         catch (AskTimeoutException)
@@ -103,18 +114,26 @@ public sealed class TikvSharding : IExtension
         }
     }
 
-    internal void Register(string typeName, RegionLeaderAllocationStrategy strategy) => _strategies[typeName] = strategy;
+    internal void Register(string typeName, RegionLeaderAllocationStrategy strategy) =>
+        _strategies[typeName] = strategy;
 
     /// <summary>
     /// Returns the node on which the coordinators run. While a coordinator moves to another node, no shards are rebalanced anyway.
     /// </summary>
-    private Address? OldestMember() => _cluster.State.Members
-        .Where(m => m.Status == MemberStatus.Up && m.HasRole(Role)).Order(Member.AgeOrdering).FirstOrDefault()?.Address;
+    private Address? OldestMember() =>
+        _cluster
+            .State.Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(Role))
+            .Order(Member.AgeOrdering)
+            .FirstOrDefault()
+            ?.Address;
 
     private MoveShardsResponse Accept(MoveShardsRequest request)
     {
         if (!_strategies.TryGetValue(request.TypeName, out var strategy))
-            return new MoveShardsResponse { Error = $"the coordinator of {request.TypeName} is not on node {_cluster.SelfAddress}" };
+            return new MoveShardsResponse
+            {
+                Error = $"the coordinator of {request.TypeName} is not on node {_cluster.SelfAddress}",
+            };
         strategy.AskToMove(request.ShardIds);
         return new MoveShardsResponse();
     }

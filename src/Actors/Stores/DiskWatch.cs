@@ -60,7 +60,13 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private bool _isFreeSpaceUnknown;
 
-    public DiskWatch(string directory, DiskSettings settings, Func<string, long> freeSpace, StoreEngines engines, DiskState state)
+    public DiskWatch(
+        string directory,
+        DiskSettings settings,
+        Func<string, long> freeSpace,
+        StoreEngines engines,
+        DiskState state
+    )
     {
         _directory = directory;
         _settings = settings;
@@ -73,8 +79,14 @@ internal sealed class DiskWatch : UntypedActor, IWithTimers
 
     /// <param name="freeSpace">Returns the free bytes on the disk that holds a directory.</param>
     public static Props Props(
-        string directory, DiskSettings settings, Func<string, long> freeSpace, StoreEngines engines, DiskState state) =>
-        Akka.Actor.Props.Create(() => new DiskWatch(directory, settings, freeSpace, engines, state))
+        string directory,
+        DiskSettings settings,
+        Func<string, long> freeSpace,
+        StoreEngines engines,
+        DiskState state
+    ) =>
+        Akka
+            .Actor.Props.Create(() => new DiskWatch(directory, settings, freeSpace, engines, state))
             .WithDispatcher("tikv.dispatchers.slow");
 
     protected override void PreStart()

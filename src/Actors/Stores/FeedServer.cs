@@ -19,7 +19,8 @@ public abstract record FeedMessage(IFeedClient Client)
 
     /// <param name="Handled">Called when the request has left the mailbox.</param>
     /// <param name="Denial">Why the client may not make the subscription that it asks for; null if it may.</param>
-    public sealed record Request(IFeedClient Client, ChangeDataRequest Content, Action Handled, string? Denial) : FeedMessage(Client);
+    public sealed record Request(IFeedClient Client, ChangeDataRequest Content, Action Handled, string? Denial)
+        : FeedMessage(Client);
 
     /// <summary>The last message to the client has left.</summary>
     public sealed record Sent(IFeedClient Client) : FeedMessage(Client);
@@ -61,7 +62,12 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
     APIVersion IFeedHost.Mode => _services.ApiVersion;
 
     KeyKind IFeedHost.KeyKind =>
-        _services.ApiVersion switch { APIVersion.V2 => KeyKind.Unknown, APIVersion.V1Ttl => KeyKind.Raw, _ => _services.KeyKind };
+        _services.ApiVersion switch
+        {
+            APIVersion.V2 => KeyKind.Unknown,
+            APIVersion.V1Ttl => KeyKind.Raw,
+            _ => _services.KeyKind,
+        };
 
     IDataEngine IFeedHost.Engine => _services.Engines.Data;
 
@@ -103,7 +109,10 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
                 _hub.Open(open.Client);
                 if (!Timers.IsTimerActive(Signal.Tick))
                     Timers.StartPeriodicTimer(
-                        Signal.Tick, Signal.Tick, _services.Settings.Feeds.ProgressInterval / FeedHub.TicksPerInterval);
+                        Signal.Tick,
+                        Signal.Tick,
+                        _services.Settings.Feeds.ProgressInterval / FeedHub.TicksPerInterval
+                    );
                 break;
             case FeedMessage.Request request:
                 _hub.Handle(request.Client, request.Content, request.Denial);

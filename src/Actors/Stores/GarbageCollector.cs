@@ -75,7 +75,9 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
     public ITimerScheduler Timers { get; set; } = null!;
 
     public static Props Props(StoreServices services, KnownSafePoints safePoints, CollectorSettings settings) =>
-        Akka.Actor.Props.Create(() => new GarbageCollector(services, safePoints, settings)).WithDispatcher("tikv.dispatchers.slow");
+        Akka
+            .Actor.Props.Create(() => new GarbageCollector(services, safePoints, settings))
+            .WithDispatcher("tikv.dispatchers.slow");
 
     protected override void OnReceive(object message)
     {
@@ -142,12 +144,25 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
         }
 
         var (from, safePoint, deadline) = (walk.From, walk.SafePoint, walk.AskedAt + PageTimeout);
-        var scope = new RequestScope(new PageResponder(Self, walk), _services.ApiVersion, int.MaxValue, new RegionLog(_log));
-        peer.Tell(new PeerMessage.SubmitInternal(context =>
-        {
-            var request = new GCRequest { Context = context, SafePoint = safePoint, OnePage = true, StartKey = from };
-            return new TxnRequest(request, new CollectGarbage(request), deadline, scope);
-        }));
+        var scope = new RequestScope(
+            new PageResponder(Self, walk),
+            _services.ApiVersion,
+            int.MaxValue,
+            new RegionLog(_log)
+        );
+        peer.Tell(
+            new PeerMessage.SubmitInternal(context =>
+            {
+                var request = new GCRequest
+                {
+                    Context = context,
+                    SafePoint = safePoint,
+                    OnePage = true,
+                    StartKey = from,
+                };
+                return new TxnRequest(request, new CollectGarbage(request), deadline, scope);
+            })
+        );
         SetReceiveTimeout(2 * PageTimeout);
     }
 

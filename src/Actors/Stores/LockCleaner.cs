@@ -64,8 +64,13 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     {
         (_services, _interval) = (services, interval);
         var transport = new ActorTransport(
-            Context.System, services.Pd, services.Settings.Gateway, services.ClusterId, services.StoreId,
-            Context.ActorSelection(NodePaths.LocalKv));
+            Context.System,
+            services.Pd,
+            services.Settings.Gateway,
+            services.ClusterId,
+            services.StoreId,
+            Context.ActorSelection(NodePaths.LocalKv)
+        );
         _regions = new RegionCaller(transport, RequestTimeout, _end.Token);
     }
 
@@ -120,11 +125,22 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
             case LocklessRangesRequest request:
                 using (var snapshot = _services.Engines.Data.NewSnapshot())
                 {
-                    var ranges = _services.HasTransactions ? LocklessRanges.Find(_services.Progress, snapshot, request.SafePoint) : [];
-                    Sender.Tell(new LocklessRangesResponse
-                    {
-                        Ranges = { ranges.Select(r => new Protocol.Kvrpcpb.KeyRange { StartKey = r.Start, EndKey = r.End }) },
-                    });
+                    var ranges = _services.HasTransactions
+                        ? LocklessRanges.Find(_services.Progress, snapshot, request.SafePoint)
+                        : [];
+                    Sender.Tell(
+                        new LocklessRangesResponse
+                        {
+                            Ranges =
+                            {
+                                ranges.Select(r => new Protocol.Kvrpcpb.KeyRange
+                                {
+                                    StartKey = r.Start,
+                                    EndKey = r.End,
+                                }),
+                            },
+                        }
+                    );
                 }
 
                 break;
@@ -157,10 +173,12 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         var now = time - (long)_interval.TotalMilliseconds;
         using var snapshot = _services.Engines.Data.NewSnapshot();
         using var reader = new MvccReader(snapshot);
-        var found = reader.ReadLocks(_next, ByteString.Empty)
+        var found = reader
+            .ReadLocks(_next, ByteString.Empty)
             .Where(l => ExpiryOf(l.Lock) < now)
             .Where(l => led.Exists(r => KeyRanges.Contains(r, l.Key)))
-            .Take(MaxLocks).ToList();
+            .Take(MaxLocks)
+            .ToList();
         _next = found.Count == MaxLocks ? found[^1].Key : ByteString.Empty;
         return [.. found.Select(l => l.Lock.ToLockInfo(l.Key.Span))];
     }
@@ -181,8 +199,11 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
                     continue;
                 if (!oldest.TryGetValue(region.Id, out var known) || found.StartTs < known.StartTs)
                     oldest[region.Id] = found;
-                if (ExpiryOf(found) < now && expired.Count < MaxLocks
-                    && (counts[found.StartTs] = counts.GetValueOrDefault(found.StartTs) + 1) <= MaxLocks / 2)
+                if (
+                    ExpiryOf(found) < now
+                    && expired.Count < MaxLocks
+                    && (counts[found.StartTs] = counts.GetValueOrDefault(found.StartTs) + 1) <= MaxLocks / 2
+                )
                     expired.Add(found.ToLockInfo(key.Span));
             }
         }
@@ -194,7 +215,9 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     {
         using var snapshot = _services.Engines.Data.NewSnapshot();
         using var reader = new MvccReader(snapshot);
-        var found = reader.ReadLocks(wanted.Start, wanted.End).Where(l => wanted.StartTimestamps.Contains(l.Lock.StartTs));
+        var found = reader
+            .ReadLocks(wanted.Start, wanted.End)
+            .Where(l => wanted.StartTimestamps.Contains(l.Lock.StartTs));
         return [.. found.Take(MaxLocks).Select(l => l.Lock.ToLockInfo(l.Key.Span))];
     }
 
@@ -205,13 +228,18 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         if (_isCleaning || abandoned.Count == 0)
             return;
         _isCleaning = true;
-        CleanAsync(abandoned).PipeTo(Self, success: n => new Cleaned(n, null), failure: e => new Cleaned(0, e.GetBaseException()));
+        CleanAsync(abandoned)
+            .PipeTo(Self, success: n => new Cleaned(n, null), failure: e => new Cleaned(0, e.GetBaseException()));
     }
 
     private async Task<int> CleanAsync(List<LockInfo> abandoned)
     {
         var header = new RequestHeader { ClusterId = _services.ClusterId, SenderId = _services.StoreId };
-        var issued = await _services.Pd.Ask<TsoResponse>(new TsoRequest { Header = header, Count = 1 }, RequestTimeout, _end.Token);
+        var issued = await _services.Pd.Ask<TsoResponse>(
+            new TsoRequest { Header = header, Count = 1 },
+            RequestTimeout,
+            _end.Token
+        );
         if (issued.Header.Error is { } error)
             throw new RegionCallException($"PD did not issue a timestamp: {error.Message}");
         var now = TimestampLayout.Compose(issued.Timestamp.Physical, issued.Timestamp.Logical);

@@ -12,7 +12,13 @@ namespace TiKvActors.Actors.Stores;
 
 /// <summary>The objects that a node's actors share while its engines are open.</summary>
 internal sealed class NodeState(
-    StoreEngines engines, OpenSnapshots snapshots, StoresFile storesFile, MonotonicClock clock, StoreCounters counters, DiskState disk)
+    StoreEngines engines,
+    OpenSnapshots snapshots,
+    StoresFile storesFile,
+    MonotonicClock clock,
+    StoreCounters counters,
+    DiskState disk
+)
 {
     private volatile StoreServices? _services;
     private volatile IActorRef? _gateway;

@@ -35,9 +35,7 @@ internal abstract partial class PeerSupervisor
     protected bool IsStopping => !_handOverWanted.IsNobody();
 
     /// <summary>Called before the peers transfer their leadership.</summary>
-    protected virtual void OnHandOver()
-    {
-    }
+    protected virtual void OnHandOver() { }
 
     private void BeginHandOver(HandOver wanted)
     {

@@ -79,8 +79,12 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         // Peers of a region, and members of the meta group, send several messages within an election timeout.
         _senders = new KnownSenders(2 * settings.Peer.Raft.ElectionTimeout);
         _pulls = new SnapshotPulls<IActorRef, IActorRef>(
-            settings.Snapshot.MaxReceiving, settings.Snapshot.ChunkTimeout, StartReceiver, Context.Stop,
-            (peer, failed) => peer.Tell(failed, Self));
+            settings.Snapshot.MaxReceiving,
+            settings.Snapshot.ChunkTimeout,
+            StartReceiver,
+            Context.Stop,
+            (peer, failed) => peer.Tell(failed, Self)
+        );
     }
 
     public ITimerScheduler Timers { get; set; } = null!;
@@ -112,41 +116,41 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     protected abstract void AskForAddresses();
 
     /// <summary>Called when the leader of a region here has nothing new to report to PD.</summary>
-    protected virtual void OnRegionHeartbeat(RegionHeartbeat heartbeat)
-    {
-    }
+    protected virtual void OnRegionHeartbeat(RegionHeartbeat heartbeat) { }
 
     /// <summary>Called when one more replica here is known to be damaged.</summary>
-    protected virtual void OnDamage()
-    {
-    }
+    protected virtual void OnDamage() { }
 
     protected ulong Incarnation => _incarnation;
 
     /// <summary>Called for every batch of messages from another store.</summary>
     /// <param name="isAccepted">False if the batch is dropped, because messages also arrive from the store's registered address.</param>
-    protected virtual void HeardFrom(ulong storeId, bool isAccepted)
-    {
-    }
+    protected virtual void HeardFrom(ulong storeId, bool isAccepted) { }
 
     /// <summary>Handles the parts of a batch that concern safe timestamps.</summary>
-    protected virtual void OnSafeTs(StoreRaftBatch batch)
-    {
-    }
+    protected virtual void OnSafeTs(StoreRaftBatch batch) { }
 
     protected void OpenServices(ulong clusterId, ulong storeId, APIVersion mode, StoreCounters counters, ICanTell pd)
     {
         var (clock, engines, slow) = (_node.Clock, _node.Engines, "tikv.dispatchers.slow");
         var queues = new StoreQueues();
         var topology = new StoreTopology(storeId, _settings.Store.TickInterval);
-        var source = SnapshotSource.Props(
-            engines.Data, clock, _settings.Snapshot, clusterId, storeId, to => _settings.Link.Compresses && topology.IsRemote(to));
+        var source = SnapshotSource.Props(engines.Data, clock, _settings.Snapshot, clusterId, storeId, to =>
+            _settings.Link.Compresses && topology.IsRemote(to)
+        );
         _hashes = new ReplicaHashes(engines.Data, mode, clock);
         var hasher = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "hasher");
         var changes = new ChangeTap(engines.Data, _settings.Feeds.MemoryBytes);
-        var appliers = Enumerable.Range(1, _settings.Store.Appliers).Select(i => new ApplierInbox(inbox => Context.ActorOf(
-            Applier.Props(inbox, engines.Data, _settings.Store, queues, _hashes, hasher, changes).WithDispatcher("tikv.dispatchers.apply"),
-            $"applier-{i}")));
+        var appliers = Enumerable
+            .Range(1, _settings.Store.Appliers)
+            .Select(i => new ApplierInbox(inbox =>
+                Context.ActorOf(
+                    Applier
+                        .Props(inbox, engines.Data, _settings.Store, queues, _hashes, hasher, changes)
+                        .WithDispatcher("tikv.dispatchers.apply"),
+                    $"applier-{i}"
+                )
+            ));
         counters.DamagedReplicas = 0;
         var reader = Reader.Props(clock, queues);
         _services = new StoreServices
@@ -155,7 +159,13 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             ClusterId = clusterId,
             ApiVersion = mode,
             Settings = _settings,
-            PeerConfig = (PeerConfig with { StoreId = storeId, Raft = PeerConfig.Raft with { CachedLogShare = _cachedLog } }).In(topology),
+            PeerConfig = (
+                PeerConfig with
+                {
+                    StoreId = storeId,
+                    Raft = PeerConfig.Raft with { CachedLogShare = _cachedLog },
+                }
+            ).In(topology),
             Engines = engines,
             Snapshots = _node.Snapshots,
             Storage = StorageExtension.Get(Context.System),
@@ -169,11 +179,19 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             Appliers = [.. appliers],
             Changes = changes,
             Readers = new ReaderPool(
-                Pool("point-reader", _settings.Store.PointReaders, reader.WithDispatcher("tikv.dispatchers.point-read")),
-                Pool("scan-reader", _settings.Store.ScanReaders, reader.WithDispatcher("tikv.dispatchers.scan-read"))),
+                Pool(
+                    "point-reader",
+                    _settings.Store.PointReaders,
+                    reader.WithDispatcher("tikv.dispatchers.point-read")
+                ),
+                Pool("scan-reader", _settings.Store.ScanReaders, reader.WithDispatcher("tikv.dispatchers.scan-read"))
+            ),
             QuickReads = new QuickReads(() => engines.Data.NewSnapshot(onlyMemory: true), clock),
             RequestMonitor = _node.RequestMonitor,
-            JournalWriter = Context.ActorOf(JournalWriter.Props().WithDispatcher("tikv.dispatchers.store"), "journal-writer"),
+            JournalWriter = Context.ActorOf(
+                JournalWriter.Props().WithDispatcher("tikv.dispatchers.store"),
+                "journal-writer"
+            ),
             Syncer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "syncer"),
             SlowWorker = _slowWorker,
             Measurer = Context.ActorOf(SlowWorker.Props().WithDispatcher(slow), "measurer"),
@@ -189,7 +207,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             _settings.Store.HibernateCheckInterval,
             new Random(HashCode.Combine(storeId, _incarnation)),
             (peer, _, lostStoreId) => peer.Tell(new PeerMessage.WakeUp(lostStoreId)),
-            to => _services.Links.GetValueOrDefault(to)?.Tell(StoreLink.SignOfLife.Instance));
+            to => _services.Links.GetValueOrDefault(to)?.Tell(StoreLink.SignOfLife.Instance)
+        );
     }
 
     private static List<IActorRef> Pool(string name, int count, Props props) =>
@@ -276,7 +295,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 ReplicaSurveys.AskStoresAsync(Context.System, _services).PipeTo(Sender);
                 return true;
             case ReplicaSurveyRequest survey:
-                ReplicaSurveys.AskPeersAsync(survey, _services.StoreId, [.. _peers.Peers], IsStopping || _isStopReserved).PipeTo(Sender);
+                ReplicaSurveys
+                    .AskPeersAsync(survey, _services.StoreId, [.. _peers.Peers], IsStopping || _isStopReserved)
+                    .PipeTo(Sender);
                 return true;
             case ReplicaSurveys.StopReservation reservation:
                 _isStopReserved = reservation.IsReserved;
@@ -362,8 +383,10 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         {
             if (IsNewRefusal($"{from} {Sender.Path.Address}"))
                 _log.MessagesRefused(
-                    from, $"{Sender.Path.Address}",
-                    $"store {from} is registered at {_services.Addresses[from]}, and another process may run on a copy of its directory");
+                    from,
+                    $"{Sender.Path.Address}",
+                    $"store {from} is registered at {_services.Addresses[from]}, and another process may run on a copy of its directory"
+                );
             return;
         }
 
@@ -375,7 +398,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             throw new StaleDirectoryException(
                 $"data directory {_node.Engines.Directory} lacks writes that it has acknowledged: {NameOf(from)} has seen sync "
                     + $"{report.Seen.Number} of its journal. The directory was replaced by an older copy, or the disk has lost synced "
-                    + "writes. It must not be used again. Replace the node by a new one, which copies the data from the other nodes");
+                    + "writes. It must not be used again. Replace the node by a new one, which copies the data from the other nodes"
+            );
         }
 
         _hibernated.Heard(from, batch.Header.Incarnation, now);
@@ -388,7 +412,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         try
         {
-            return batch.CompressedBatch is { } compressed ? LinkCompression.Expand(compressed, BatchRaftMessage.Parser) : batch.Batch;
+            return batch.CompressedBatch is { } compressed
+                ? LinkCompression.Expand(compressed, BatchRaftMessage.Parser)
+                : batch.Batch;
         }
         catch (InvalidDataException e)
         {
@@ -408,7 +434,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
                 $"they have protocol version {header.ProtocolVersion}, but this store uses version {StoreProtocol.Version}",
             _ when header.ClusterId != _services.ClusterId =>
                 $"they come from cluster {header.ClusterId}, but this store belongs to cluster {_services.ClusterId}",
-            _ when header.GroupId != 0 && GroupId != 0 && header.GroupId != GroupId => "they come from another meta group",
+            _ when header.GroupId != 0 && GroupId != 0 && header.GroupId != GroupId =>
+                "they come from another meta group",
             _ when header.ToStoreId != _services.StoreId =>
                 $"they are for store {header.ToStoreId}, but this is store {_services.StoreId}, "
                     + "which may have got the other store's address",
@@ -433,7 +460,14 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         {
             var (witness, name) = (_node.Engines.Witness, NameOf(storeId));
             var props = StoreLink
-                .Props(HeaderTo(storeId), () => witness.ReportFor(name), _actorName, _settings.Link, _services.Queues, _services.Topology)
+                .Props(
+                    HeaderTo(storeId),
+                    () => witness.ReportFor(name),
+                    _actorName,
+                    _settings.Link,
+                    _services.Queues,
+                    _services.Topology
+                )
                 .WithDispatcher("tikv.dispatchers.store");
             link = Context.ActorOf(props, $"link-{storeId}");
             _services.Links[storeId] = link;
@@ -468,7 +502,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         if (_services.Addresses.ContainsKey(fromStore))
             _pulls.Pull(peer, announcement, _services.Clock.Now);
         else
-            peer.Tell(new PeerMessage.SnapshotPullFailed(announcement, $"the address of store {fromStore} is not known"));
+            peer.Tell(
+                new PeerMessage.SnapshotPullFailed(announcement, $"the address of store {fromStore} is not known")
+            );
     }
 
     private IActorRef StartReceiver(IActorRef peer, RaftMessage announcement)
@@ -510,8 +546,11 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     void IStoreHost<IActorRef>.ReadStateOfFailed(ulong regionId, IReadOnlySet<ulong> known)
     {
         var (engine, storeId) = (_services.Engines.Data, _services.StoreId);
-        _slowWorker.Tell(new SlowWorker.Run(
-            $"reading the state of region {regionId}", () => PeerStates.ReadFailedPeer(engine, storeId, regionId, known)));
+        _slowWorker.Tell(
+            new SlowWorker.Run($"reading the state of region {regionId}", () =>
+                PeerStates.ReadFailedPeer(engine, storeId, regionId, known)
+            )
+        );
     }
 
     void IStoreHost<IActorRef>.RestartLater(PeerStart start, TimeSpan backoff)

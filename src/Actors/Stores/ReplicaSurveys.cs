@@ -25,8 +25,14 @@ internal static class ReplicaSurveys
     private static readonly TimeSpan _surveyTimeout = TimeSpan.FromSeconds(2.5);
 
     /// <summary>Surveys a node's store and its member of the meta group, as far as it has them.</summary>
-    public static Task<ReplicaSurvey[]> OfAsync(NodeState node) => Task.WhenAll(SupervisorsOf(node).Select(async supervisor =>
-        await AskAsync<ReplicaSurvey>(supervisor, Start.Instance, _surveyTimeout).ConfigureAwait(false) ?? new ReplicaSurvey(0, [])));
+    public static Task<ReplicaSurvey[]> OfAsync(NodeState node) =>
+        Task.WhenAll(
+            SupervisorsOf(node)
+                .Select(async supervisor =>
+                    await AskAsync<ReplicaSurvey>(supervisor, Start.Instance, _surveyTimeout).ConfigureAwait(false)
+                    ?? new ReplicaSurvey(0, [])
+                )
+        );
 
     /// <summary>Reserves the stop of a node if the cluster can spare it.</summary>
     /// <returns>Why the node should wait; empty if its stop is reserved.</returns>
@@ -43,26 +49,36 @@ internal static class ReplicaSurveys
         Reserve(reasons.Count == 0);
         return reasons;
 
-        void Reserve(bool isReserved) => SupervisorsOf(node).ForEach(supervisor => supervisor.Tell(new StopReservation(isReserved)));
+        void Reserve(bool isReserved) =>
+            SupervisorsOf(node).ForEach(supervisor => supervisor.Tell(new StopReservation(isReserved)));
 
         async Task<List<string>> WhyWaitAsync() =>
-            [.. (await OfAsync(node).ConfigureAwait(false)).SelectMany(survey => survey.WhyStopShouldWait()).Distinct()];
+            [
+                .. (await OfAsync(node).ConfigureAwait(false))
+                    .SelectMany(survey => survey.WhyStopShouldWait())
+                    .Distinct(),
+            ];
     }
 
     /// <summary>Asks this store, and all others that it knows and can reach.</summary>
     public static async Task<ReplicaSurvey> AskStoresAsync(ActorSystem system, StoreServices services)
     {
         var request = new ReplicaSurveyRequest { StoreId = services.StoreId };
-        var asked = services.Addresses.Select(store => AskStoreAsync(store.Key, store.Value))
+        var asked = services
+            .Addresses.Select(store => AskStoreAsync(store.Key, store.Value))
             .Append(AskAsync<ReplicaSurveyResponse>(services.Store, request, _storeTimeout));
-        return new ReplicaSurvey(services.StoreId, [.. (await Task.WhenAll(asked).ConfigureAwait(false)).OfType<ReplicaSurveyResponse>()]);
+        return new ReplicaSurvey(
+            services.StoreId,
+            [.. (await Task.WhenAll(asked).ConfigureAwait(false)).OfType<ReplicaSurveyResponse>()]
+        );
 
         async Task<ReplicaSurveyResponse?> AskStoreAsync(ulong id, string address)
         {
             if (NodeConnections.Get(system).LossOf(address) is not { } loss)
                 return null;
             var store = system.ActorSelection(NodePaths.UserActor(system, address, services.ActorName));
-            var answer = await AskAsync<ReplicaSurveyResponse>(store, request, _storeTimeout, loss).ConfigureAwait(false);
+            var answer = await AskAsync<ReplicaSurveyResponse>(store, request, _storeTimeout, loss)
+                .ConfigureAwait(false);
             // Another store may have got the address.
             return answer?.StoreId == id ? answer : null;
         }
@@ -70,10 +86,16 @@ internal static class ReplicaSurveys
 
     /// <summary>Answers a survey with the reports of a store's peers.</summary>
     public static async Task<ReplicaSurveyResponse> AskPeersAsync(
-        ReplicaSurveyRequest request, ulong storeId, IReadOnlyList<IActorRef> peers, bool isStopping)
+        ReplicaSurveyRequest request,
+        ulong storeId,
+        IReadOnlyList<IActorRef> peers,
+        bool isStopping
+    )
     {
-        var reports = await Task.WhenAll(peers.Select(peer => AskAsync<ReplicaReport>(peer, request, _peerTimeout))).ConfigureAwait(false);
-        var wanted = reports.OfType<ReplicaReport>()
+        var reports = await Task.WhenAll(peers.Select(peer => AskAsync<ReplicaReport>(peer, request, _peerTimeout)))
+            .ConfigureAwait(false);
+        var wanted = reports
+            .OfType<ReplicaReport>()
             .Where(r => storeId == request.StoreId || r.Peers.Any(p => p.StoreId == request.StoreId));
         return new ReplicaSurveyResponse
         {
@@ -84,10 +106,16 @@ internal static class ReplicaSurveys
         };
     }
 
-    private static List<IActorRef> SupervisorsOf(NodeState node) => [.. new[] { node.Services?.Store, node.MetaGroup }.OfType<IActorRef>()];
+    private static List<IActorRef> SupervisorsOf(NodeState node) =>
+        [.. new[] { node.Services?.Store, node.MetaGroup }.OfType<IActorRef>()];
 
     /// <returns>Null if there is no answer in time, or the connection is lost.</returns>
-    private static async Task<T?> AskAsync<T>(ICanTell actor, object request, TimeSpan timeout, CancellationToken loss = default)
+    private static async Task<T?> AskAsync<T>(
+        ICanTell actor,
+        object request,
+        TimeSpan timeout,
+        CancellationToken loss = default
+    )
         where T : class
     {
         try

@@ -116,11 +116,14 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
         if (_isWorking)
             return;
         _isWorking = true;
-        var compaction = _wanted > _compaction.Number ? new CompactStoreResponse { Number = _wanted } : _compaction.Clone();
-        Task.Factory
-            .StartNew<object>(
+        var compaction =
+            _wanted > _compaction.Number ? new CompactStoreResponse { Number = _wanted } : _compaction.Clone();
+        Task.Factory.StartNew<object>(
                 () => compaction.HasEnded ? Reclaim() : Compact(compaction),
-                _end.Token, TaskCreationOptions.LongRunning, TaskScheduler.Default)
+                _end.Token,
+                TaskCreationOptions.LongRunning,
+                TaskScheduler.Default
+            )
             .PipeTo(Self, failure: e => new JobFailed("returning disk space", e));
     }
 
@@ -129,7 +132,7 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
     private Worked Reclaim()
     {
         var (clock, pause) = (_node.Clock, TimeSpan.Zero);
-        for (var sliceEnd = clock.Now + _slice; clock.Now < sliceEnd;)
+        for (var sliceEnd = clock.Now + _slice; clock.Now < sliceEnd; )
         {
             var began = clock.Now;
             if (NextStep(began) is not { } step)
@@ -189,7 +192,8 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
             work();
             return null;
         }
-        catch (Exception e) when (DiskErrors.Is(e) || e is StorageException or IOException or UnauthorizedAccessException)
+        catch (Exception e)
+            when (DiskErrors.Is(e) || e is StorageException or IOException or UnauthorizedAccessException)
         {
             _log.SpaceNotReturned(_node.Engines.Directory, e.Message);
             return e.Message;
@@ -200,9 +204,8 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
 
     RegionChanges IReclaimerHost.Changes => _node.Counters.Changes;
 
-    ExpiryRule IReclaimerHost.Expiry => _node.Services is { } services
-        ? new ExpiryRule(services.ApiVersion, _node.PdTime.DropExpiredBefore)
-        : default;
+    ExpiryRule IReclaimerHost.Expiry =>
+        _node.Services is { } services ? new ExpiryRule(services.ApiVersion, _node.PdTime.DropExpiredBefore) : default;
 
     long IReclaimerHost.ReserveBytes => _settings.ReserveBytes;
 

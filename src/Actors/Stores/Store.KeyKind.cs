@@ -39,10 +39,10 @@ internal sealed partial class Store
             return;
         var engines = _services.Engines;
         _slowWorker.Tell(new SlowWorker.Run("recording which keys the cluster has", () =>
-        {
-            engines.SetKeyKind(kind);
-            return new KeyKindKnown(kind);
-        }));
+            {
+                engines.SetKeyKind(kind);
+                return new KeyKindKnown(kind);
+            }));
     }
 
     private void OnRecorded(KeyKind kind)

@@ -60,7 +60,8 @@ internal sealed partial class Store
     /// <summary>The maximum number of heartbeats in one message. Keeps the message well below the maximum frame size.</summary>
     private const int MaxHeartbeats = 4096;
 
-    private RequestHeader PdHeader() => new() { ClusterId = _services?.ClusterId ?? _clusterId, SenderId = _services?.StoreId ?? 0 };
+    private RequestHeader PdHeader() =>
+        new() { ClusterId = _services?.ClusterId ?? _clusterId, SenderId = _services?.StoreId ?? 0 };
 
     // ---- Joining: a directory without a store's identity
 
@@ -91,13 +92,18 @@ internal sealed partial class Store
                 // If a second answer arrives, its id stays unused.
                 Timers.Cancel("ask");
                 Become(WritingIdent);
-                var ident = new StoreIdent { ClusterId = _clusterId, StoreId = allocated.Id, ApiVersion = _apiVersion };
+                var ident = new StoreIdent
+                {
+                    ClusterId = _clusterId,
+                    StoreId = allocated.Id,
+                    ApiVersion = _apiVersion,
+                };
                 var engines = _node.Engines;
                 _slowWorker.Tell(new SlowWorker.Run("writing the store's identity", () =>
-                {
-                    engines.SetIdent(ident);
-                    return new IdentWritten(ident);
-                }));
+                    {
+                        engines.SetIdent(ident);
+                        return new IdentWritten(ident);
+                    }));
                 break;
             case StoreRaftBatch or SnapshotChunkRequest or GetClusterIdentityResponse or AllocIDResponse:
                 break;
@@ -127,13 +133,23 @@ internal sealed partial class Store
         LearnAddresses(_node.StoresFile.Read());
         if (Context.System.Settings.HasCluster)
         {
-            Cluster.Get(Context.System).Subscribe(
-                Self, ClusterEvent.InitialStateAsEvents, typeof(ClusterEvent.IMemberEvent), typeof(ClusterEvent.UnreachableMember));
+            Cluster
+                .Get(Context.System)
+                .Subscribe(
+                    Self,
+                    ClusterEvent.InitialStateAsEvents,
+                    typeof(ClusterEvent.IMemberEvent),
+                    typeof(ClusterEvent.UnreachableMember)
+                );
         }
 
         Timers.StartPeriodicTimer("ask", Ask.Instance, TimeSpan.Zero, _settings.Store.PdRetryInterval);
         Timers.StartPeriodicTimer("heartbeat", Heartbeat.Instance, _settings.Store.PdHeartbeatInterval);
-        Timers.StartPeriodicTimer("hibernated", HeartbeatForHibernated.Instance, _settings.Store.RegionHeartbeatInterval);
+        Timers.StartPeriodicTimer(
+            "hibernated",
+            HeartbeatForHibernated.Instance,
+            _settings.Store.RegionHeartbeatInterval
+        );
     }
 
     private sealed class Heartbeat
@@ -144,8 +160,20 @@ internal sealed partial class Store
     /// <summary>Returns the state of the store, and its load since the last call.</summary>
     private StoreStats TakeStats()
     {
-        var (counters, disk, engines, now) = (_services.Counters, _node.Disk, _services.Engines, (ulong)_services.Clock.UnixSeconds);
-        var load = new LoadTotals(counters.WrittenBytes, counters.WrittenRows, counters.ReadBytes, counters.ReadRows, 0, 0);
+        var (counters, disk, engines, now) = (
+            _services.Counters,
+            _node.Disk,
+            _services.Engines,
+            (ulong)_services.Clock.UnixSeconds
+        );
+        var load = new LoadTotals(
+            counters.WrittenBytes,
+            counters.WrittenRows,
+            counters.ReadBytes,
+            counters.ReadRows,
+            0,
+            0
+        );
         var since = load - _reportedLoad;
         var stats = new StoreStats
         {
@@ -169,13 +197,17 @@ internal sealed partial class Store
         return stats;
     }
 
-    private void SendStoreHeartbeat() => _pd.Tell(new StoreHeartbeatRequest
-    {
-        Header = PdHeader(),
-        Stats = TakeStats(),
-        Address = _address,
-        IsStopping = IsStopping,
-    }, Self);
+    private void SendStoreHeartbeat() =>
+        _pd.Tell(
+            new StoreHeartbeatRequest
+            {
+                Header = PdHeader(),
+                Stats = TakeStats(),
+                Address = _address,
+                IsStopping = IsStopping,
+            },
+            Self
+        );
 
     /// <summary>Tells PD at once, so that it doesn't transfer leaders back to this store.</summary>
     protected override void OnHandOver() => SendStoreHeartbeat();
@@ -188,7 +220,15 @@ internal sealed partial class Store
         {
             case Ask when !_isRegistered:
                 _pd.Tell(new GetClusterIdentityRequest { Header = new RequestHeader() }, Self);
-                _pd.Tell(new PutStoreRequest { Header = PdHeader(), Store = Describe(), Incarnation = Incarnation }, Self);
+                _pd.Tell(
+                    new PutStoreRequest
+                    {
+                        Header = PdHeader(),
+                        Store = Describe(),
+                        Incarnation = Incarnation,
+                    },
+                    Self
+                );
                 return true;
             case Ask when !_isBootstrapped:
                 _pd.Tell(new IsBootstrappedRequest { Header = PdHeader() }, Self);
@@ -215,7 +255,10 @@ internal sealed partial class Store
                 foreach (var heartbeat in _hibernated.Heartbeats)
                     OnRegionHeartbeat(heartbeat);
                 return true;
-            case ClusterEvent.IMemberEvent { Member: { Status: MemberStatus.Down or MemberStatus.Exiting or MemberStatus.Removed } gone }:
+            case ClusterEvent.IMemberEvent
+            {
+                Member: { Status: MemberStatus.Down or MemberStatus.Exiting or MemberStatus.Removed } gone
+            }:
                 OnNodeLost(gone.Address);
                 return true;
             case ClusterEvent.UnreachableMember { Member: var unreachable }:
@@ -262,9 +305,11 @@ internal sealed partial class Store
                 _node.PdTime.LearnMajority((long)response.MajoritySeconds);
                 return true;
             case PutStoreResponse { ServedAt.Length: > 0 } response:
-                End($"{response.Header.Error.Message}. "
-                    + $"The directory {_node.Engines.Directory} of this node at {_address} has the same identity, so it may be a copy. "
-                    + "For a new store, start the node with an empty directory. To move the store, stop the other process first");
+                End(
+                    $"{response.Header.Error.Message}. "
+                        + $"The directory {_node.Engines.Directory} of this node at {_address} has the same identity, so it may be a copy. "
+                        + "For a new store, start the node with an empty directory. To move the store, stop the other process first"
+                );
                 return true;
             case PutStoreResponse response:
                 OnRegistered(response);
@@ -287,8 +332,14 @@ internal sealed partial class Store
             case FirstPeerWritten written:
                 _peers.FirstWritten(written.RegionId, written.Start);
                 return true;
-            case RegionHeartbeatsResponse or StorePeersResponse or ChooseKeyKindResponse or IsBootstrappedResponse
-                or GetAllStoresResponse or GetGCStateResponse or StoreHeartbeatResponse or AllocIDResponse:
+            case RegionHeartbeatsResponse
+            or StorePeersResponse
+            or ChooseKeyKindResponse
+            or IsBootstrappedResponse
+            or GetAllStoresResponse
+            or GetGCStateResponse
+            or StoreHeartbeatResponse
+            or AllocIDResponse:
                 return true;
             default:
                 return StoresFile.IsWritten(message);
@@ -296,21 +347,23 @@ internal sealed partial class Store
     }
 
     /// <summary>Whether the sender is PD. Any process that can connect to the port can send messages that look like PD's answers.</summary>
-    private bool IsFromPd => Context.System.Settings.HasCluster && PdSingleton.IsPdPath(Sender.Path)
+    private bool IsFromPd =>
+        Context.System.Settings.HasCluster && PdSingleton.IsPdPath(Sender.Path)
         || Sender.Path.Elements.Take(_pdPath.Elements.Count).SequenceEqual(_pdPath.Elements)
-        && (Sender.Path.Address.HasLocalScope || Sender.Path.Address == _pdPath.Address);
+            && (Sender.Path.Address.HasLocalScope || Sender.Path.Address == _pdPath.Address);
 
-    private Protocol.Metapb.Store Describe() => new()
-    {
-        Id = _services.StoreId,
-        Address = _address,
-        ClientAddress = _clients.Store,
-        StatusAddress = _clients.Status,
-        State = StoreState.Up,
-        Version = TikvVersion.Text,
-        NodeState = Protocol.Metapb.NodeState.Serving,
-        Labels = { _settings.Store.Labels },
-    };
+    private Protocol.Metapb.Store Describe() =>
+        new()
+        {
+            Id = _services.StoreId,
+            Address = _address,
+            ClientAddress = _clients.Store,
+            StatusAddress = _clients.Status,
+            State = StoreState.Up,
+            Version = TikvVersion.Text,
+            NodeState = Protocol.Metapb.NodeState.Serving,
+            Labels = { _settings.Store.Labels },
+        };
 
     private void CheckIdentity(GetClusterIdentityResponse identity)
     {
@@ -320,7 +373,8 @@ internal sealed partial class Store
         {
             OnRefused(
                 $"{_node.Engines.Directory} belongs to cluster {_services.ClusterId}, "
-                    + $"but PD at {_settings.PdEndpoint} serves cluster {identity.Header.ClusterId}");
+                    + $"but PD at {_settings.PdEndpoint} serves cluster {identity.Header.ClusterId}"
+            );
         }
     }
 
@@ -366,8 +420,10 @@ internal sealed partial class Store
             ? $". The directory also contains member {self} of the meta group: replace it first, with "
                 + $"AdminApi.ReplaceMemberAsync({self}, NEW-ID, HOST:PORT)"
             : "";
-        End($"{why}. Its data directory {directory} cannot be used again: start the node with an empty directory, "
-            + $"and it joins as a new store{member}");
+        End(
+            $"{why}. Its data directory {directory} cannot be used again: start the node with an empty directory, "
+                + $"and it joins as a new store{member}"
+        );
     }
 
     private void End(string message)
@@ -399,12 +455,17 @@ internal sealed partial class Store
     /// <summary>Creates the store's peer of a region without data, unless the region has no peer here, or has or had one already.</summary>
     private void CreateFirstPeer(Region region)
     {
-        if (region.Peers.FirstOrDefault(p => p.StoreId == _services.StoreId) is not { } self || !_peers.ExpectFirst(region))
+        if (
+            region.Peers.FirstOrDefault(p => p.StoreId == _services.StoreId) is not { } self
+            || !_peers.ExpectFirst(region)
+        )
             return;
         var engine = _services.Engines.Data;
-        _slowWorker.Tell(new SlowWorker.Run(
-            $"writing the initial state of region {region.Id}",
-            () => new FirstPeerWritten(region.Id, PeerStates.WriteFirst(engine, region, self))));
+        _slowWorker.Tell(
+            new SlowWorker.Run($"writing the initial state of region {region.Id}", () =>
+                new FirstPeerWritten(region.Id, PeerStates.WriteFirst(engine, region, self))
+            )
+        );
     }
 
     // ---- Other stores
@@ -481,7 +542,8 @@ internal sealed partial class Store
         _pd.Tell(new GetAllStoresRequest { Header = PdHeader(), ExcludeTombstoneStores = true }, Self);
     }
 
-    private void AskForSafePoints() => _pd.Tell(new GetGCStateRequest { Header = PdHeader(), ExcludeGcBarriers = true }, Self);
+    private void AskForSafePoints() =>
+        _pd.Tell(new GetGCStateRequest { Header = PdHeader(), ExcludeGcBarriers = true }, Self);
 
     private void OnStores(IReadOnlyList<Protocol.Metapb.Store> stores)
     {
@@ -496,7 +558,10 @@ internal sealed partial class Store
         var changed = false;
         foreach (var store in stores)
         {
-            if (store.Id == _services.StoreId || (_services.Addresses.TryGetValue(store.Id, out var known) && known == store.Address))
+            if (
+                store.Id == _services.StoreId
+                || (_services.Addresses.TryGetValue(store.Id, out var known) && known == store.Address)
+            )
                 continue;
             changed = true;
             _services.Addresses[store.Id] = store.Address;

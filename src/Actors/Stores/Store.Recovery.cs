@@ -10,7 +10,11 @@ namespace TiKvActors.Actors.Stores;
 internal sealed partial class Store
 {
     /// <param name="Number">The number of PD's question.</param>
-    private sealed record RegionsRead(ulong Number, IReadOnlyList<Region> Regions, IReadOnlyDictionary<ulong, ulong> LearnerIndices);
+    private sealed record RegionsRead(
+        ulong Number,
+        IReadOnlyList<Region> Regions,
+        IReadOnlyDictionary<ulong, ulong> LearnerIndices
+    );
 
     /// <summary>The regions that a learner here was told to take over, with their epochs then. A new PD must choose the same.</summary>
     private readonly ConcurrentDictionary<ulong, Protocol.Metapb.RegionEpoch> _inherited = new();
@@ -23,8 +27,12 @@ internal sealed partial class Store
         foreach (var region in wanted.Regions.Where(r => r.IsHeir))
             _inherited[region.RegionId] = region.Epoch;
         foreach (var region in wanted.Regions)
-            _services.Router.Find(region.RegionId)
-                ?.Tell(new PeerMessage.IgnoreStores(region.Epoch, wanted.LostStoreIds, region.MinVersion, region.IsHeir), Self);
+            _services
+                .Router.Find(region.RegionId)
+                ?.Tell(
+                    new PeerMessage.IgnoreStores(region.Epoch, wanted.LostStoreIds, region.MinVersion, region.IsHeir),
+                    Self
+                );
         foreach (var peer in wanted.GivenUp)
             _services.Router.Find(peer.RegionId)?.Tell(new PeerMessage.GiveUp(peer.Epoch), Self);
         foreach (var region in wanted.Created)
@@ -35,14 +43,19 @@ internal sealed partial class Store
         _currentRecoveryRequest = wanted.Number;
         var (engine, storeId) = (_services.Engines.Data, _services.StoreId);
         _slowWorker.Tell(new SlowWorker.Run("reading the regions for PD", () =>
-        {
-            var regions = PeerStates.RegionsIn(engine);
-            var indices = regions.Where(r => r.Peers.Any(p => p.StoreId == storeId && p.Role == Protocol.Metapb.PeerRole.Learner))
-                .ToDictionary(r => r.Id, r => r.RegionEpoch.Equals(_inherited.GetValueOrDefault(r.Id))
-                    ? ulong.MaxValue
-                    : engine.ReadApplyState(r.Id)?.AppliedIndex ?? 0);
-            return new RegionsRead(wanted.Number, regions, indices);
-        }), Self);
+            {
+                var regions = PeerStates.RegionsIn(engine);
+                var indices = regions
+                    .Where(r => r.Peers.Any(p => p.StoreId == storeId && p.Role == Protocol.Metapb.PeerRole.Learner))
+                    .ToDictionary(
+                        r => r.Id,
+                        r =>
+                            r.RegionEpoch.Equals(_inherited.GetValueOrDefault(r.Id))
+                                ? ulong.MaxValue
+                                : engine.ReadApplyState(r.Id)?.AppliedIndex ?? 0
+                    );
+                return new RegionsRead(wanted.Number, regions, indices);
+            }), Self);
     }
 
     /// <summary>Sends the regions in messages of limited size. A store without regions sends an empty one.</summary>
@@ -52,15 +65,18 @@ internal sealed partial class Store
             _currentRecoveryRequest = 0;
         for (var sent = 0; sent == 0 || sent < read.Regions.Count; sent += MaxHeartbeats)
         {
-            _pd.Tell(new StorePeersRequest
-            {
-                Header = PdHeader(),
-                Number = read.Number,
-                Regions = { read.Regions.Skip(sent).Take(MaxHeartbeats) },
-                LearnerIndices = { read.LearnerIndices.Skip(sent).Take(MaxHeartbeats).ToDictionary() },
-                HeardAt = { _node.StoresFile.HeardAt },
-                Total = (uint)read.Regions.Count,
-            }, Self);
+            _pd.Tell(
+                new StorePeersRequest
+                {
+                    Header = PdHeader(),
+                    Number = read.Number,
+                    Regions = { read.Regions.Skip(sent).Take(MaxHeartbeats) },
+                    LearnerIndices = { read.LearnerIndices.Skip(sent).Take(MaxHeartbeats).ToDictionary() },
+                    HeardAt = { _node.StoresFile.HeardAt },
+                    Total = (uint)read.Regions.Count,
+                },
+                Self
+            );
         }
     }
 }

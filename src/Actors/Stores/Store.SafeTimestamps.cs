@@ -26,7 +26,8 @@ internal sealed partial class Store
             _settings.Store.SafeTsInterval * 60,
             to => _services.Links.GetValueOrDefault(to)?.Tell(StoreLink.WantsSafeTs.Instance),
             (regionId, timestamp) => _services.Router.Find(regionId)?.Tell(new PeerMessage.Resolve(timestamp), Self),
-            (to, request) => _services.Links.GetValueOrDefault(to)?.Tell(request));
+            (to, request) => _services.Links.GetValueOrDefault(to)?.Tell(request)
+        );
         Timers.StartPeriodicTimer("safe-ts", NextRound.Instance, _settings.Store.SafeTsInterval);
     }
 
@@ -54,7 +55,12 @@ internal sealed partial class Store
             case TsoResponse:
                 return true;
             case SafeTsAnswer resolved:
-                _safeTimestamps.Resolved(resolved.Question.RegionId, resolved.Question.Timestamp, resolved.Question.Term, resolved.State);
+                _safeTimestamps.Resolved(
+                    resolved.Question.RegionId,
+                    resolved.Question.Timestamp,
+                    resolved.Question.Term,
+                    resolved.State
+                );
                 return true;
             default:
                 return false;

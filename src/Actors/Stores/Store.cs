@@ -22,7 +22,8 @@ internal sealed partial class Store : PeerSupervisor
     private readonly ClientAddresses _clients;
     private IActorRef _collector = ActorRefs.Nobody;
 
-    public Store(TikvSettings settings, NodeState node, string address, ClientAddresses clients) : base(settings, node, NodePaths.StoreName)
+    public Store(TikvSettings settings, NodeState node, string address, ClientAddresses clients)
+        : base(settings, node, NodePaths.StoreName)
     {
         (_address, _clients) = (address, clients);
         _pdPath = ActorPath.Parse(NodePaths.Pd(Context.System, settings.PdEndpoint));
@@ -30,9 +31,12 @@ internal sealed partial class Store : PeerSupervisor
     }
 
     public static Props Props(TikvSettings settings, NodeState node, string address, ClientAddresses clients) =>
-        Akka.Actor.Props.Create(() => new Store(settings, node, address, clients)).WithDispatcher("tikv.dispatchers.store");
+        Akka
+            .Actor.Props.Create(() => new Store(settings, node, address, clients))
+            .WithDispatcher("tikv.dispatchers.store");
 
-    protected override bool IsRestartable(IActorRef child) => child.Equals(_node.Feeds) || child.Equals(_node.LockCleaner);
+    protected override bool IsRestartable(IActorRef child) =>
+        child.Equals(_node.Feeds) || child.Equals(_node.LockCleaner);
 
     protected override void PreStart()
     {
@@ -63,7 +67,11 @@ internal sealed partial class Store : PeerSupervisor
         _log.NodeOpened(_node.Engines.Directory, ident.StoreId, ident.ClusterId);
         Become(Loading);
         var engine = _node.Engines.Data;
-        _slowWorker.Tell(new SlowWorker.Run("reading the states of the store's regions", () => PeerStates.ReadAll(engine, ident.StoreId)));
+        _slowWorker.Tell(
+            new SlowWorker.Run("reading the states of the store's regions", () =>
+                PeerStates.ReadAll(engine, ident.StoreId)
+            )
+        );
     }
 
     private void Loading(object message)
@@ -90,8 +98,14 @@ internal sealed partial class Store : PeerSupervisor
     {
         Become(Serving);
         _node.Services = _services;
-        _collector = Context.ActorOf(GarbageCollector.Props(_services, _node.SafePoints, _settings.Collector), "garbage");
-        _node.LockCleaner = Context.ActorOf(LockCleaner.Props(_services, _settings.Collector.LockCheckInterval), "locks");
+        _collector = Context.ActorOf(
+            GarbageCollector.Props(_services, _node.SafePoints, _settings.Collector),
+            "garbage"
+        );
+        _node.LockCleaner = Context.ActorOf(
+            LockCleaner.Props(_services, _settings.Collector.LockCheckInterval),
+            "locks"
+        );
         _node.Feeds = Context.ActorOf(FeedServer.Props(_services, _node.LockCleaner), "feeds");
         StartTicks();
         BeginRegistration();

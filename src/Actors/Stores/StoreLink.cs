@@ -56,8 +56,13 @@ internal sealed class StoreLink : UntypedActor
     private long _dropped;
 
     public StoreLink(
-        StoreHeader header, Func<JournalReport> report, string actorName, LinkSettings settings, StoreQueues queues,
-        StoreTopology topology)
+        StoreHeader header,
+        Func<JournalReport> report,
+        string actorName,
+        LinkSettings settings,
+        StoreQueues queues,
+        StoreTopology topology
+    )
     {
         _queues = queues;
         _topology = topology;
@@ -70,9 +75,13 @@ internal sealed class StoreLink : UntypedActor
     /// <param name="report">Returns the report that goes with every batch. Called on the link's thread.</param>
     /// <param name="queues">Senders must add all messages to <see cref="StoreQueues.Linking"/> before they send them here.</param>
     public static Props Props(
-        StoreHeader header, Func<JournalReport> report, string actorName, LinkSettings settings, StoreQueues queues,
-        StoreTopology topology) =>
-        Akka.Actor.Props.Create(() => new StoreLink(header, report, actorName, settings, queues, topology));
+        StoreHeader header,
+        Func<JournalReport> report,
+        string actorName,
+        LinkSettings settings,
+        StoreQueues queues,
+        StoreTopology topology
+    ) => Akka.Actor.Props.Create(() => new StoreLink(header, report, actorName, settings, queues, topology));
 
     protected override void OnReceive(object message)
     {
@@ -170,9 +179,13 @@ internal sealed class StoreLink : UntypedActor
             }
 
             _queues.Linking.Leave(batch.Msgs.Count);
-            Send(_settings.Compresses && _topology.IsRemote(_header.ToStoreId) && LinkCompression.TryCompress(batch) is { } compressed
-                ? new StoreRaftBatch { CompressedBatch = compressed }
-                : new StoreRaftBatch { Batch = batch });
+            Send(
+                _settings.Compresses
+                && _topology.IsRemote(_header.ToStoreId)
+                && LinkCompression.TryCompress(batch) is { } compressed
+                    ? new StoreRaftBatch { CompressedBatch = compressed }
+                    : new StoreRaftBatch { Batch = batch }
+            );
         }
     }
 

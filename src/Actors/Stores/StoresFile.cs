@@ -58,24 +58,29 @@ internal sealed class StoresFile
 
     public IReadOnlyList<Protocol.Metapb.Store> Read() => _atStart;
 
-    public void Write(IReadOnlyList<Protocol.Metapb.Store> stores, IActorRef slowWorker, IActorRef sender, ILoggingAdapter log)
+    public void Write(
+        IReadOnlyList<Protocol.Metapb.Store> stores,
+        IActorRef slowWorker,
+        IActorRef sender,
+        ILoggingAdapter log
+    )
     {
         var bytes = new KnownStores { Stores = { stores }, HeardAt = { HeardAt } }.ToByteArray();
         slowWorker.Tell(new SlowWorker.Run("writing the table of stores", () =>
-        {
-            try
             {
-                var temporary = _file + ".tmp";
-                File.WriteAllBytes(temporary, bytes);
-                File.Move(temporary, _file, overwrite: true);
-            }
-            catch (Exception e) when (e is IOException or UnauthorizedAccessException)
-            {
-                log.StoresFileNotWritten(_file, e);
-            }
+                try
+                {
+                    var temporary = _file + ".tmp";
+                    File.WriteAllBytes(temporary, bytes);
+                    File.Move(temporary, _file, overwrite: true);
+                }
+                catch (Exception e) when (e is IOException or UnauthorizedAccessException)
+                {
+                    log.StoresFileNotWritten(_file, e);
+                }
 
-            return Written.Instance;
-        }), sender);
+                return Written.Instance;
+            }), sender);
     }
 
     public static bool IsWritten(object message) => message is Written;

@@ -17,8 +17,13 @@ public sealed class ActorTls(Func<NodeCertificates> current) : Setup
     private const string ForClients = "1.3.6.1.5.5.7.3.2";
 
     /// <summary>The setup without which Akka has no TLS. It refuses all: <see cref="Nodes.ActorHandshake"/> replaces Akka's.</summary>
-    public Setup ForAkka { get; } = new DotNettySslSetup(
-        current().Own.TargetCertificate, suppressValidation: false, requireMutualAuthentication: true, (_, _, _, _, _) => false);
+    public Setup ForAkka { get; } =
+        new DotNettySslSetup(
+            current().Own.TargetCertificate,
+            suppressValidation: false,
+            requireMutualAuthentication: true,
+            (_, _, _, _, _) => false
+        );
 
     internal NodeCertificates Current => current();
 
@@ -27,7 +32,8 @@ public sealed class ActorTls(Func<NodeCertificates> current) : Setup
 
     /// <summary>Returns the certificate that the actor protocol shows at present; null if no setup has one.</summary>
     internal static X509Certificate2? CertificateOf(ActorSystem system) =>
-        Of(system.Settings)?.Current.Own.TargetCertificate ?? system.Settings.Setup.Get<DotNettySslSetup>().Value?.Certificate;
+        Of(system.Settings)?.Current.Own.TargetCertificate
+        ?? system.Settings.Setup.Get<DotNettySslSetup>().Value?.Certificate;
 
     /// <summary>Returns why the node can't use its files, or why other nodes will refuse its certificate; else null.</summary>
     internal static string? FindOwnProblem(ActorSystem system)
@@ -37,11 +43,18 @@ public sealed class ActorTls(Func<NodeCertificates> current) : Setup
         if (CertificateOf(system) is not { } own)
             return null;
         var host = ((ExtendedActorSystem)system).Provider.DefaultAddress.Host;
-        var usages = own.Extensions.OfType<X509EnhancedKeyUsageExtension>().SingleOrDefault()?.EnhancedKeyUsages.Cast<Oid>();
-        var problem = usages?.Select(usage => usage.Value).ToHashSet().IsSupersetOf([PeerCertificate.ForServers, ForClients]) == false
-            ? "is not valid for both servers and clients"
+        var usages = own
+            .Extensions.OfType<X509EnhancedKeyUsageExtension>()
+            .SingleOrDefault()
+            ?.EnhancedKeyUsages.Cast<Oid>();
+        var problem =
+            usages?.Select(usage => usage.Value).ToHashSet().IsSupersetOf([PeerCertificate.ForServers, ForClients])
+            == false
+                ? "is not valid for both servers and clients"
             : host is not null && !own.MatchesHostname(host.Trim('[', ']')) ? $"is not for its host {host}"
             : null;
-        return problem is null ? null : $"the node's certificate {problem}, so other nodes refuse it. Replace the files of tikv.tls";
+        return problem is null
+            ? null
+            : $"the node's certificate {problem}, so other nodes refuse it. Replace the files of tikv.tls";
     }
 }

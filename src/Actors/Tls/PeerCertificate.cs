@@ -12,7 +12,10 @@ public sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
 
     // These are copies, because the handshake disposes of its certificates.
     private readonly X509Certificate2 _shown = new(shown);
-    private readonly X509Certificate2[] _sent = [.. sent?.ChainPolicy.ExtraStore.Select(other => new X509Certificate2(other)) ?? []];
+    private readonly X509Certificate2[] _sent =
+    [
+        .. sent?.ChainPolicy.ExtraStore.Select(other => new X509Certificate2(other)) ?? [],
+    ];
 
     /// <summary>Returns why the actor protocol doesn't accept the certificate; null if it does.</summary>
     public string? WhyNotOfNode(NodeCertificates node)
@@ -48,7 +51,9 @@ public sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
     private DateTime TrustedUntil(NodeCertificates node)
     {
         using var chain = NewChain(node);
-        return chain.Build(_shown) ? chain.ChainElements.Min(link => link.Certificate.NotAfter.ToUniversalTime()) : DateTime.MinValue;
+        return chain.Build(_shown)
+            ? chain.ChainElements.Min(link => link.Certificate.NotAfter.ToUniversalTime())
+            : DateTime.MinValue;
     }
 
     private X509Chain NewChain(NodeCertificates node)

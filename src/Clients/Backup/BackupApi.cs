@@ -32,13 +32,19 @@ public sealed class BackupApi
     /// <exception cref="InvalidRequestException">An option is invalid, or doesn't fit the cluster.</exception>
     /// <exception cref="BackupException">The backup exists already, or the storage has failed.</exception>
     public Task<BackupInfo> CreateAsync(
-        BackupLocation location, BackupOptions? options = null, CancellationToken cancellationToken = default)
+        BackupLocation location,
+        BackupOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(location);
         options ??= new BackupOptions();
         var files = location.FilesOf(options.Name ?? NameAt(_client.Cluster.Environment.Time.GetUtcNow()), options.Key);
         return BulkClient.RunAsync(
-            _client, cluster => new BackupJob(cluster, files, options).RunAsync(cancellationToken), cancellationToken);
+            _client,
+            cluster => new BackupJob(cluster, files, options).RunAsync(cancellationToken),
+            cancellationToken
+        );
     }
 
     /// <summary>
@@ -49,8 +55,16 @@ public sealed class BackupApi
     /// <exception cref="TargetNotEmptyException">A range has keys.</exception>
     /// <inheritdoc cref="CompareAsync" path="/exception"/>
     public Task<RestoreResult> RestoreAsync(
-        BackupLocation location, RestoreOptions? options = null, CancellationToken cancellationToken = default) =>
-        RunAsync(location, options ?? new RestoreOptions(), job => job.RestoreAsync(cancellationToken), cancellationToken);
+        BackupLocation location,
+        RestoreOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) =>
+        RunAsync(
+            location,
+            options ?? new RestoreOptions(),
+            job => job.RestoreAsync(cancellationToken),
+            cancellationToken
+        );
 
     /// <summary>
     /// Checks the files of a backup, and compares their checksums with those of the cluster's current keys. Raw keys that expire within
@@ -60,8 +74,16 @@ public sealed class BackupApi
     /// <exception cref="BackupUnreadableException">A file is missing or damaged.</exception>
     /// <exception cref="BackupException">The key is wrong, the backup is of another API mode, or the storage has failed.</exception>
     public Task<IReadOnlyList<SectionComparison>> CompareAsync(
-        BackupLocation location, RestoreOptions? options = null, CancellationToken cancellationToken = default) =>
-        RunAsync(location, options ?? new RestoreOptions(), job => job.CompareAsync(cancellationToken), cancellationToken);
+        BackupLocation location,
+        RestoreOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) =>
+        RunAsync(
+            location,
+            options ?? new RestoreOptions(),
+            job => job.CompareAsync(cancellationToken),
+            cancellationToken
+        );
 
     /// <summary>
     /// Gives transactional keys of the client's keyspace the values that they had at a timestamp, as new versions. The range refuses
@@ -73,14 +95,28 @@ public sealed class BackupApi
     /// <returns>The timestamp with which another flashback undoes this one.</returns>
     /// <exception cref="InvalidRequestException">The range is empty or inverted, or the timestamp is in the future.</exception>
     /// <exception cref="SnapshotTooOldException">The versions of that time are gone. Nothing has changed.</exception>
-    public Task<ulong> FlashbackAsync(TikvBytes start, TikvBytes end, ulong timestamp, CancellationToken cancellationToken = default)
+    public Task<ulong> FlashbackAsync(
+        TikvBytes start,
+        TikvBytes end,
+        ulong timestamp,
+        CancellationToken cancellationToken = default
+    )
     {
         RowRange.Check(start, end);
-        return BulkClient.RunAsync(_client, cluster =>
-        {
-            var range = RowRange.Of(cluster.Connection.TxnKeys, cluster.Connection.Environment.Options.Keyspace, start, end);
-            return new FlashbackJob(cluster, range, timestamp).RunAsync(cancellationToken);
-        }, cancellationToken);
+        return BulkClient.RunAsync(
+            _client,
+            cluster =>
+            {
+                var range = RowRange.Of(
+                    cluster.Connection.TxnKeys,
+                    cluster.Connection.Environment.Options.Keyspace,
+                    start,
+                    end
+                );
+                return new FlashbackJob(cluster, range, timestamp).RunAsync(cancellationToken);
+            },
+            cancellationToken
+        );
     }
 
     /// <summary>Returns the name that a backup gets by default.</summary>
@@ -88,20 +124,28 @@ public sealed class BackupApi
         time.UtcDateTime.ToString("yyyy-MM-dd'T'HH-mm-ss.fff'Z'", CultureInfo.InvariantCulture);
 
     private Task<T> RunAsync<T>(
-        BackupLocation location, RestoreOptions options, Func<RestoreJob, Task<T>> run, CancellationToken cancellation)
+        BackupLocation location,
+        RestoreOptions options,
+        Func<RestoreJob, Task<T>> run,
+        CancellationToken cancellation
+    )
     {
         ArgumentNullException.ThrowIfNull(location);
-        return BulkClient.RunAsync(_client, async cluster =>
-        {
-            if (options.ToTimestamp is not null || options.ToTime is not null)
-                return await PointInTime.UseAsync(location, options, RunJobAsync, cancellation);
-            var files = await location.FindAsync(options.Name, options.Key, cancellation);
-            if (options.Name is null)
-                options.OnNotice?.Invoke($"the newest complete backup is {files.Name}");
-            return await RunJobAsync(files, (await files.ReadCompleteAsync(cancellation)).Manifest);
+        return BulkClient.RunAsync(
+            _client,
+            async cluster =>
+            {
+                if (options.ToTimestamp is not null || options.ToTime is not null)
+                    return await PointInTime.UseAsync(location, options, RunJobAsync, cancellation);
+                var files = await location.FindAsync(options.Name, options.Key, cancellation);
+                if (options.Name is null)
+                    options.OnNotice?.Invoke($"the newest complete backup is {files.Name}");
+                return await RunJobAsync(files, (await files.ReadCompleteAsync(cancellation)).Manifest);
 
-            async Task<T> RunJobAsync(IRowFiles rows, Manifest manifest) =>
-                await run(await RestoreJob.OpenAsync(cluster, rows, manifest, options, cancellation));
-        }, cancellation);
+                async Task<T> RunJobAsync(IRowFiles rows, Manifest manifest) =>
+                    await run(await RestoreJob.OpenAsync(cluster, rows, manifest, options, cancellation));
+            },
+            cancellation
+        );
     }
 }

@@ -9,7 +9,8 @@ public class BackupException(string message, Exception? inner = null) : TikvExce
 public sealed class BackupNotFoundException(string message) : BackupException(message);
 
 /// <summary>A file of a backup is missing, altered, or of a newer format. The message names it.</summary>
-public sealed class BackupUnreadableException(string message, Exception? inner = null) : BackupException(message, inner);
+public sealed class BackupUnreadableException(string message, Exception? inner = null)
+    : BackupException(message, inner);
 
 /// <summary>A restore or bulk load was refused because its range has keys or locks. No key was written.</summary>
 public sealed class TargetNotEmptyException(string message) : BackupException(message);

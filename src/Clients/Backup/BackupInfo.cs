@@ -41,7 +41,8 @@ public sealed class BackupInfo
     public ulong Timestamp { get; init; }
 
     /// <summary>The time of day of <see cref="Timestamp"/>.</summary>
-    public DateTimeOffset Time => DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)Timestamp) - LeadMillis);
+    public DateTimeOffset Time =>
+        DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)Timestamp) - LeadMillis);
 
     /// <summary>The number of keys.</summary>
     public long Keys { get; init; }
@@ -92,7 +93,15 @@ public sealed class BackupInfo
 /// <param name="Keys">The number of keys.</param>
 /// <param name="Bytes">The size of the keys and values.</param>
 /// <param name="Checksum">Covers keys, values and expiry times. It is the same in every keyspace and cluster.</param>
-public sealed record BackupSection(string? Keyspace, KeyKinds Kind, TikvBytes Start, TikvBytes End, long Keys, long Bytes, ulong Checksum);
+public sealed record BackupSection(
+    string? Keyspace,
+    KeyKinds Kind,
+    TikvBytes Start,
+    TikvBytes End,
+    long Keys,
+    long Bytes,
+    ulong Checksum
+);
 
 /// <summary>The same keys in a backup and in a cluster.</summary>
 /// <param name="Backup">The keys in the backup.</param>
@@ -115,4 +124,11 @@ public sealed record RestoreResult(BackupInfo Backup, IReadOnlyList<BackupSectio
 /// <param name="Bytes">The size of the keys and values that are written and verified.</param>
 /// <param name="TotalBytes">The size of all keys and values.</param>
 /// <param name="ChangedAt">The time of the last progress.</param>
-public sealed record ImportInfo(ulong Id, string Description, string State, long Bytes, long TotalBytes, DateTimeOffset ChangedAt);
+public sealed record ImportInfo(
+    ulong Id,
+    string Description,
+    string State,
+    long Bytes,
+    long TotalBytes,
+    DateTimeOffset ChangedAt
+);

@@ -14,9 +14,11 @@ public sealed class BackupKey
 
     /// <summary>Creates a key from 32 random bytes.</summary>
     /// <exception cref="InvalidRequestException">The key has another length.</exception>
-    public BackupKey(ReadOnlySpan<byte> key) => _key = key.Length == KeyBytes
-        ? key.ToArray()
-        : throw new InvalidRequestException($"an encryption key has {KeyBytes} bytes, not {key.Length}");
+    public BackupKey(ReadOnlySpan<byte> key) =>
+        _key =
+            key.Length == KeyBytes
+                ? key.ToArray()
+                : throw new InvalidRequestException($"an encryption key has {KeyBytes} bytes, not {key.Length}");
 
     /// <summary>Reads a key from a file of 64 hexadecimal digits.</summary>
     /// <exception cref="InvalidRequestException">The file cannot be read, or has something else.</exception>
@@ -42,7 +44,9 @@ public sealed class BackupKey
         RefuseKeyAsName(variable);
         return Environment.GetEnvironmentVariable(variable) is { } text
             ? Parse(text, $"the environment variable {variable}")
-            : throw new InvalidRequestException($"the environment variable {variable}, which should have the encryption key, is not set");
+            : throw new InvalidRequestException(
+                $"the environment variable {variable}, which should have the encryption key, is not set"
+            );
     }
 
     /// <returns>A random nonce, the ciphertext and the tag.</returns>
@@ -52,7 +56,12 @@ public sealed class BackupKey
         RandomNumberGenerator.Fill(encrypted.AsSpan(..NonceBytes));
         using var aes = new AesGcm(_key, TagBytes);
         aes.Encrypt(
-            encrypted.AsSpan(..NonceBytes), plain, encrypted.AsSpan(NonceBytes..^TagBytes), encrypted.AsSpan(^TagBytes..), associated);
+            encrypted.AsSpan(..NonceBytes),
+            plain,
+            encrypted.AsSpan(NonceBytes..^TagBytes),
+            encrypted.AsSpan(^TagBytes..),
+            associated
+        );
         return encrypted;
     }
 
@@ -63,20 +72,32 @@ public sealed class BackupKey
             throw new CryptographicException("the encrypted bytes are cut short");
         var plain = GC.AllocateUninitializedArray<byte>(encrypted.Length - NonceBytes - TagBytes);
         using var aes = new AesGcm(_key, TagBytes);
-        aes.Decrypt(encrypted[..NonceBytes], encrypted[NonceBytes..^TagBytes], encrypted[^TagBytes..], plain, associated);
+        aes.Decrypt(
+            encrypted[..NonceBytes],
+            encrypted[NonceBytes..^TagBytes],
+            encrypted[^TagBytes..],
+            plain,
+            associated
+        );
         return plain;
     }
 
-    private static BackupKey Parse(ReadOnlySpan<char> text, string origin) => IsKey(text.Trim())
-        ? new BackupKey(Convert.FromHexString(text.Trim()))
-        : throw new InvalidRequestException($"{origin} must have 64 hexadecimal digits, as 'openssl rand -hex 32' prints them");
+    private static BackupKey Parse(ReadOnlySpan<char> text, string origin) =>
+        IsKey(text.Trim())
+            ? new BackupKey(Convert.FromHexString(text.Trim()))
+            : throw new InvalidRequestException(
+                $"{origin} must have 64 hexadecimal digits, as 'openssl rand -hex 32' prints them"
+            );
 
     /// <summary>Keeps a key that is given by mistake out of the messages that quote the name.</summary>
     private static void RefuseKeyAsName(string name)
     {
         if (IsKey(name))
-            throw new InvalidRequestException("give the name of the file or variable that has the encryption key, not the key itself");
+            throw new InvalidRequestException(
+                "give the name of the file or variable that has the encryption key, not the key itself"
+            );
     }
 
-    private static bool IsKey(ReadOnlySpan<char> text) => text.Length == 2 * KeyBytes && text.ToArray().All(char.IsAsciiHexDigit);
+    private static bool IsKey(ReadOnlySpan<char> text) =>
+        text.Length == 2 * KeyBytes && text.ToArray().All(char.IsAsciiHexDigit);
 }

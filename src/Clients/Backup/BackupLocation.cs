@@ -27,95 +27,144 @@ public sealed class BackupLocation : IDisposable
         ArgumentNullException.ThrowIfNull(location);
         if (location.StartsWith("s3:", StringComparison.OrdinalIgnoreCase))
             return new BackupLocation(new S3Storage(location));
-        return string.IsNullOrWhiteSpace(location) || location.Contains("://", StringComparison.Ordinal) || location.Contains('\0')
+        return
+            string.IsNullOrWhiteSpace(location)
+            || location.Contains("://", StringComparison.Ordinal)
+            || location.Contains('\0')
             ? throw new InvalidRequestException("a location is a folder, or s3://BUCKET/PREFIX")
             : new BackupLocation(new FolderStorage(Path.GetFullPath(location)));
     }
 
     /// <summary>Lists the backups, the oldest one first. Those that are damaged come before all others.</summary>
     public Task<IReadOnlyList<BackupInfo>> ListAsync(CancellationToken cancellationToken = default) =>
-        Task.Run<IReadOnlyList<BackupInfo>>(async () =>
-        {
-            var backups = new List<BackupInfo>();
-            foreach (var name in (await _storage.ListFoldersAsync(cancellationToken)).Where(BackupFiles.IsName))
+        Task.Run<IReadOnlyList<BackupInfo>>(
+            async () =>
             {
-                try
+                var backups = new List<BackupInfo>();
+                foreach (var name in (await _storage.ListFoldersAsync(cancellationToken)).Where(BackupFiles.IsName))
                 {
-                    if (await FilesOf(name, key: null).FindManifestAsync(cancellationToken) is { } manifest)
-                        backups.Add(manifest.ToInfo(name));
+                    try
+                    {
+                        if (await FilesOf(name, key: null).FindManifestAsync(cancellationToken) is { } manifest)
+                            backups.Add(manifest.ToInfo(name));
+                    }
+                    catch (BackupException e)
+                    {
+                        backups.Add(
+                            new BackupInfo
+                            {
+                                Name = name,
+                                State = BackupState.Damaged,
+                                Problem = e.Message,
+                            }
+                        );
+                    }
                 }
-                catch (BackupException e)
-                {
-                    backups.Add(new BackupInfo { Name = name, State = BackupState.Damaged, Problem = e.Message });
-                }
-            }
 
-            return [.. backups.OrderBy(backup => backup.Timestamp).ThenBy(backup => backup.Name, StringComparer.Ordinal)];
-        }, cancellationToken);
+                return
+                [
+                    .. backups
+                        .OrderBy(backup => backup.Timestamp)
+                        .ThenBy(backup => backup.Name, StringComparer.Ordinal),
+                ];
+            },
+            cancellationToken
+        );
 
     /// <summary>Describes a backup.</summary>
     /// <param name="name">Null for the newest complete backup.</param>
     /// <param name="key">The key with which the backup was encrypted.</param>
     /// <exception cref="BackupNotFoundException">There is no such backup.</exception>
     /// <exception cref="BackupUnreadableException">A file that the call reads is missing or damaged.</exception>
-    public Task<BackupInfo> GetAsync(string? name = null, BackupKey? key = null, CancellationToken cancellationToken = default) =>
-        Task.Run(async () =>
-        {
-            var files = await FindAsync(name, key, cancellationToken);
-            return (await files.ReadManifestAsync(cancellationToken)).ToInfo(files.Name);
-        }, cancellationToken);
+    public Task<BackupInfo> GetAsync(
+        string? name = null,
+        BackupKey? key = null,
+        CancellationToken cancellationToken = default
+    ) =>
+        Task.Run(
+            async () =>
+            {
+                var files = await FindAsync(name, key, cancellationToken);
+                return (await files.ReadManifestAsync(cancellationToken)).ToInfo(files.Name);
+            },
+            cancellationToken
+        );
 
     /// <summary>Reads every file of a complete backup, and checks it against the manifest.</summary>
     /// <inheritdoc cref="GetAsync"/>
     public Task<BackupInfo> VerifyAsync(
-        string? name = null, BackupKey? key = null, IProgress<TransferProgress>? progress = null,
-        CancellationToken cancellationToken = default) =>
-        Task.Run(async () =>
-        {
-            var files = await FindAsync(name, key, cancellationToken);
-            var (manifest, content) = await files.ReadCompleteAsync(cancellationToken);
-            await files.VerifyAsync([.. content.AllFiles()], progress, cancellationToken);
-            return manifest.ToInfo(files.Name);
-        }, cancellationToken);
+        string? name = null,
+        BackupKey? key = null,
+        IProgress<TransferProgress>? progress = null,
+        CancellationToken cancellationToken = default
+    ) =>
+        Task.Run(
+            async () =>
+            {
+                var files = await FindAsync(name, key, cancellationToken);
+                var (manifest, content) = await files.ReadCompleteAsync(cancellationToken);
+                await files.VerifyAsync([.. content.AllFiles()], progress, cancellationToken);
+                return manifest.ToInfo(files.Name);
+            },
+            cancellationToken
+        );
 
     /// <summary>Lists the logs that feeds have written, with the times that they can restore.</summary>
     public Task<IReadOnlyList<BackupLogInfo>> ListLogsAsync(CancellationToken cancellationToken = default) =>
         Task.Run<IReadOnlyList<BackupLogInfo>>(
-            async () => (await ReadLogsAsync(cancellationToken)).ConvertAll(log => log.ToInfo()), cancellationToken);
+            async () => (await ReadLogsAsync(cancellationToken)).ConvertAll(log => log.ToInfo()),
+            cancellationToken
+        );
 
     /// <summary>Reads and checks every file of a log, and of the full backups with which a restore from it may begin.</summary>
     /// <param name="name">A <see cref="BackupLogInfo.Name"/>.</param>
     /// <inheritdoc cref="GetAsync" path="/exception"/>
     public Task VerifyLogAsync(
-        string name, BackupKey? key = null, IProgress<TransferProgress>? progress = null, CancellationToken cancellationToken = default) =>
-        Task.Run(async () =>
-        {
-            var log = LogOf(name, key);
-            var (segments, problems) = LogFiles.IsName(name) ? await log.ReadSegmentsAsync(cancellationToken) : ([], []);
-            if (problems.Count > 0)
-                throw new BackupUnreadableException(problems[0]);
-            if (segments.Count == 0)
-                throw new BackupNotFoundException($"there is no log {log}");
-            await log.Rows.VerifyAsync(log.DataFilesOf(segments, segments[0].From), progress, cancellationToken);
-            var history = new LogHistory(name, segments, problems, await ListAsync(cancellationToken));
-            if (history.Backups.FirstOrDefault(backup => log.Owns(backup) && backup.State == BackupState.Damaged) is { } damaged)
-                throw new BackupUnreadableException(damaged.Problem!);
-            if (history.FindLosses().FirstOrDefault() is { } loss)
-                throw new BackupUnreadableException(loss);
-            if (history.FindBase(segments.Max(segment => segment.To)) is null)
-                throw new BackupException($"the end of log {name} can't be restored, because it lacks a full backup");
-            foreach (var backup in history.Stretches().SelectMany(history.BasesIn))
-                await VerifyAsync(backup.Name, key, progress, cancellationToken);
-        }, cancellationToken);
+        string name,
+        BackupKey? key = null,
+        IProgress<TransferProgress>? progress = null,
+        CancellationToken cancellationToken = default
+    ) =>
+        Task.Run(
+            async () =>
+            {
+                var log = LogOf(name, key);
+                var (segments, problems) = LogFiles.IsName(name)
+                    ? await log.ReadSegmentsAsync(cancellationToken)
+                    : ([], []);
+                if (problems.Count > 0)
+                    throw new BackupUnreadableException(problems[0]);
+                if (segments.Count == 0)
+                    throw new BackupNotFoundException($"there is no log {log}");
+                await log.Rows.VerifyAsync(log.DataFilesOf(segments, segments[0].From), progress, cancellationToken);
+                var history = new LogHistory(name, segments, problems, await ListAsync(cancellationToken));
+                if (
+                    history.Backups.FirstOrDefault(backup => log.Owns(backup) && backup.State == BackupState.Damaged) is
+                    { } damaged
+                )
+                    throw new BackupUnreadableException(damaged.Problem!);
+                if (history.FindLosses().FirstOrDefault() is { } loss)
+                    throw new BackupUnreadableException(loss);
+                if (history.FindBase(segments.Max(segment => segment.To)) is null)
+                    throw new BackupException(
+                        $"the end of log {name} can't be restored, because it lacks a full backup"
+                    );
+                foreach (var backup in history.Stretches().SelectMany(history.BasesIn))
+                    await VerifyAsync(backup.Name, key, progress, cancellationToken);
+            },
+            cancellationToken
+        );
 
     /// <summary>Deletes a backup in any state, or a log whose feed was removed. Other files in its folder stay.</summary>
     /// <returns>False if there is no such backup.</returns>
     public Task<bool> DeleteAsync(string name, CancellationToken cancellationToken = default) =>
         Task.Run(
-            () => LogFiles.IsName(name)
-                ? LogOf(name, null).DeleteAsync(cancellationToken)
-                : FilesOf(name, null).DeleteAsync(cancellationToken),
-            cancellationToken);
+            () =>
+                LogFiles.IsName(name)
+                    ? LogOf(name, null).DeleteAsync(cancellationToken)
+                    : FilesOf(name, null).DeleteAsync(cancellationToken),
+            cancellationToken
+        );
 
     /// <summary>Closes the connections to the storage.</summary>
     public void Dispose() => _storage.Dispose();
@@ -125,16 +174,22 @@ public sealed class BackupLocation : IDisposable
 
     internal BackupFiles FilesOf(string name, BackupKey? key) =>
         BackupFiles.IsName(name) ? new(_storage, name, key)
-        : LogFiles.IsName(name) ? throw new InvalidRequestException($"{name} is a log, not a full backup: it needs a time to restore to")
+        : LogFiles.IsName(name)
+            ? throw new InvalidRequestException($"{name} is a log, not a full backup: it needs a time to restore to")
         : throw new InvalidRequestException(
-            $"\"{name}\" cannot be the name of a backup: use 1 to 100 letters, digits, hyphens, underscores and dots, with no dot first");
+            $"\"{name}\" cannot be the name of a backup: use 1 to 100 letters, digits, hyphens, underscores and dots, with no dot first"
+        );
 
     internal LogFiles LogOf(string name, BackupKey? key) => new(_storage, name, key);
 
     internal async Task<List<LogHistory>> ReadLogsAsync(CancellationToken cancellation)
     {
         var (logs, backups) = (new List<LogHistory>(), default(IReadOnlyList<BackupInfo>));
-        foreach (var name in (await _storage.ListFoldersAsync(cancellation)).Where(LogFiles.IsName).Order(StringComparer.Ordinal))
+        foreach (
+            var name in (await _storage.ListFoldersAsync(cancellation))
+                .Where(LogFiles.IsName)
+                .Order(StringComparer.Ordinal)
+        )
         {
             backups ??= await ListAsync(cancellation);
             try
@@ -142,7 +197,9 @@ public sealed class BackupLocation : IDisposable
                 var log = LogOf(name, key: null);
                 var (segments, problems) = await log.ReadSegmentsAsync(cancellation);
                 if (segments.Count + problems.Count > 0)
-                    logs.Add(new LogHistory(name, await log.WithoutLossesAsync(segments, cancellation), problems, backups));
+                    logs.Add(
+                        new LogHistory(name, await log.WithoutLossesAsync(segments, cancellation), problems, backups)
+                    );
             }
             catch (BackupException e)
             {
@@ -161,26 +218,40 @@ public sealed class BackupLocation : IDisposable
         var all = await ListAsync(cancellation);
         // Taking an older backup in silence would lose data.
         if (all.FirstOrDefault(backup => backup.State == BackupState.Damaged) is { } damaged)
-            throw new BackupUnreadableException($"{damaged.Problem}. That may be the newest backup: to use another one, give its name");
-        var clusters = all.GroupBy(backup => backup.ClusterId).Select(same => $"{same.Key} (newest: {same.Last().Name})").ToList();
+            throw new BackupUnreadableException(
+                $"{damaged.Problem}. That may be the newest backup: to use another one, give its name"
+            );
+        var clusters = all.GroupBy(backup => backup.ClusterId)
+            .Select(same => $"{same.Key} (newest: {same.Last().Name})")
+            .ToList();
         if (clusters.Count > 1)
-            throw new InvalidRequestException($"{this} has backups of the clusters {string.Join(", ", clusters)}: give the name of one");
+            throw new InvalidRequestException(
+                $"{this} has backups of the clusters {string.Join(", ", clusters)}: give the name of one"
+            );
         var complete = all.Where(backup => backup.State == BackupState.Complete).ToList();
         // The full backups of feeds lack raw keys.
-        var logs = (await _storage.ListFoldersAsync(cancellation)).Where(LogFiles.IsName).Select(log => LogOf(log, key)).ToList();
+        var logs = (await _storage.ListFoldersAsync(cancellation))
+            .Where(LogFiles.IsName)
+            .Select(log => LogOf(log, key))
+            .ToList();
         if (complete.FindAll(backup => !logs.Exists(log => log.Owns(backup))) is [_, ..] others)
             complete = others;
         if (complete.Skip(1).Any(backup => !BackupPlan.HaveSameScope(complete[0], backup)))
-            throw new InvalidRequestException($"{this} has backups that may be of different keyspaces or ranges: give the name of one");
+            throw new InvalidRequestException(
+                $"{this} has backups that may be of different keyspaces or ranges: give the name of one"
+            );
         // The abandoned history may have the higher timestamps.
         if (complete.FindLast(backup => !backup.SharesHistoryWith(complete[^1])) is { } rival)
         {
             throw new InvalidRequestException(
-                $"the cluster was set back, so {rival.Name} and {complete[^1].Name} are of different histories: give the name of one");
+                $"the cluster was set back, so {rival.Name} and {complete[^1].Name} are of different histories: give the name of one"
+            );
         }
 
         return complete is [.., var newest]
             ? FilesOf(newest.Name, key)
-            : throw new BackupNotFoundException($"{this} has no complete backup. A location is the folder above the backups' own folders");
+            : throw new BackupNotFoundException(
+                $"{this} has no complete backup. A location is the folder above the backups' own folders"
+            );
     }
 }

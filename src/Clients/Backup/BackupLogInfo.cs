@@ -11,7 +11,13 @@ namespace TiKvActors.Backup;
 /// <param name="StoredBytes">The approximate size of its data files.</param>
 /// <param name="Problems">Why parts of the log can't be read. The windows leave them out.</param>
 public sealed record BackupLogInfo(
-    string Name, ulong ClusterId, string Scope, IReadOnlyList<RestoreWindow> Windows, long StoredBytes, IReadOnlyList<string> Problems);
+    string Name,
+    ulong ClusterId,
+    string Scope,
+    IReadOnlyList<RestoreWindow> Windows,
+    long StoredBytes,
+    IReadOnlyList<string> Problems
+);
 
 /// <summary>A range of timestamps, each of which can be restored.</summary>
 /// <param name="From">The first timestamp.</param>

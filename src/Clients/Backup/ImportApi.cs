@@ -26,17 +26,26 @@ public sealed class ImportApi
     /// <exception cref="TargetNotEmptyException">The range has keys.</exception>
     /// <exception cref="InvalidRequestException">A row is too large, or has a TTL that is not allowed. Nothing was written.</exception>
     public Task<long> LoadAsync(
-        IAsyncEnumerable<RawKeyValue> rows, BulkLoadOptions? options = null, CancellationToken cancellationToken = default)
+        IAsyncEnumerable<RawKeyValue> rows,
+        BulkLoadOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(rows);
         options ??= new BulkLoadOptions();
         return BulkClient.RunAsync(
-            _client, cluster => new BulkLoadJob(cluster, options).RunAsync(rows, cancellationToken), cancellationToken);
+            _client,
+            cluster => new BulkLoadJob(cluster, options).RunAsync(rows, cancellationToken),
+            cancellationToken
+        );
     }
 
     /// <summary>Lists the imports that are running, or were interrupted.</summary>
     public Task<IReadOnlyList<ImportInfo>> ListAsync(CancellationToken cancellationToken = default) =>
-        RunAsync<IReadOnlyList<ImportInfo>>(async all => [.. (await all.ListAsync(cancellationToken)).Select(Describe)], cancellationToken);
+        RunAsync<IReadOnlyList<ImportInfo>>(
+            async all => [.. (await all.ListAsync(cancellationToken)).Select(Describe)],
+            cancellationToken
+        );
 
     /// <summary>
     /// Deletes what an import has written, and opens its ranges. The old versions of keys that were deleted there before the import are
@@ -45,19 +54,31 @@ public sealed class ImportApi
     /// <returns>False if there is no such import.</returns>
     /// <exception cref="BackupException">The import was committed already. Its keys are open to clients now.</exception>
     public Task<bool> AbortAsync(ulong id, CancellationToken cancellationToken = default) =>
-        RunAsync(async all => await all.AbortAsync(id, cancellationToken) switch
-        {
-            { State: ImportState.Committed } => throw new BackupException($"import {id} was complete already, so its keys stay"),
-            var import => import is not null,
-        }, cancellationToken);
+        RunAsync(
+            async all =>
+                await all.AbortAsync(id, cancellationToken) switch
+                {
+                    { State: ImportState.Committed } => throw new BackupException(
+                        $"import {id} was complete already, so its keys stay"
+                    ),
+                    var import => import is not null,
+                },
+            cancellationToken
+        );
 
     /// <inheritdoc cref="ImportRecords.AbortAsync"/>
     internal Task FinishAsync(Import import, CancellationToken cancellation) =>
         RunAsync(all => all.AbortAsync(import.Id, cancellation), cancellation);
 
-    private static ImportInfo Describe(Import import) => new(
-        import.Id, import.Description, import.State.ToString().ToLowerInvariant(), (long)import.DoneBytes, (long)import.TotalBytes,
-        DateTimeOffset.FromUnixTimeMilliseconds(import.ChangedAt));
+    private static ImportInfo Describe(Import import) =>
+        new(
+            import.Id,
+            import.Description,
+            import.State.ToString().ToLowerInvariant(),
+            (long)import.DoneBytes,
+            (long)import.TotalBytes,
+            DateTimeOffset.FromUnixTimeMilliseconds(import.ChangedAt)
+        );
 
     private Task<T> RunAsync<T>(Func<ImportRecords, Task<T>> run, CancellationToken cancellation) =>
         BulkClient.RunAsync(_client, cluster => run(new ImportRecords(cluster)), cancellation);

@@ -4,7 +4,12 @@ namespace TiKvActors.Backup;
 
 /// <summary>Counts and reports the progress of one step, and limits its rate. Thread-safe.</summary>
 /// <param name="bytesPerSecond">0 for no limit.</param>
-internal sealed class TransferMeter(IProgress<TransferProgress>? progress, string step, long totalBytes, long bytesPerSecond = 0)
+internal sealed class TransferMeter(
+    IProgress<TransferProgress>? progress,
+    string step,
+    long totalBytes,
+    long bytesPerSecond = 0
+)
 {
     private const int MaxBatchBytes = 1 << 20;
 
@@ -15,7 +20,8 @@ internal sealed class TransferMeter(IProgress<TransferProgress>? progress, strin
     private long _bytes;
 
     /// <summary>The size of one request or response. At a low rate it is small, so that other requests wait only briefly.</summary>
-    public int BatchBytes { get; } = bytesPerSecond == 0 ? MaxBatchBytes : (int)Math.Clamp(bytesPerSecond / 64, 1 << 10, MaxBatchBytes);
+    public int BatchBytes { get; } =
+        bytesPerSecond == 0 ? MaxBatchBytes : (int)Math.Clamp(bytesPerSecond / 64, 1 << 10, MaxBatchBytes);
 
     public void Add(long keys, long bytes)
     {

@@ -34,7 +34,10 @@ public abstract record TransferOptions
     public long? BytesPerSecond
     {
         get;
-        init => field = value is null or 0 or >= 1024 ? value : throw new ArgumentOutOfRangeException(nameof(value), "below 1024");
+        init =>
+            field = value is null or 0 or >= 1024
+                ? value
+                : throw new ArgumentOutOfRangeException(nameof(value), "below 1024");
     }
 
     /// <summary>Receives the progress, on threads of the pool, one call at a time.</summary>

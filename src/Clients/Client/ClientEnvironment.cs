@@ -7,11 +7,19 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client;
 
 /// <summary>Time, randomness, options and errors of one client.</summary>
-internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnvironment(
-    options.TimeProvider,
-    new RoutingLimits(
-        options.AttemptTimeout, options.SlowAttemptTimeout, options.PdAttemptTimeout, options.RegionsPerLoad, options.MaxParallelShares,
-        options.MaxBatchRequests, options.MaxBatchBytes))
+internal sealed class ClientEnvironment(TikvClientOptions options)
+    : CallEnvironment(
+        options.TimeProvider,
+        new RoutingLimits(
+            options.AttemptTimeout,
+            options.SlowAttemptTimeout,
+            options.PdAttemptTimeout,
+            options.RegionsPerLoad,
+            options.MaxParallelShares,
+            options.MaxBatchRequests,
+            options.MaxBatchBytes
+        )
+    )
 {
     private readonly long _traceOrigin = options.Random.NextInt64();
     private long _lastTrace;
@@ -72,15 +80,20 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
 
     public override Exception Refused(Operation operation, string text) =>
         PermissionDenied.Is(text) ? new PermissionDeniedException($"{operation} failed: {text}")
-        : text.Contains("mismatch cluster id", StringComparison.Ordinal) ? new ServerErrorException(
-            $"{operation} failed: {text}. The endpoints now belong to another cluster, so this client's data is not there: "
-                + "if that is intended, create a new client or restart the application")
+        : text.Contains("mismatch cluster id", StringComparison.Ordinal)
+            ? new ServerErrorException(
+                $"{operation} failed: {text}. The endpoints now belong to another cluster, so this client's data is not there: "
+                    + "if that is intended, create a new client or restart the application"
+            )
         : new ServerErrorException($"{operation} failed: {text}");
 
-    public override Exception Invalid(Operation operation, string text) => new InvalidRequestException($"{operation} was refused: {text}");
+    public override Exception Invalid(Operation operation, string text) =>
+        new InvalidRequestException($"{operation} was refused: {text}");
 
-    public override Exception Undetermined(Operation operation, string text) => new UndeterminedException(
-        $"the outcome of {operation} is unknown: it may or may not have happened ({text}); read the data before you repeat the call");
+    public override Exception Undetermined(Operation operation, string text) =>
+        new UndeterminedException(
+            $"the outcome of {operation} is unknown: it may or may not have happened ({text}); read the data before you repeat the call"
+        );
 
     public override bool IsUndetermined(Exception exception) => exception is UndeterminedException;
 
@@ -94,16 +107,24 @@ internal sealed class ClientEnvironment(TikvClientOptions options) : CallEnviron
             // A missing quorum takes precedence over the last failure: it often causes others, such as an unavailable PD.
             _ when problem == Problem.NoLeader || replicas.LacksQuorum => new RegionUnavailableException(
                 $"{operation} did not finish within {limit} ({tries}): {replicas}. "
-                + "A region needs a majority of its voters: are enough stores running?"),
-            Problem.ServerIsBusy => new ServerIsBusyException($"{message}: send fewer requests at a time, or increase the timeout"),
-            Problem.DiskFull =>
-                new DiskFullException($"{message}: delete keys, free space on that store's disk, or make the disk larger"),
+                    + "A region needs a majority of its voters: are enough stores running?"
+            ),
+            Problem.ServerIsBusy => new ServerIsBusyException(
+                $"{message}: send fewer requests at a time, or increase the timeout"
+            ),
+            Problem.DiskFull => new DiskFullException(
+                $"{message}: delete keys, free space on that store's disk, or make the disk larger"
+            ),
             Problem.Locked => new LockTimeoutException(
                 $"{message}: that transaction is still running, or its client has died and its locks expire soon; "
-                    + "try again, or increase the timeout"),
+                    + "try again, or increase the timeout"
+            ),
             Problem.NoPd => new DeadlineExceededException(
-                $"{message}. PD needs a majority of its members: are enough of them running?"),
-            Problem.NotBootstrapped => new ClusterNotReadyException($"{message}: start the stores that the cluster waits for"),
+                $"{message}. PD needs a majority of its members: are enough of them running?"
+            ),
+            Problem.NotBootstrapped => new ClusterNotReadyException(
+                $"{message}: start the stores that the cluster waits for"
+            ),
             _ => new DeadlineExceededException(message),
         };
     }

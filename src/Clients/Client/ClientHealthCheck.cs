@@ -8,7 +8,10 @@ internal sealed class ClientHealthCheck(TikvClient client) : IHealthCheck
     /// <summary>The time limit of the check. A probe would not wait for the call timeout.</summary>
     public static readonly TimeSpan Timeout = TimeSpan.FromSeconds(5);
 
-    public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
+    public async Task<HealthCheckResult> CheckHealthAsync(
+        HealthCheckContext context,
+        CancellationToken cancellationToken = default
+    )
     {
         try
         {

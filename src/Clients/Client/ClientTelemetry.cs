@@ -20,11 +20,20 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
     private static readonly Meter _meter = new(TikvClient.TelemetryName);
 
     private static readonly Histogram<double> _duration = _meter.CreateHistogram(
-        "db.client.operation.duration", "s", "The duration of the client's calls, with all their attempts.",
-        advice: new InstrumentAdvice<double> { HistogramBucketBoundaries = [0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10] });
+        "db.client.operation.duration",
+        "s",
+        "The duration of the client's calls, with all their attempts.",
+        advice: new InstrumentAdvice<double>
+        {
+            HistogramBucketBoundaries = [0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10],
+        }
+    );
 
     private static readonly Counter<long> _retries = _meter.CreateCounter<long>(
-        "tikv.client.retries", "{attempt}", "The attempts that have failed for a reason that another attempt may overcome.");
+        "tikv.client.retries",
+        "{attempt}",
+        "The attempts that have failed for a reason that another attempt may overcome."
+    );
 
     private readonly string _keyspace = options.Keyspace ?? "DEFAULT";
     private readonly Endpoint _server = Endpoint.ParseList(options.Endpoints)[0];
@@ -33,8 +42,11 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
 
     /// <summary>The span of the call that runs; null if it isn't recorded, or if this is work that outlasts its call.</summary>
     private static Activity? CurrentSpan =>
-        _source.HasListeners() && Activity.Current is { IsAllDataRequested: true, IsStopped: false } span && span.Source == _source
-            ? span : null;
+        _source.HasListeners()
+        && Activity.Current is { IsAllDataRequested: true, IsStopped: false } span
+        && span.Source == _source
+            ? span
+            : null;
 
     private static bool IsObserved => _source.HasListeners() || _duration.Enabled;
 
@@ -76,16 +88,18 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
             return;
         // The parts of a batch run at the same time.
         lock (span)
-            span.SetTag(RetriesTag, (int)(span.GetTagItem(RetriesTag) ?? 0) + 1).AddEvent(new ActivityEvent("retry", tags: new([tag])));
+            span.SetTag(RetriesTag, (int)(span.GetTagItem(RetriesTag) ?? 0) + 1)
+                .AddEvent(new ActivityEvent("retry", tags: new([tag])));
     }
 
     private static Func<Task<T>> WithState<TState, T>(Func<TState, Task<T>> call, TState state) => () => call(state);
 
-    private static Func<Task<bool>> WithResult(Func<Task> call) => async () =>
-    {
-        await call().ConfigureAwait(false);
-        return true;
-    };
+    private static Func<Task<bool>> WithResult(Func<Task> call) =>
+        async () =>
+        {
+            await call().ConfigureAwait(false);
+            return true;
+        };
 
     private async Task<T> RecordAsync<T>(string operation, Func<Task<T>> call, int batchSize)
     {
@@ -98,7 +112,8 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
             { "server.port", _server.Port },
         };
         using var span = _source.HasListeners()
-            ? _source.StartActivity(ActivityKind.Client, tags: tags, name: $"{operation} {_keyspace}") : null;
+            ? _source.StartActivity(ActivityKind.Client, tags: tags, name: $"{operation} {_keyspace}")
+            : null;
         span?.SetTag(RetriesTag, 0).SetTag("db.operation.batch.size", batchSize > 1 ? batchSize : null);
         var start = options.TimeProvider.GetTimestamp();
         try

@@ -20,7 +20,8 @@ public sealed class ClusterClock
     internal Timeline Timeline { get; }
 
     /// <summary>Returns the cluster's time of day when it issued a timestamp.</summary>
-    public DateTimeOffset TimeOf(ulong timestamp) => DateTimeOffset.FromUnixTimeMilliseconds(Timeline.TimeOf(timestamp));
+    public DateTimeOffset TimeOf(ulong timestamp) =>
+        DateTimeOffset.FromUnixTimeMilliseconds(Timeline.TimeOf(timestamp));
 
     /// <summary>Returns the timestamp of a time of day, for a snapshot, a flashback or <see cref="WatchCursor.At"/>.</summary>
     /// <exception cref="InvalidRequestException">The moment is not certain, for example because the clock was changed since.</exception>
@@ -30,8 +31,11 @@ public sealed class ClusterClock
     {
         var milliseconds = time.ToUnixTimeMilliseconds();
         var (timestamp, doubt) = timeline.Find(milliseconds);
-        return doubt is null ? timestamp : throw new InvalidRequestException(
-            $"cannot tell which moment {Timeline.TextOf(milliseconds)} was: {doubt}. "
-                + $"Give another time, or a timestamp. The cluster's clock, right or wrong, showed that time near timestamp {timestamp}");
+        return doubt is null
+            ? timestamp
+            : throw new InvalidRequestException(
+                $"cannot tell which moment {Timeline.TextOf(milliseconds)} was: {doubt}. "
+                    + $"Give another time, or a timestamp. The cluster's clock, right or wrong, showed that time near timestamp {timestamp}"
+            );
     }
 }

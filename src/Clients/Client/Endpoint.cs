@@ -18,9 +18,13 @@ internal readonly record struct Endpoint(string Host, int Port)
     public static IReadOnlyList<Endpoint> ParseList(string list)
     {
         var endpoints = list.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
-            .Select(text => Parse(text)).ToList();
+            .Select(text => Parse(text))
+            .ToList();
         return endpoints.Count > 0
-            ? endpoints : throw new InvalidRequestException($"no endpoint is given (\"{list}\"): name PD's addresses as HOST:PORT[,…]");
+            ? endpoints
+            : throw new InvalidRequestException(
+                $"no endpoint is given (\"{list}\"): name PD's addresses as HOST:PORT[,…]"
+            );
     }
 
     /// <param name="text">
@@ -31,9 +35,14 @@ internal readonly record struct Endpoint(string Host, int Port)
     /// <exception cref="InvalidRequestException">The text is malformed.</exception>
     public static Endpoint Parse(string text, int defaultPort = DefaultPort)
     {
-        var address = text.StartsWith(Http, StringComparison.OrdinalIgnoreCase) ? text[Http.Length..].TrimEnd('/') : text;
-        if ((NetworkAddress.Split(address) ?? NetworkAddress.Split(NetworkAddress.Join(address, defaultPort))) is var (host, port)
-            && Uri.CheckHostName(host) != UriHostNameType.Unknown)
+        var address = text.StartsWith(Http, StringComparison.OrdinalIgnoreCase)
+            ? text[Http.Length..].TrimEnd('/')
+            : text;
+        if (
+            (NetworkAddress.Split(address) ?? NetworkAddress.Split(NetworkAddress.Join(address, defaultPort)))
+                is var (host, port)
+            && Uri.CheckHostName(host) != UriHostNameType.Unknown
+        )
             return new Endpoint(host, port);
         throw new InvalidRequestException($"malformed endpoint \"{text}\": write HOST:PORT with a port of 1 to 65535");
     }

@@ -17,7 +17,10 @@ public interface IKeyReader
     /// <summary>Reads the values of several keys.</summary>
     /// <returns>The value of each key, in the order of the keys; null for absent keys.</returns>
     /// <exception cref="InvalidRequestException">A key is empty or too long.</exception>
-    Task<IReadOnlyList<byte[]?>> BatchGetAsync(IReadOnlyList<TikvBytes> keys, CancellationToken cancellationToken = default);
+    Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>
     /// Returns the pairs in [start, end) in key order. An empty bound means no limit. The client loads page after page while the caller
@@ -25,5 +28,9 @@ public interface IKeyReader
     /// </summary>
     /// <exception cref="InvalidRequestException">The range is inverted, a bound is too long, or the limit is not positive.</exception>
     IAsyncEnumerable<Pair> ScanAsync(
-        TikvBytes start, TikvBytes end, ScanOptions? options = null, CancellationToken cancellationToken = default);
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    );
 }

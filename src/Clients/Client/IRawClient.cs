@@ -11,8 +11,7 @@ public interface IRawClient : IKeyReader
     /// <param name="ttl">The time to live, rounded up to whole seconds. Null: the key does not expire.</param>
     /// <exception cref="InvalidRequestException">The key, the entry or the TTL exceeds its limit.</exception>
     /// <exception cref="UndeterminedException">No attempt was answered: the write may have happened or not.</exception>
-    Task PutAsync(
-        TikvBytes key, TikvBytes value, TimeSpan? ttl = null, CancellationToken cancellationToken = default);
+    Task PutAsync(TikvBytes key, TikvBytes value, TimeSpan? ttl = null, CancellationToken cancellationToken = default);
 
     /// <summary>Deletes a key. An absent key is not an error.</summary>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
@@ -28,8 +27,12 @@ public interface IRawClient : IKeyReader
     /// has written.
     /// </exception>
     Task<RawCasResult> CompareAndSwapAsync(
-        TikvBytes key, byte[]? expected, TikvBytes value, TimeSpan? ttl = null,
-        CancellationToken cancellationToken = default);
+        TikvBytes key,
+        byte[]? expected,
+        TikvBytes value,
+        TimeSpan? ttl = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>Returns how long a key has left to live.</summary>
     /// <returns>Null if the key is absent.</returns>
@@ -47,7 +50,11 @@ public interface IRawClient : IKeyReader
     /// <exception cref="UndeterminedException">
     /// Answers were lost: the write may have happened for some, all or none of the keys.
     /// </exception>
-    Task BatchPutAsync(IReadOnlyList<RawKeyValue> pairs, TimeSpan? ttl = null, CancellationToken cancellationToken = default);
+    Task BatchPutAsync(
+        IReadOnlyList<RawKeyValue> pairs,
+        TimeSpan? ttl = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>
     /// Deletes several keys. The call is not atomic: if it fails, some of the keys may have been deleted. Absent keys are not an error.
@@ -63,7 +70,11 @@ public interface IRawClient : IKeyReader
     /// <returns>The pairs of each range, in the ranges' order.</returns>
     /// <exception cref="InvalidRequestException">A range is inverted, a bound too long, or the limit not positive.</exception>
     Task<IReadOnlyList<IReadOnlyList<Pair>>> BatchScanAsync(
-        IReadOnlyList<RawRange> ranges, int eachLimit, ScanOptions? options = null, CancellationToken cancellationToken = default);
+        IReadOnlyList<RawRange> ranges,
+        int eachLimit,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>Deletes all keys in [start, end). An empty bound means no limit. The call is not atomic.</summary>
     /// <exception cref="InvalidRequestException">The range is inverted, or a bound is too long.</exception>
@@ -75,6 +86,5 @@ public interface IRawClient : IKeyReader
     /// concurrent writes.
     /// </summary>
     /// <exception cref="InvalidRequestException">The range is inverted, or a bound is too long.</exception>
-    Task<RawChecksum> ChecksumAsync(
-        TikvBytes start, TikvBytes end, CancellationToken cancellationToken = default);
+    Task<RawChecksum> ChecksumAsync(TikvBytes start, TikvBytes end, CancellationToken cancellationToken = default);
 }

@@ -17,5 +17,9 @@ public interface ITikvClient
     /// <exception cref="InvalidRequestException">The range is empty, or the options contradict each other or the cluster.</exception>
     /// <exception cref="HistoryLostException">The enumeration would skip changes.</exception>
     /// <exception cref="TikvException">PD is unavailable when the enumeration begins, or the current values can't be read.</exception>
-    IAsyncEnumerable<WatchUpdate> WatchAsync(WatchRange range, WatchOptions? options = null, CancellationToken cancellationToken = default);
+    IAsyncEnumerable<WatchUpdate> WatchAsync(
+        WatchRange range,
+        WatchOptions? options = null,
+        CancellationToken cancellationToken = default
+    );
 }

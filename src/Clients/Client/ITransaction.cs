@@ -69,7 +69,10 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// The keys could not be locked, because of a deadlock or a conflict. The transaction is rolled back.
     /// </exception>
     Task<IReadOnlyList<byte[]?>> LockAsync(
-        IReadOnlyList<TikvBytes> keys, TimeSpan? wait = null, CancellationToken cancellationToken = default);
+        IReadOnlyList<TikvBytes> keys,
+        TimeSpan? wait = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>Reads and locks a single key.</summary>
     /// <returns>The value of the key; null if the key is absent.</returns>

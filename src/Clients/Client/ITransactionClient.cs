@@ -24,10 +24,17 @@ public interface ITransactionClient
     /// Everything was written, or nothing. The transaction does not run again, because it might then be written twice.
     /// </exception>
     Task<T> RunAsync<T>(
-        Func<ITransaction, Task<T>> body, TransactionOptions? options = null, CancellationToken cancellationToken = default);
+        Func<ITransaction, Task<T>> body,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <inheritdoc cref="RunAsync{T}"/>
-    Task RunAsync(Func<ITransaction, Task> body, TransactionOptions? options = null, CancellationToken cancellationToken = default);
+    Task RunAsync(
+        Func<ITransaction, Task> body,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>
     /// Begins a transaction. Its snapshot shows the present state, unless <paramref name="options"/> set another timestamp.
@@ -74,7 +81,10 @@ public interface ITransactionClient
     /// The transaction began so long ago that its records may have been removed by garbage collection.
     /// </exception>
     Task<ulong?> FindOutcomeAsync(
-        ulong startTimestamp, TikvBytes primaryKey, CancellationToken cancellationToken = default);
+        ulong startTimestamp,
+        TikvBytes primaryKey,
+        CancellationToken cancellationToken = default
+    );
 
     /// <summary>
     /// Returns the first key of the region that holds a key, as far as the client knows. Empty if the region begins before all keys.

@@ -9,7 +9,8 @@ public sealed class JsonTikvSerializer(JsonSerializerOptions options) : ITikvSer
     /// <summary>
     /// The serializer with ASP.NET Core's settings, so names are in camel case. It also writes public fields, such as those of tuples.
     /// </summary>
-    public static JsonTikvSerializer Default { get; } = new(new JsonSerializerOptions(JsonSerializerDefaults.Web) { IncludeFields = true });
+    public static JsonTikvSerializer Default { get; } =
+        new(new JsonSerializerOptions(JsonSerializerDefaults.Web) { IncludeFields = true });
 
     /// <inheritdoc/>
     /// <exception cref="NotSupportedException">JSON cannot represent the type.</exception>

@@ -18,21 +18,26 @@ internal sealed class LatestSnapshot(ITransactionClient transactions, ITikvSeria
         return await now.GetAsync(key, cancellationToken).ConfigureAwait(false);
     }
 
-    public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(IReadOnlyList<TikvBytes> keys, CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken = default
+    )
     {
         using var now = await transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);
         return await now.BatchGetAsync(keys, cancellationToken).ConfigureAwait(false);
     }
 
     public async IAsyncEnumerable<Pair> ScanAsync(
-        TikvBytes start, TikvBytes end, ScanOptions? options = null, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions? options = null,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
     {
         using var now = await transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);
         await foreach (var pair in now.ScanAsync(start, end, options, cancellationToken).ConfigureAwait(false))
             yield return pair;
     }
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 }

@@ -15,38 +15,65 @@ internal sealed partial class RawClient
             var operation = new Operation($"delete of range {Describe(start, end)}{PartialWriteNote}");
             var call = await StartAsync(operation, CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
             await ForEachRegionAsync<RawDeleteRangeResponse>(
-                call, start, end, (from, to) => new RawDeleteRangeRequest { StartKey = from, EndKey = to }, _ => { }).ConfigureAwait(false);
+                    call,
+                    start,
+                    end,
+                    (from, to) => new RawDeleteRangeRequest { StartKey = from, EndKey = to },
+                    _ => { }
+                )
+                .ConfigureAwait(false);
         });
 
     public Task<RawChecksum> ChecksumAsync(
-        TikvBytes start, TikvBytes end, CancellationToken cancellationToken = default) =>
-        Telemetry.ObserveAsync("raw.checksum", async () =>
+        TikvBytes start,
+        TikvBytes end,
+        CancellationToken cancellationToken = default
+    ) => Telemetry.ObserveAsync("raw.checksum", async () =>
         {
             var total = new RawChecksum();
             var operation = new Operation($"checksum of range {Describe(start, end)}");
             var call = await StartAsync(operation, CallKind.Read, cancellationToken).ConfigureAwait(false);
             await ForEachRegionAsync<RawChecksumResponse>(
-                call,
-                start,
-                end,
-                (from, to) => new RawChecksumRequest
-                {
-                    Algorithm = ChecksumAlgorithm.Crc64Xor,
-                    Ranges = { new KeyRange { StartKey = from, EndKey = to } }
-                },
-                part => total = new RawChecksum(
-                    total.Crc64Xor ^ part.Checksum, total.TotalKeys + part.TotalKvs, total.TotalBytes + part.TotalBytes))
+                    call,
+                    start,
+                    end,
+                    (from, to) =>
+                        new RawChecksumRequest
+                        {
+                            Algorithm = ChecksumAlgorithm.Crc64Xor,
+                            Ranges =
+                            {
+                                new KeyRange { StartKey = from, EndKey = to },
+                            },
+                        },
+                    part =>
+                        total = new RawChecksum(
+                            total.Crc64Xor ^ part.Checksum,
+                            total.TotalKeys + part.TotalKvs,
+                            total.TotalBytes + part.TotalBytes
+                        )
+                )
                 .ConfigureAwait(false);
             return total;
         });
 
     private Task ForEachRegionAsync<TResponse>(
-        Call call, TikvBytes start, TikvBytes end, Func<ByteString, ByteString, IRegionRequest> build,
-        Action<TResponse> take)
+        Call call,
+        TikvBytes start,
+        TikvBytes end,
+        Func<ByteString, ByteString, IRegionRequest> build,
+        Action<TResponse> take
+    )
         where TResponse : class, IRegionResponse
     {
         Check(RequestLimits.CheckRange(start.Span, end.Span));
-        return Router.ForEachRegionAsync(call, Keys.ToRequestStart(start.Span), Keys.ToRequestEnd(end.Span), build, take);
+        return Router.ForEachRegionAsync(
+            call,
+            Keys.ToRequestStart(start.Span),
+            Keys.ToRequestEnd(end.Span),
+            build,
+            take
+        );
     }
 
     private static string Describe(TikvBytes start, TikvBytes end) =>

@@ -41,14 +41,27 @@ internal sealed class Snapshot : ISnapshot
     public Task<byte[]?> GetAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
         _cluster.Telemetry.ObserveAsync("txn.get", async () =>
         {
-            var call = await _cluster.StartReadAsync(new Operation("get of key", key.Memory), cancellationToken).ConfigureAwait(false);
+            var call = await _cluster
+                .StartReadAsync(new Operation("get of key", key.Memory), cancellationToken)
+                .ConfigureAwait(false);
             var requestKey = _cluster.RequestKey(key);
             await EnsureTimestampAsync(call).ConfigureAwait(false);
             var replicas = ChooseReplicas();
             while (true)
             {
-                var response = await _cluster.Router.SendAsync<GetResponse>(
-                    call, requestKey, () => new GetRequest { Context = NewContext(), Key = requestKey, Version = Timestamp }, replicas)
+                var response = await _cluster
+                    .Router.SendAsync<GetResponse>(
+                        call,
+                        requestKey,
+                        () =>
+                            new GetRequest
+                            {
+                                Context = NewContext(),
+                                Key = requestKey,
+                                Version = Timestamp,
+                            },
+                        replicas
+                    )
                     .ConfigureAwait(false);
                 if (!await TryResolveLocksAsync(call, [response.Error]).ConfigureAwait(false))
                     return response.NotFound ? null : response.Value.ToByteArray();
@@ -56,35 +69,70 @@ internal sealed class Snapshot : ISnapshot
         });
 
     public Task<IReadOnlyList<byte[]?>> BatchGetAsync(
-        IReadOnlyList<TikvBytes> keys, CancellationToken cancellationToken = default) =>
-        _cluster.Telemetry.ObserveAsync<IReadOnlyList<byte[]?>>("txn.batch_get", async () =>
-        {
-            var call = await _cluster.StartReadAsync(new Operation("batch get of", Count: keys.Count), cancellationToken)
-                .ConfigureAwait(false);
-            var items = keys.Select((key, i) => new ShareItem(i, _cluster.RequestKey(key), key.Length + KeyOverheadBytes)).ToList();
-            var values = new byte[]?[keys.Count];
-            await EnsureTimestampAsync(call).ConfigureAwait(false);
-            var replicas = ChooseReplicas();
-            await _cluster.Shares.RunAsync(call, items, async (part, region, share) =>
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken = default
+    ) =>
+        _cluster.Telemetry.ObserveAsync<IReadOnlyList<byte[]?>>(
+            "txn.batch_get",
+            async () =>
             {
-                var response = await _cluster.Router.TryAsync<BatchGetResponse>(part, region, () => new BatchGetRequest
-                {
-                    Context = NewContext(),
-                    Keys = { share.Select(i => i.RequestKey) },
-                    Version = Timestamp,
-                }, replicas).ConfigureAwait(false);
-                if (response is null)
-                    return share;
-                if (await TryResolveLocksAsync(part, [response.Error, .. response.Pairs.Select(p => p.Error)]).ConfigureAwait(false))
-                    return share;
-                ShareItem.TakeValues(share, response.Pairs, values);
-                return [];
-            }, hasLargeAnswers: true).ConfigureAwait(false);
-            return values;
-        }, keys?.Count ?? throw new ArgumentNullException(nameof(keys)));
+                var call = await _cluster
+                    .StartReadAsync(new Operation("batch get of", Count: keys.Count), cancellationToken)
+                    .ConfigureAwait(false);
+                var items = keys.Select(
+                        (key, i) => new ShareItem(i, _cluster.RequestKey(key), key.Length + KeyOverheadBytes)
+                    )
+                    .ToList();
+                var values = new byte[]?[keys.Count];
+                await EnsureTimestampAsync(call).ConfigureAwait(false);
+                var replicas = ChooseReplicas();
+                await _cluster
+                    .Shares.RunAsync(
+                        call,
+                        items,
+                        async (part, region, share) =>
+                        {
+                            var response = await _cluster
+                                .Router.TryAsync<BatchGetResponse>(
+                                    part,
+                                    region,
+                                    () =>
+                                        new BatchGetRequest
+                                        {
+                                            Context = NewContext(),
+                                            Keys = { share.Select(i => i.RequestKey) },
+                                            Version = Timestamp,
+                                        },
+                                    replicas
+                                )
+                                .ConfigureAwait(false);
+                            if (response is null)
+                                return share;
+                            if (
+                                await TryResolveLocksAsync(
+                                        part,
+                                        [response.Error, .. response.Pairs.Select(p => p.Error)]
+                                    )
+                                    .ConfigureAwait(false)
+                            )
+                                return share;
+                            ShareItem.TakeValues(share, response.Pairs, values);
+                            return [];
+                        },
+                        hasLargeAnswers: true
+                    )
+                    .ConfigureAwait(false);
+                return values;
+            },
+            keys?.Count ?? throw new ArgumentNullException(nameof(keys))
+        );
 
     public IAsyncEnumerable<Pair> ScanAsync(
-        TikvBytes start, TikvBytes end, ScanOptions? options = null, CancellationToken cancellationToken = default)
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         options ??= new ScanOptions();
         options.Check(start.Span, end.Span);
@@ -107,24 +155,38 @@ internal sealed class Snapshot : ISnapshot
 
     /// <param name="expected">The number of pairs that the caller will probably read; it determines the page size.</param>
     internal async IAsyncEnumerable<Pair> PagesAsync(
-        TikvBytes start, TikvBytes end, ScanOptions options, int expected,
-        [EnumeratorCancellation] CancellationToken cancellationToken)
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions options,
+        int expected,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
-        var first = await _cluster.StartReadAsync(new Operation("starting a scan"), cancellationToken).ConfigureAwait(false);
+        var first = await _cluster
+            .StartReadAsync(new Operation("starting a scan"), cancellationToken)
+            .ConfigureAwait(false);
         await EnsureTimestampAsync(first).ConfigureAwait(false);
         // Keep the versions until the enumeration ends, however long the caller takes.
         _cluster.SafePoints.Hold(Timestamp);
         try
         {
-            var cursor = new ScanCursor(_cluster.Keys.ToRequestStart(start.Span), _cluster.Keys.ToRequestEnd(end.Span), options.Reverse);
+            var cursor = new ScanCursor(
+                _cluster.Keys.ToRequestStart(start.Span),
+                _cluster.Keys.ToRequestEnd(end.Span),
+                options.Reverse
+            );
             var left = options.Limit ?? long.MaxValue;
             var size = _cluster.NewPageSize();
             while (left > 0 && !cursor.IsDone)
             {
                 var call = _cluster.Start(
-                    new Operation("scan from", (options.Reverse ? end : start).Memory), CallKind.Read, cancellationToken);
-                var page = _cluster.Telemetry.ObserveAsync(
-                    "txn.scan", () => NextPageAsync(call, cursor, size, Math.Min(left, expected), options));
+                    new Operation("scan from", (options.Reverse ? end : start).Memory),
+                    CallKind.Read,
+                    cancellationToken
+                );
+                var page = _cluster.Telemetry.ObserveAsync("txn.scan", () =>
+                    NextPageAsync(call, cursor, size, Math.Min(left, expected), options)
+                );
                 foreach (var pair in await page.ConfigureAwait(false))
                 {
                     yield return new Pair(_cluster.Keys.ToUserKey(pair.Key).ToArray(), pair.Value.ToByteArray());
@@ -138,23 +200,44 @@ internal sealed class Snapshot : ISnapshot
         }
     }
 
-    private async Task<RepeatedField<KvPair>> NextPageAsync(Call call, ScanCursor cursor, PageSize size, long left, ScanOptions options)
+    private async Task<RepeatedField<KvPair>> NextPageAsync(
+        Call call,
+        ScanCursor cursor,
+        PageSize size,
+        long left,
+        ScanOptions options
+    )
     {
         var replicas = ChooseReplicas();
         while (true)
         {
             var region = await cursor.LocateAsync(_cluster.Router, call).ConfigureAwait(false);
             var limit = size.Next(left);
-            var page = await _cluster.Router.TryAsync<ScanResponse>(call, region, () => cursor.NextPage(region, new ScanRequest
-            {
-                Context = NewContext(),
-                Limit = limit,
-                KeyOnly = options.KeysOnly,
-                Version = Timestamp,
-            }), replicas).ConfigureAwait(false);
+            var page = await _cluster
+                .Router.TryAsync<ScanResponse>(
+                    call,
+                    region,
+                    () =>
+                        cursor.NextPage(
+                            region,
+                            new ScanRequest
+                            {
+                                Context = NewContext(),
+                                Limit = limit,
+                                KeyOnly = options.KeysOnly,
+                                Version = Timestamp,
+                            }
+                        ),
+                    replicas
+                )
+                .ConfigureAwait(false);
             if (page is null && call.FailedOnBusyStore)
                 size.RecordRefusal();
-            if (page is null || await TryResolveLocksAsync(call, [page.Error, .. page.Pairs.Select(p => p.Error)]).ConfigureAwait(false))
+            if (
+                page is null
+                || await TryResolveLocksAsync(call, [page.Error, .. page.Pairs.Select(p => p.Error)])
+                    .ConfigureAwait(false)
+            )
                 continue;
             size.RecordPage(page.Pairs);
             cursor.Advance(region, page, limit);
@@ -174,7 +257,8 @@ internal sealed class Snapshot : ISnapshot
 
     private ReplicaChoice? ChooseReplicas() =>
         _options is { ReplicaRead: ReplicaRead.Leader, StaleRead: false }
-            ? null : new(_options, _cluster.Options.Site, _cluster.NextRandom);
+            ? null
+            : new(_options, _cluster.Options.Site, _cluster.NextRandom);
 
     private Context NewContext()
     {

@@ -16,22 +16,37 @@ internal sealed record Setting(string[] Path, string? Value);
 internal static partial class StrictSettings
 {
     /// <exception cref="InvalidRequestException">A setting is unknown or given twice, or its value is malformed.</exception>
-    public static void Bind(object target, IConfiguration section) => Bind(
-        target,
-        section.AsEnumerable(makePathsRelative: true).Where(s => s.Value is not null || !section.GetSection(s.Key).GetChildren().Any())
-            .Select(s => new Setting(s.Key.Split(':'), s.Value)),
-        section is IConfigurationSection named ? $"{named.Path}:" : "");
+    public static void Bind(object target, IConfiguration section) =>
+        Bind(
+            target,
+            section
+                .AsEnumerable(makePathsRelative: true)
+                .Where(s => s.Value is not null || !section.GetSection(s.Key).GetChildren().Any())
+                .Select(s => new Setting(s.Key.Split(':'), s.Value)),
+            section is IConfigurationSection named ? $"{named.Path}:" : ""
+        );
 
     /// <param name="prefix">What errors put before the name of a setting.</param>
     /// <inheritdoc cref="Bind(object, IConfiguration)"/>
     public static void Bind(object target, IEnumerable<Setting> settings, string prefix)
     {
-        var properties = target.GetType().GetProperties().Where(p => p.SetMethod is { IsPublic: true } && CanBind(p.PropertyType)).ToList();
-        foreach (var given in settings.GroupBy(s => s.Path[0], s => s with { Path = s.Path[1..] }, StringComparer.OrdinalIgnoreCase))
+        var properties = target
+            .GetType()
+            .GetProperties()
+            .Where(p => p.SetMethod is { IsPublic: true } && CanBind(p.PropertyType))
+            .ToList();
+        foreach (
+            var given in settings.GroupBy(
+                s => s.Path[0],
+                s => s with { Path = s.Path[1..] },
+                StringComparer.OrdinalIgnoreCase
+            )
+        )
         {
             var property = properties.Find(p => p.Name.Equals(given.Key, StringComparison.OrdinalIgnoreCase))
                 ?? throw new InvalidRequestException(
-                    $"unknown setting {prefix}{given.Key}; the settings are {string.Join(", ", properties.Select(p => p.Name))}");
+                    $"unknown setting {prefix}{given.Key}; the settings are {string.Join(", ", properties.Select(p => p.Name))}"
+                );
             property.SetValue(target, ValueOf(property, property.GetValue(target), [.. given], prefix + property.Name));
         }
     }
@@ -45,26 +60,38 @@ internal static partial class StrictSettings
         var text = own.FirstOrDefault()?.Value;
         // An empty "Tls" may mean on or off, and a wrong guess would send plaintext.
         if (text is null && nested.Count == 0)
-            return IsOptions(type) ? throw new InvalidRequestException($"{name} is empty: write true, false or its settings") : current;
+            return IsOptions(type)
+                ? throw new InvalidRequestException($"{name} is empty: write true, false or its settings")
+                : current;
         if (IsList(type))
-            return text?.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries) ?? ItemsOf(nested, name);
+            return text?.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
+                ?? ItemsOf(nested, name);
         if (!IsOptions(type))
-            return nested.Count == 0 ? Parse(type, text!, name) : throw new InvalidRequestException($"{name} must be a single value");
+            return nested.Count == 0
+                ? Parse(type, text!, name)
+                : throw new InvalidRequestException($"{name} must be a single value");
         var isOn = true;
         if (text is not null && !bool.TryParse(text, out isOn))
             throw new InvalidRequestException($"{name} must be true or false, or a section with its settings");
         if (!isOn)
-            return nested.Count == 0 ? null : throw new InvalidRequestException($"{name} is false, but {nested[0].Path[0]} is set for it");
+            return nested.Count == 0
+                ? null
+                : throw new InvalidRequestException($"{name} is false, but {nested[0].Path[0]} is set for it");
         var options = current ?? Activator.CreateInstance(type)!;
         Bind(options, nested, $"{name}:");
         return options;
     }
 
     private static string[] ItemsOf(List<Setting> items, string name) =>
-    [
-        .. items.OrderBy(item => item.Path is [var text] && int.TryParse(text, CultureInfo.InvariantCulture, out var index)
-            ? index : throw new InvalidRequestException($"{name} must be a list of strings")).Select(item => item.Value ?? ""),
-    ];
+        [
+            .. items
+                .OrderBy(item =>
+                    item.Path is [var text] && int.TryParse(text, CultureInfo.InvariantCulture, out var index)
+                        ? index
+                        : throw new InvalidRequestException($"{name} must be a list of strings")
+                )
+                .Select(item => item.Value ?? ""),
+        ];
 
     private static object Parse(Type type, string text, string name)
     {
@@ -72,8 +99,11 @@ internal static partial class StrictSettings
         var (value, expected) = Type.GetTypeCode(type) switch
         {
             _ when type.IsEnum => (
-                Enum.GetValues(type).Cast<object>().FirstOrDefault(v => text.Equals(v.ToString(), StringComparison.OrdinalIgnoreCase)),
-                $"one of {string.Join(", ", Enum.GetNames(type))}"),
+                Enum.GetValues(type)
+                    .Cast<object>()
+                    .FirstOrDefault(v => text.Equals(v.ToString(), StringComparison.OrdinalIgnoreCase)),
+                $"one of {string.Join(", ", Enum.GetNames(type))}"
+            ),
             TypeCode.String => (text, ""),
             TypeCode.Boolean => (bool.TryParse(text, out var isOn) ? isOn : null, "true or false"),
             TypeCode.Int32 => (int.TryParse(text, culture, out var number) ? number : null, "a whole number"),
@@ -86,17 +116,34 @@ internal static partial class StrictSettings
     private static TimeSpan? ParseTime(string text)
     {
         if (TimeWithUnit().Match(text) is not { Success: true, Groups: var parts })
-            return text.Count(':') == 2 && TimeSpan.TryParse(text, CultureInfo.InvariantCulture, out var time) ? time : null;
-        var unit = parts[2].Value switch { "ms" => 1, "s" => 1000, "m" => 60_000, _ => 3_600_000 };
+            return text.Count(':') == 2 && TimeSpan.TryParse(text, CultureInfo.InvariantCulture, out var time)
+                ? time
+                : null;
+        var unit = parts[2].Value switch
+        {
+            "ms" => 1,
+            "s" => 1000,
+            "m" => 60_000,
+            _ => 3_600_000,
+        };
         return TimeSpan.FromMilliseconds(double.Parse(parts[1].Value, CultureInfo.InvariantCulture) * unit);
     }
 
     private static bool CanBind(Type type) =>
         (Nullable.GetUnderlyingType(type) ?? type) is var plain
-        && (plain.IsEnum || IsList(plain) || IsOptions(plain) || plain == typeof(string) || plain == typeof(bool) || plain == typeof(int)
-            || plain == typeof(long) || plain == typeof(TimeSpan));
+        && (
+            plain.IsEnum
+            || IsList(plain)
+            || IsOptions(plain)
+            || plain == typeof(string)
+            || plain == typeof(bool)
+            || plain == typeof(int)
+            || plain == typeof(long)
+            || plain == typeof(TimeSpan)
+        );
 
-    private static bool IsList(Type type) => type == typeof(IReadOnlyList<string>) || type == typeof(IReadOnlyCollection<string>);
+    private static bool IsList(Type type) =>
+        type == typeof(IReadOnlyList<string>) || type == typeof(IReadOnlyCollection<string>);
 
     private static bool IsOptions(Type type) => type.IsClass && type.Name.EndsWith("Options", StringComparison.Ordinal);
 

@@ -9,7 +9,10 @@ namespace TiKvActors.Client;
 public readonly struct TikvBytes : IEquatable<TikvBytes>
 {
     /// <summary>Refuses unpaired surrogates. If it replaced them, different strings would be the same key.</summary>
-    private static readonly UTF8Encoding _strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+    private static readonly UTF8Encoding _strict = new(
+        encoderShouldEmitUTF8Identifier: false,
+        throwOnInvalidBytes: true
+    );
 
     /// <summary>Wraps bytes without copying them.</summary>
     public TikvBytes(ReadOnlyMemory<byte> bytes) => Memory = bytes;
@@ -28,11 +31,13 @@ public readonly struct TikvBytes : IEquatable<TikvBytes>
 
     /// <summary>Encodes a string as UTF-8.</summary>
     /// <exception cref="ArgumentException">The string is null, or has an unpaired surrogate.</exception>
-    public static implicit operator TikvBytes(string text) => new(_strict.GetBytes(text ?? throw new ArgumentNullException(nameof(text))));
+    public static implicit operator TikvBytes(string text) =>
+        new(_strict.GetBytes(text ?? throw new ArgumentNullException(nameof(text))));
 
     /// <summary>Wraps an array without copying it.</summary>
     /// <exception cref="ArgumentNullException">The array is null.</exception>
-    public static implicit operator TikvBytes(byte[] bytes) => new(bytes ?? throw new ArgumentNullException(nameof(bytes)));
+    public static implicit operator TikvBytes(byte[] bytes) =>
+        new(bytes ?? throw new ArgumentNullException(nameof(bytes)));
 
     /// <summary>Wraps memory without copying it.</summary>
     public static implicit operator TikvBytes(ReadOnlyMemory<byte> bytes) => new(bytes);

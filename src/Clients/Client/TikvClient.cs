@@ -39,16 +39,12 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     /// <param name="options">Further options. Those of the connection string override them.</param>
     /// <exception cref="InvalidRequestException">An option is unknown, malformed or out of range, or a TLS file cannot be used.</exception>
     public TikvClient(string connectionString, TikvClientOptions? options = null)
-        : this((options?.Copy() ?? new TikvClientOptions()).Apply(connectionString))
-    {
-    }
+        : this((options?.Copy() ?? new TikvClientOptions()).Apply(connectionString)) { }
 
     /// <summary>Creates a client without connecting it.</summary>
     /// <exception cref="InvalidRequestException">An option is malformed or out of range, or a TLS file cannot be used.</exception>
     public TikvClient(TikvClientOptions options)
-        : this(options, own => new GrpcTransport(own))
-    {
-    }
+        : this(options, own => new GrpcTransport(own)) { }
 
     internal TikvClient(TikvClientOptions options, Func<TikvClientOptions, ITransport> startTransport)
     {
@@ -72,17 +68,26 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     /// <exception cref="InvalidRequestException">An option is invalid, or does not fit the cluster.</exception>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
     public static Task<TikvClient> ConnectAsync(
-        string connectionString, TikvClientOptions? options = null, CancellationToken cancellationToken = default) =>
-        OpenAsync(() => new TikvClient(connectionString, options), cancellationToken);
+        string connectionString,
+        TikvClientOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => OpenAsync(() => new TikvClient(connectionString, options), cancellationToken);
 
     /// <inheritdoc/>
     public IAsyncEnumerable<WatchUpdate> WatchAsync(
-        WatchRange range, WatchOptions? options = null, CancellationToken cancellationToken = default)
+        WatchRange range,
+        WatchOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         options ??= new WatchOptions();
         options.Check(range);
-        return new Watcher(Cluster, Transactions, () => WatchedKeys.Of(options.Raw ? Cluster.Keys : Cluster.TxnKeys, range), options)
-            .RunAsync(cancellationToken);
+        return new Watcher(
+            Cluster,
+            Transactions,
+            () => WatchedKeys.Of(options.Raw ? Cluster.Keys : Cluster.TxnKeys, range),
+            options
+        ).RunAsync(cancellationToken);
     }
 
     /// <summary>Returns the API mode of the cluster. Connects if necessary.</summary>
@@ -96,7 +101,9 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     /// <summary>Reads the cluster's clock, which converts between timestamps and times of day.</summary>
     public async Task<ClusterClock> GetClockAsync(CancellationToken cancellationToken = default)
     {
-        var call = await Cluster.StartAsync(new Operation("reading the clock"), CallKind.Read, cancellationToken).ConfigureAwait(false);
+        var call = await Cluster
+            .StartAsync(new Operation("reading the clock"), CallKind.Read, cancellationToken)
+            .ConfigureAwait(false);
         return await Cluster.Timeline.GetClockAsync(call).ConfigureAwait(false);
     }
 

@@ -158,15 +158,18 @@ public sealed record TikvClientOptions
     public Random Random { get; set; } = Random.Shared;
 
     /// <summary>The id in <see cref="Keyspace"/>; null if that is a name.</summary>
-    internal KeyspaceId? KeyspaceId => Keyspace switch
-    {
-        null => Protocol.Keys.KeyspaceId.Default,
-        "" => throw new InvalidRequestException("Keyspace is empty: give a name or an id, or leave it out"),
-        _ when !Keyspace.All(char.IsAsciiDigit) => null,
-        _ when uint.TryParse(Keyspace, CultureInfo.InvariantCulture, out var id) && id <= Protocol.Keys.KeyspaceId.MaxValue => new(id),
-        _ => throw new InvalidRequestException(
-            $"Keyspace = {Keyspace} is not allowed, the highest id is {Protocol.Keys.KeyspaceId.MaxValue}"),
-    };
+    internal KeyspaceId? KeyspaceId =>
+        Keyspace switch
+        {
+            null => Protocol.Keys.KeyspaceId.Default,
+            "" => throw new InvalidRequestException("Keyspace is empty: give a name or an id, or leave it out"),
+            _ when !Keyspace.All(char.IsAsciiDigit) => null,
+            _ when uint.TryParse(Keyspace, CultureInfo.InvariantCulture, out var id)
+                    && id <= Protocol.Keys.KeyspaceId.MaxValue => new(id),
+            _ => throw new InvalidRequestException(
+                $"Keyspace = {Keyspace} is not allowed, the highest id is {Protocol.Keys.KeyspaceId.MaxValue}"
+            ),
+        };
 
     /// <summary>
     /// Reads a connection string: endpoints and options, separated by commas, such as
@@ -175,23 +178,34 @@ public sealed record TikvClientOptions
     /// each option of <see cref="TikvTlsOptions"/>.
     /// </summary>
     /// <exception cref="InvalidRequestException">An option is unknown or given twice, or a value is malformed or out of range.</exception>
-    public static TikvClientOptions Parse(string connectionString) => new TikvClientOptions().Apply(connectionString).Validated();
+    public static TikvClientOptions Parse(string connectionString) =>
+        new TikvClientOptions().Apply(connectionString).Validated();
 
     /// <summary>Sets what a connection string says.</summary>
     /// <returns>This object.</returns>
     internal TikvClientOptions Apply(string connectionString)
     {
         ArgumentNullException.ThrowIfNull(connectionString);
-        var parts = connectionString.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
-            .Select(part => part.Split('=', 2, StringSplitOptions.TrimEntries)).ToLookup(part => part.Length == 2);
-        if (parts.SelectMany(group => group).Any(part => part[0].Contains(';') || (part is [_, var value] && HasSemicolonOption(value))))
-            throw new InvalidRequestException("the parts of a connection string are separated by commas, not by semicolons");
+        var parts = connectionString
+            .Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
+            .Select(part => part.Split('=', 2, StringSplitOptions.TrimEntries))
+            .ToLookup(part => part.Length == 2);
+        if (
+            parts
+                .SelectMany(group => group)
+                .Any(part => part[0].Contains(';') || (part is [_, var value] && HasSemicolonOption(value)))
+        )
+            throw new InvalidRequestException(
+                "the parts of a connection string are separated by commas, not by semicolons"
+            );
         // A lone "tls" would be taken for a host name, and the client would not use TLS.
         if (parts[false].FirstOrDefault(part => part[0].ToUpperInvariant() is "TLS" or "SSL") is [var flag])
             throw new InvalidRequestException($"\"{flag}\" is not an endpoint: write tls=true");
         var settings = parts[true].Select(part => new Setting(part[0].Split('.'), part[1]));
         if (parts[false].Any())
-            settings = settings.Append(new Setting([nameof(Endpoints)], string.Join(',', parts[false].Select(part => part[0]))));
+            settings = settings.Append(
+                new Setting([nameof(Endpoints)], string.Join(',', parts[false].Select(part => part[0])))
+            );
         StrictSettings.Bind(this, settings, prefix: "");
         return this;
 
@@ -203,23 +217,44 @@ public sealed record TikvClientOptions
     /// <exception cref="InvalidRequestException">A value is malformed or out of its range; the message names it.</exception>
     internal TikvClientOptions Validated()
     {
-        foreach (var (name, time) in new[]
-        {
-            Named(ConnectTimeout), Named(CallTimeout), Named(AttemptTimeout), Named(SlowAttemptTimeout), Named(SilenceTimeout),
-            Named(PdAttemptTimeout), Named(MembersAttemptTimeout), Named(LockTtl), Named(ShortLockTtl), Named(MaxTransactionTime),
-            Named(RegisterAfter), Named(MaxSnapshotIdleTime),
-        })
+        foreach (
+            var (name, time) in new[]
+            {
+                Named(ConnectTimeout),
+                Named(CallTimeout),
+                Named(AttemptTimeout),
+                Named(SlowAttemptTimeout),
+                Named(SilenceTimeout),
+                Named(PdAttemptTimeout),
+                Named(MembersAttemptTimeout),
+                Named(LockTtl),
+                Named(ShortLockTtl),
+                Named(MaxTransactionTime),
+                Named(RegisterAfter),
+                Named(MaxSnapshotIdleTime),
+            }
+        )
         {
             if (time <= TimeSpan.Zero || time > TimeSpan.FromDays(MaxDays))
-                throw new InvalidRequestException($"{name} = {time} is not allowed, it must be positive and at most {MaxDays} days");
+                throw new InvalidRequestException(
+                    $"{name} = {time} is not allowed, it must be positive and at most {MaxDays} days"
+                );
         }
 
-        foreach (var (name, number) in new[]
-        {
-            Named<long>(MaxBatchRequests), Named<long>(MaxBatchBytes), Named<long>(MaxParallelShares), Named<long>(MaxPendingRequests),
-            Named<long>(ScanPagePairs), Named<long>(ScanPageBytes), Named<long>(RegionsPerLoad), Named<long>(MaxTransactionKeys),
-            Named(MaxTransactionBytes),
-        })
+        foreach (
+            var (name, number) in new[]
+            {
+                Named<long>(MaxBatchRequests),
+                Named<long>(MaxBatchBytes),
+                Named<long>(MaxParallelShares),
+                Named<long>(MaxPendingRequests),
+                Named<long>(ScanPagePairs),
+                Named<long>(ScanPageBytes),
+                Named<long>(RegionsPerLoad),
+                Named<long>(MaxTransactionKeys),
+                Named(MaxTransactionBytes),
+            }
+        )
         {
             if (number <= 0)
                 throw new InvalidRequestException($"{name} = {number} is not allowed, it must be positive");
@@ -229,6 +264,7 @@ public sealed record TikvClientOptions
         _ = KeyspaceId;
         return this;
 
-        static (string Name, T Value) Named<T>(T value, [CallerArgumentExpression(nameof(value))] string name = "") => (name, value);
+        static (string Name, T Value) Named<T>(T value, [CallerArgumentExpression(nameof(value))] string name = "") =>
+            (name, value);
     }
 }

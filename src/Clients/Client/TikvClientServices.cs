@@ -21,8 +21,10 @@ public static class TikvClientServices
     /// <param name="configure">Changes the options afterwards. Called once.</param>
     /// <exception cref="InvalidOperationException">The services already have this client.</exception>
     public static IServiceCollection AddTikvClient(
-        this IServiceCollection services, string connectionString, Action<TikvClientOptions>? configure = null) =>
-        services.Add(name: null, options => options.Apply(connectionString), configure);
+        this IServiceCollection services,
+        string connectionString,
+        Action<TikvClientOptions>? configure = null
+    ) => services.Add(name: null, options => options.Apply(connectionString), configure);
 
     /// <summary>Adds a client, and the health check <c>tikv</c>.</summary>
     /// <param name="section">
@@ -32,35 +34,58 @@ public static class TikvClientServices
     /// <param name="configure">Changes the options afterwards. Called once.</param>
     /// <exception cref="InvalidOperationException">The services already have this client.</exception>
     public static IServiceCollection AddTikvClient(
-        this IServiceCollection services, IConfiguration section, Action<TikvClientOptions>? configure = null) =>
-        services.Add(name: null, options => Bind(options, section), configure);
+        this IServiceCollection services,
+        IConfiguration section,
+        Action<TikvClientOptions>? configure = null
+    ) => services.Add(name: null, options => Bind(options, section), configure);
 
     /// <summary>Adds a client as a keyed service, and the health check <c>tikv-NAME</c>.</summary>
     /// <param name="name">The service key.</param>
     /// <inheritdoc cref="AddTikvClient(IServiceCollection, string, Action{TikvClientOptions})"/>
     public static IServiceCollection AddKeyedTikvClient(
-        this IServiceCollection services, string name, string connectionString, Action<TikvClientOptions>? configure = null) =>
-        services.Add(Required(name), options => options.Apply(connectionString), configure);
+        this IServiceCollection services,
+        string name,
+        string connectionString,
+        Action<TikvClientOptions>? configure = null
+    ) => services.Add(Required(name), options => options.Apply(connectionString), configure);
 
     /// <summary>Adds a client as a keyed service, and the health check <c>tikv-NAME</c>.</summary>
     /// <param name="name">The service key.</param>
     /// <inheritdoc cref="AddTikvClient(IServiceCollection, IConfiguration, Action{TikvClientOptions})"/>
     public static IServiceCollection AddKeyedTikvClient(
-        this IServiceCollection services, string name, IConfiguration section, Action<TikvClientOptions>? configure = null) =>
-        services.Add(Required(name), options => Bind(options, section), configure);
+        this IServiceCollection services,
+        string name,
+        IConfiguration section,
+        Action<TikvClientOptions>? configure = null
+    ) => services.Add(Required(name), options => Bind(options, section), configure);
 
     /// <summary>Adds the services and the health check of a client.</summary>
     /// <param name="serviceKey">Null for the client without a key.</param>
     internal static IServiceCollection AddTikvClient(
-        this IServiceCollection services, object? serviceKey, Func<IServiceProvider, TikvClient> create)
+        this IServiceCollection services,
+        object? serviceKey,
+        Func<IServiceProvider, TikvClient> create
+    )
     {
-        if (services.Any(service => service.ServiceType == typeof(TikvClient) && Equals(service.ServiceKey, serviceKey)))
-            throw new InvalidOperationException("the services already have this client: add others with AddKeyedTikvClient and a new name");
+        if (
+            services.Any(service => service.ServiceType == typeof(TikvClient) && Equals(service.ServiceKey, serviceKey))
+        )
+            throw new InvalidOperationException(
+                "the services already have this client: add others with AddKeyedTikvClient and a new name"
+            );
         services.AddKeyedSingleton(serviceKey, (provider, _) => create(provider));
         services.AddKeyedSingleton<ITikvClient>(serviceKey, (provider, _) => Resolve(provider));
-        services.AddHealthChecks().Add(new HealthCheckRegistration(
-            serviceKey is null ? "tikv" : $"tikv-{serviceKey}", provider => new ClientHealthCheck(Resolve(provider)), failureStatus: null,
-            tags: null, ClientHealthCheck.Timeout));
+        services
+            .AddHealthChecks()
+            .Add(
+                new HealthCheckRegistration(
+                    serviceKey is null ? "tikv" : $"tikv-{serviceKey}",
+                    provider => new ClientHealthCheck(Resolve(provider)),
+                    failureStatus: null,
+                    tags: null,
+                    ClientHealthCheck.Timeout
+                )
+            );
         return services;
 
         TikvClient Resolve(IServiceProvider provider) => provider.GetRequiredKeyedService<TikvClient>(serviceKey);
@@ -70,28 +95,45 @@ public static class TikvClientServices
     /// <param name="name">The service key; null for the client without a key.</param>
     /// <exception cref="InvalidOperationException">The application has not added that client.</exception>
     internal static ITikvClient GetTikvClient(this IServiceProvider services, string? name) =>
-        services.GetKeyedService<ITikvClient>(name) ?? throw new InvalidOperationException(name is null
-            ? "the application's services have no client: call AddTikvClient or AddTiKvActors (WithTikv can't add services)"
-            : $"the application's services have no client named \"{name}\": call AddKeyedTikvClient");
+        services.GetKeyedService<ITikvClient>(name)
+        ?? throw new InvalidOperationException(
+            name is null
+                ? "the application's services have no client: call AddTikvClient or AddTiKvActors (WithTikv can't add services)"
+                : $"the application's services have no client named \"{name}\": call AddKeyedTikvClient"
+        );
 
     private static IServiceCollection Add(
-        this IServiceCollection services, string? name, Action<TikvClientOptions> read, Action<TikvClientOptions>? configure)
+        this IServiceCollection services,
+        string? name,
+        Action<TikvClientOptions> read,
+        Action<TikvClientOptions>? configure
+    )
     {
         services.AddTikvClient(name, provider =>
         {
             var options = provider.GetRequiredService<IOptionsMonitor<TikvClientOptions>>().Get(name);
-            return new TikvClient(options with { LoggerFactory = options.LoggerFactory ?? provider.GetService<ILoggerFactory>() });
+            return new TikvClient(
+                options with
+                {
+                    LoggerFactory = options.LoggerFactory ?? provider.GetService<ILoggerFactory>(),
+                }
+            );
         });
         // A connector reads the TLS files.
-        services.AddOptions<TikvClientOptions>(name).Configure(read + configure)
-            .PostConfigure(options => new GrpcConnector(options.Validated()).Dispose()).ValidateOnStart();
+        services
+            .AddOptions<TikvClientOptions>(name)
+            .Configure(read + configure)
+            .PostConfigure(options => new GrpcConnector(options.Validated()).Dispose())
+            .ValidateOnStart();
         return services;
     }
 
     private static void Bind(TikvClientOptions options, IConfiguration section)
     {
         if (section is IConfigurationSection named && !named.Exists())
-            throw new InvalidRequestException($"the configuration has no section {named.Path}: set {named.Path}:Endpoints");
+            throw new InvalidRequestException(
+                $"the configuration has no section {named.Path}: set {named.Path}:Endpoints"
+            );
         if (section is IConfigurationSection { Value: { } connectionString })
             options.Apply(connectionString);
         StrictSettings.Bind(options, section);

@@ -29,24 +29,29 @@ public sealed class PermissionDeniedException(string message) : ServerErrorExcep
 public class DeadlineExceededException(string message, Exception? inner = null) : TikvException(message, inner);
 
 /// <summary>A region had no reachable leader until the call timed out, because too many of its replicas are unavailable.</summary>
-public sealed class RegionUnavailableException(string message, Exception? inner = null) : DeadlineExceededException(message, inner);
+public sealed class RegionUnavailableException(string message, Exception? inner = null)
+    : DeadlineExceededException(message, inner);
 
 /// <summary>A store refused more work until the call timed out. Send fewer requests, or wait longer.</summary>
-public sealed class ServerIsBusyException(string message, Exception? inner = null) : DeadlineExceededException(message, inner);
+public sealed class ServerIsBusyException(string message, Exception? inner = null)
+    : DeadlineExceededException(message, inner);
 
 /// <summary>
 /// Another transaction held a lock for longer than the caller wanted to wait. Wait longer, or find out why that transaction takes so long.
 /// </summary>
-public sealed class LockTimeoutException(string message, Exception? inner = null) : DeadlineExceededException(message, inner);
+public sealed class LockTimeoutException(string message, Exception? inner = null)
+    : DeadlineExceededException(message, inner);
 
 /// <summary>
 /// The leader of a region had no disk space for more data until the call timed out. Reads and deletions still work there. Writes work again
 /// as soon as there is space.
 /// </summary>
-public sealed class DiskFullException(string message, Exception? inner = null) : DeadlineExceededException(message, inner);
+public sealed class DiskFullException(string message, Exception? inner = null)
+    : DeadlineExceededException(message, inner);
 
 /// <summary>The cluster was still waiting for its initial stores when the call timed out.</summary>
-public sealed class ClusterNotReadyException(string message, Exception? inner = null) : DeadlineExceededException(message, inner);
+public sealed class ClusterNotReadyException(string message, Exception? inner = null)
+    : DeadlineExceededException(message, inner);
 
 /// <summary>
 /// The outcome of a write is unknown: it may have happened, may still happen, or may never happen. Read the key before deciding what to do.
@@ -64,7 +69,9 @@ public sealed class HistoryLostException(string message) : TikvException(message
     internal string Reason { get; private init; } = "";
 
     internal static HistoryLostException After(ulong timestamp, string why) =>
-        new($"the changes after timestamp {timestamp} are not all there any more: {why}. Begin again with the current values")
+        new(
+            $"the changes after timestamp {timestamp} are not all there any more: {why}. Begin again with the current values"
+        )
         {
             Reason = why,
         };

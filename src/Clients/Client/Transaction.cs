@@ -86,7 +86,10 @@ internal sealed class Transaction : ITransaction
         return value;
     }
 
-    public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(IReadOnlyList<TikvBytes> keys, CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<byte[]?>> BatchGetAsync(
+        IReadOnlyList<TikvBytes> keys,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(keys);
         using var running = StartCall();
@@ -103,7 +106,9 @@ internal sealed class Transaction : ITransaction
 
         if (others.Count > 0)
         {
-            var read = await _snapshot.BatchGetAsync([.. others.Select(i => keys[i])], cancellationToken).ConfigureAwait(false);
+            var read = await _snapshot
+                .BatchGetAsync([.. others.Select(i => keys[i])], cancellationToken)
+                .ConfigureAwait(false);
             for (var i = 0; i < others.Count; i++)
                 values[others[i]] = read[i];
         }
@@ -113,7 +118,11 @@ internal sealed class Transaction : ITransaction
     }
 
     public IAsyncEnumerable<Pair> ScanAsync(
-        TikvBytes start, TikvBytes end, ScanOptions? options = null, CancellationToken cancellationToken = default)
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ThrowIfEnded();
         options ??= new ScanOptions();
@@ -138,11 +147,17 @@ internal sealed class Transaction : ITransaction
         }
     }
 
-    public async Task<byte[]?> LockAsync(TikvBytes key, TimeSpan? wait = null, CancellationToken cancellationToken = default) =>
-        (await LockAsync([key], wait, cancellationToken).ConfigureAwait(false))[0];
+    public async Task<byte[]?> LockAsync(
+        TikvBytes key,
+        TimeSpan? wait = null,
+        CancellationToken cancellationToken = default
+    ) => (await LockAsync([key], wait, cancellationToken).ConfigureAwait(false))[0];
 
     public async Task<IReadOnlyList<byte[]?>> LockAsync(
-        IReadOnlyList<TikvBytes> keys, TimeSpan? wait = null, CancellationToken cancellationToken = default)
+        IReadOnlyList<TikvBytes> keys,
+        TimeSpan? wait = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(keys);
         ArgumentOutOfRangeException.ThrowIfLessThan(wait ?? TimeSpan.Zero, TimeSpan.Zero, nameof(wait));
@@ -162,7 +177,8 @@ internal sealed class Transaction : ITransaction
         }
 
         using var turn = await TakeTurnAsync(cancellationToken, wait ?? TimeSpan.Zero).ConfigureAwait(false);
-        await LockAtStoresAsync(requestKeys, mustBeUnchanged: _reads!.Contains, wait, cancellationToken).ConfigureAwait(false);
+        await LockAtStoresAsync(requestKeys, mustBeUnchanged: _reads!.Contains, wait, cancellationToken)
+            .ConfigureAwait(false);
         using (EnterIfOpen())
             return requestKeys.ConvertAll(requestKey => _writes.Find(requestKey)!.KnownValue?.ToByteArray());
     }
@@ -183,7 +199,8 @@ internal sealed class Transaction : ITransaction
         }
     }
 
-    public Task CommitAsync(CancellationToken cancellationToken = default) => CommitBeforeAsync(ulong.MaxValue, cancellationToken);
+    public Task CommitAsync(CancellationToken cancellationToken = default) =>
+        CommitBeforeAsync(ulong.MaxValue, cancellationToken);
 
     public Task CommitBeforeAsync(ulong deadline, CancellationToken cancellationToken = default) =>
         _cluster.Telemetry.ObserveAsync("txn.commit", async () =>
@@ -196,7 +213,14 @@ internal sealed class Transaction : ITransaction
                 var isNew = StartTimestamp == 0;
                 var call = _cluster.Start(new Operation("starting a commit"), CallKind.Read, cancellationToken);
                 var startTs = await _snapshot.EnsureTimestampAsync(call).ConfigureAwait(false);
-                var committer = new Committer(_cluster, startTs, isNew ? startTs + 1 : 0, [.. _writes.Keys], primary, deadline);
+                var committer = new Committer(
+                    _cluster,
+                    startTs,
+                    isNew ? startTs + 1 : 0,
+                    [.. _writes.Keys],
+                    primary,
+                    deadline
+                );
                 CommitTimestamp = await committer.RunAsync(cancellationToken).ConfigureAwait(false);
             }
             catch (Exception e)
@@ -215,7 +239,9 @@ internal sealed class Transaction : ITransaction
     {
         Abort(failure: null);
         if (IsCommitting)
-            throw new InvalidOperationException("the transaction cannot be rolled back, because its commit is running: await the commit");
+            throw new InvalidOperationException(
+                "the transaction cannot be rolled back, because its commit is running: await the commit"
+            );
     }
 
     public void Dispose() => Abort(failure: null);
@@ -228,7 +254,10 @@ internal sealed class Transaction : ITransaction
 
     /// <summary>Rolls the transaction back when a token is cancelled, unless it is committing by then.</summary>
     internal CancellationTokenRegistration AbortOn(CancellationToken cancellationToken) =>
-        cancellationToken.UnsafeRegister(static (self, token) => ((Transaction)self!).Abort(new OperationCanceledException(token)), this);
+        cancellationToken.UnsafeRegister(
+            static (self, token) => ((Transaction)self!).Abort(new OperationCanceledException(token)),
+            this
+        );
 
     /// <summary>Lets other transactions of this client go first if they wait for one of this transaction's keys.</summary>
     /// <exception cref="WriteConflictException">Transactions that have already lost a conflict wait to write one of the keys.</exception>
@@ -237,11 +266,18 @@ internal sealed class Transaction : ITransaction
         lock (_gate)
         {
             // A pessimistic transaction has already locked its keys, so it does not have to give way.
-            if (_hasEnded || _locks is not null || _cluster.Conflicts.Find(_writes.Keys.Select(own => own.RequestKey)) is not { } contested)
+            if (
+                _hasEnded
+                || _locks is not null
+                || _cluster.Conflicts.Find(_writes.Keys.Select(own => own.RequestKey)) is not { } contested
+            )
                 return;
             var key = _cluster.Keys.ToUserKey(contested).ToArray();
             throw new WriteConflictException(
-                $"other transactions are already waiting to write key {KeyText.Brief(key)}: run this transaction again", key, 0);
+                $"other transactions are already waiting to write key {KeyText.Brief(key)}: run this transaction again",
+                key,
+                0
+            );
         }
     }
 
@@ -275,7 +311,11 @@ internal sealed class Transaction : ITransaction
 
     /// <summary>Runs a scan. It counts as a running call only while the application waits for a pair.</summary>
     private async IAsyncEnumerable<Pair> EnumerateAsync(
-        TikvBytes start, TikvBytes end, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken)
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions options,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         var pairs = MergeAsync(start, end, options, cancellationToken).GetAsyncEnumerator(CancellationToken.None);
         await using var disposal = pairs.ConfigureAwait(false);
@@ -295,7 +335,11 @@ internal sealed class Transaction : ITransaction
 
     /// <summary>Returns the pairs of the snapshot and the transaction's own ones, without a limit.</summary>
     private async IAsyncEnumerable<Pair> MergeAsync(
-        TikvBytes start, TikvBytes end, ScanOptions options, [EnumeratorCancellation] CancellationToken cancellationToken)
+        TikvBytes start,
+        TikvBytes end,
+        ScanOptions options,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         var range = new ReadRange(_cluster.Keys.ToRequestStart(start.Span), _cluster.Keys.ToRequestEnd(end.Span));
         List<OwnValue> own;
@@ -314,7 +358,9 @@ internal sealed class Transaction : ITransaction
         byte[]? stoppedAt = null;
         try
         {
-            await foreach (var pair in OwnWrites.OverlayAsync(snapshot, own, options, _cluster.Keys).ConfigureAwait(false))
+            await foreach (
+                var pair in OwnWrites.OverlayAsync(snapshot, own, options, _cluster.Keys).ConfigureAwait(false)
+            )
             {
                 stoppedAt = pair.Key;
                 yield return pair;
@@ -333,7 +379,11 @@ internal sealed class Transaction : ITransaction
     }
 
     private async Task WriteAsync(
-        TikvBytes key, TikvBytes value, Action<WriteBuffer, ByteString, ByteString> write, CancellationToken cancellationToken)
+        TikvBytes key,
+        TikvBytes value,
+        Action<WriteBuffer, ByteString, ByteString> write,
+        CancellationToken cancellationToken
+    )
     {
         using var running = StartCall();
         ThrowIfReadOnly();
@@ -343,14 +393,19 @@ internal sealed class Transaction : ITransaction
         var bytes = ByteString.CopyFrom(value.Span);
         using var turn = await TakeTurnAsync(cancellationToken).ConfigureAwait(false);
         if (_locks is not null)
-            await LockAtStoresAsync([requestKey], mustBeUnchanged: _ => true, wait: null, cancellationToken).ConfigureAwait(false);
+            await LockAtStoresAsync([requestKey], mustBeUnchanged: _ => true, wait: null, cancellationToken)
+                .ConfigureAwait(false);
         using (EnterIfOpen())
             write(_writes, requestKey, bytes);
     }
 
     /// <summary>Takes the pessimistic locks that the transaction lacks. It must be the caller's turn.</summary>
     private async Task LockAtStoresAsync(
-        List<ByteString> requestKeys, Func<ByteString, bool> mustBeUnchanged, TimeSpan? wait, CancellationToken cancellationToken)
+        List<ByteString> requestKeys,
+        Func<ByteString, bool> mustBeUnchanged,
+        TimeSpan? wait,
+        CancellationToken cancellationToken
+    )
     {
         List<WantedLock> wanted;
         using (EnterIfOpen())
@@ -361,8 +416,13 @@ internal sealed class Transaction : ITransaction
         try
         {
             var primary = _writes.Primary ?? wanted[0].Key;
-            taken = await _cluster.Telemetry.ObserveAsync(
-                "txn.lock", () => _locks!.TakeAsync(wanted, primary, wait, cancellationToken), wanted.Count).ConfigureAwait(false);
+            taken = await _cluster
+                .Telemetry.ObserveAsync(
+                    "txn.lock",
+                    () => _locks!.TakeAsync(wanted, primary, wait, cancellationToken),
+                    wanted.Count
+                )
+                .ConfigureAwait(false);
         }
         catch (TxnRetryableException e)
         {
@@ -394,7 +454,8 @@ internal sealed class Transaction : ITransaction
         return await _cluster.CallTurns.EnterAsync(this, timeout, cancellationToken).ConfigureAwait(false)
             ?? throw new DeadlineExceededException(
                 $"the call has waited {timeout.TotalSeconds:0.###} s for earlier calls of its pessimistic transaction, which lock their "
-                    + "keys one after the other: lock many keys with a single LockAsync");
+                    + "keys one after the other: lock many keys with a single LockAsync"
+            );
     }
 
     private RunningCall StartCall()
@@ -477,12 +538,14 @@ internal sealed class Transaction : ITransaction
     }
 
     /// <summary>Returns the error of calls after the end. Concurrent calls share a conflict, so each of them leads to a retry.</summary>
-    private Exception Ended() => _failure is TxnRetryableException or OperationCanceledException && _commit is null
-        ? _failure
-        : new InvalidOperationException(
-            $"transaction {StartTimestamp} has ended, so this call has no effect: await all calls and scans of a transaction before you "
-                + "commit it, roll it back or dispose of it",
-            _failure);
+    private Exception Ended() =>
+        _failure is TxnRetryableException or OperationCanceledException && _commit is null
+            ? _failure
+            : new InvalidOperationException(
+                $"transaction {StartTimestamp} has ended, so this call has no effect: await all calls and scans of a transaction before you "
+                    + "commit it, roll it back or dispose of it",
+                _failure
+            );
 
     private static InvalidOperationException CallsAreRunning(string refusal) =>
         new($"{refusal} while calls of the transaction are still running: await them first");
@@ -492,7 +555,8 @@ internal sealed class Transaction : ITransaction
         if (_isReadOnly)
             throw new InvalidRequestException(
                 "a transaction with a given start timestamp can only read, because another one may have the same timestamp: "
-                    + "begin one without it, and compare the values that must not have changed");
+                    + "begin one without it, and compare the values that must not have changed"
+            );
     }
 
     private readonly struct RunningCall(Transaction transaction) : IDisposable

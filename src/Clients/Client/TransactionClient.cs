@@ -11,15 +11,21 @@ internal sealed class TransactionClient : ITransactionClient
 
     internal TransactionClient(TxnCluster cluster) => _cluster = cluster;
 
-    public Task<ITransaction> BeginAsync(TransactionOptions? options = null, CancellationToken cancellationToken = default) =>
-        _cluster.Telemetry.ObserveAsync<ITransaction>(
-            "txn.begin", async () => await OpenAsync(options, cancellationToken).ConfigureAwait(false));
+    public Task<ITransaction> BeginAsync(
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) =>
+        _cluster.Telemetry.ObserveAsync<ITransaction>("txn.begin", async () =>
+            await OpenAsync(options, cancellationToken).ConfigureAwait(false)
+        );
 
     private async Task<Transaction> OpenAsync(TransactionOptions? options, CancellationToken cancellationToken)
     {
         options ??= new TransactionOptions();
         ArgumentOutOfRangeException.ThrowIfZero(options.StartTimestamp ?? 1, nameof(options.StartTimestamp));
-        var call = await _cluster.StartReadAsync(new Operation("starting a transaction"), cancellationToken).ConfigureAwait(false);
+        var call = await _cluster
+            .StartReadAsync(new Operation("starting a transaction"), cancellationToken)
+            .ConfigureAwait(false);
         var startTs = options.StartTimestamp ?? await _cluster.TimestampAsync(call).ConfigureAwait(false);
         await _cluster.CheckIssuedAsync(startTs, call).ConfigureAwait(false);
         return new Transaction(_cluster, startTs, options);
@@ -31,7 +37,9 @@ internal sealed class TransactionClient : ITransactionClient
     public Task<ISnapshot> SnapshotAsync(SnapshotOptions options, CancellationToken cancellationToken = default) =>
         _cluster.Telemetry.ObserveAsync<ISnapshot>("txn.snapshot", async () =>
         {
-            var call = await _cluster.StartReadAsync(new Operation("creating a snapshot"), cancellationToken).ConfigureAwait(false);
+            var call = await _cluster
+                .StartReadAsync(new Operation("creating a snapshot"), cancellationToken)
+                .ConfigureAwait(false);
             return new Snapshot(_cluster, await _cluster.TimestampAsync(call).ConfigureAwait(false), options);
         });
 
@@ -39,7 +47,9 @@ internal sealed class TransactionClient : ITransactionClient
         _cluster.Telemetry.ObserveAsync<ISnapshot>("txn.snapshot", async () =>
         {
             ArgumentOutOfRangeException.ThrowIfLessThan(age, TimeSpan.Zero);
-            var call = await _cluster.StartReadAsync(new Operation("creating a snapshot"), cancellationToken).ConfigureAwait(false);
+            var call = await _cluster
+                .StartReadAsync(new Operation("creating a snapshot"), cancellationToken)
+                .ConfigureAwait(false);
             var past = await _cluster.PastTimestampAsync(age, call).ConfigureAwait(false);
             return new Snapshot(_cluster, past, new SnapshotOptions { StaleRead = true });
         });
@@ -53,30 +63,41 @@ internal sealed class TransactionClient : ITransactionClient
     public ISnapshot ReadCommitted() => new LatestSnapshot(this, _cluster.Options.Serializer);
 
     public Task<ulong?> FindOutcomeAsync(
-        ulong startTimestamp, TikvBytes primaryKey, CancellationToken cancellationToken = default) =>
-        _cluster.Telemetry.ObserveAsync<ulong?>("txn.find_outcome", async () =>
+        ulong startTimestamp,
+        TikvBytes primaryKey,
+        CancellationToken cancellationToken = default
+    ) => _cluster.Telemetry.ObserveAsync<ulong?>("txn.find_outcome", async () =>
         {
             ArgumentOutOfRangeException.ThrowIfZero(startTimestamp);
-            var call = await _cluster.StartReadAsync(new Operation("looking up the outcome of a commit"), cancellationToken)
+            var call = await _cluster
+                .StartReadAsync(new Operation("looking up the outcome of a commit"), cancellationToken)
                 .ConfigureAwait(false);
-            var status = await _cluster.Locks.DecideAsync(call, _cluster.RequestKey(primaryKey), startTimestamp).ConfigureAwait(false);
+            var status = await _cluster
+                .Locks.DecideAsync(call, _cluster.RequestKey(primaryKey), startTimestamp)
+                .ConfigureAwait(false);
             return status.State == TxnState.Committed ? status.CommitTs : null;
         });
 
     public async Task<TikvBytes> FindRegionStartAsync(TikvBytes key, CancellationToken cancellationToken = default)
     {
-        var call = await _cluster.StartReadAsync(new Operation("finding the region of key", key.Memory), cancellationToken)
+        var call = await _cluster
+            .StartReadAsync(new Operation("finding the region of key", key.Memory), cancellationToken)
             .ConfigureAwait(false);
         var region = await _cluster.Router.LocateAsync(call, _cluster.RequestKey(key)).ConfigureAwait(false);
         return _cluster.Keys.Contains(region.Start) ? _cluster.Keys.ToUserKey(region.Start) : default;
     }
 
     public Task<T> RunAsync<T>(
-        Func<ITransaction, Task<T>> body, TransactionOptions? options = null, CancellationToken cancellationToken = default) =>
-        _cluster.Telemetry.ObserveAsync("txn.run", () => RunUntilCommittedAsync(body, options, cancellationToken));
+        Func<ITransaction, Task<T>> body,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default
+    ) => _cluster.Telemetry.ObserveAsync("txn.run", () => RunUntilCommittedAsync(body, options, cancellationToken));
 
     private async Task<T> RunUntilCommittedAsync<T>(
-        Func<ITransaction, Task<T>> body, TransactionOptions? options, CancellationToken cancellationToken)
+        Func<ITransaction, Task<T>> body,
+        TransactionOptions? options,
+        CancellationToken cancellationToken
+    )
     {
         ArgumentNullException.ThrowIfNull(body);
         var call = await _cluster.StartReadAsync(new Operation("transaction"), cancellationToken).ConfigureAwait(false);
@@ -101,7 +122,8 @@ internal sealed class TransactionClient : ITransactionClient
                     await transaction.CompleteAsync(cancellationToken).ConfigureAwait(false);
                     return result;
                 }
-                catch (TxnRetryableException e) when (run is not { MayBeCommitted: true } && call.Remaining > TimeSpan.Zero)
+                catch (TxnRetryableException e)
+                    when (run is not { MayBeCommitted: true } && call.Remaining > TimeSpan.Zero)
                 {
                     failure = e;
                     _cluster.Telemetry.NoteRetry(new Operation("transaction"), "Conflict", e.Message);
@@ -116,7 +138,9 @@ internal sealed class TransactionClient : ITransactionClient
                 {
                     turn?.Dispose();
                     turn = null;
-                    turn = await _cluster.Conflicts.EnterAsync(key, call.Remaining, cancellationToken).ConfigureAwait(false)
+                    turn = await _cluster
+                        .Conflicts.EnterAsync(key, call.Remaining, cancellationToken)
+                        .ConfigureAwait(false)
                         ?? throw conflict;
                 }
             }
@@ -128,7 +152,10 @@ internal sealed class TransactionClient : ITransactionClient
     }
 
     public Task RunAsync(
-        Func<ITransaction, Task> body, TransactionOptions? options = null, CancellationToken cancellationToken = default)
+        Func<ITransaction, Task> body,
+        TransactionOptions? options = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(body);
         return RunAsync(
@@ -138,6 +165,7 @@ internal sealed class TransactionClient : ITransactionClient
                 return true;
             },
             options,
-            cancellationToken);
+            cancellationToken
+        );
     }
 }

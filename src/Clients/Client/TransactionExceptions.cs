@@ -9,7 +9,8 @@ public abstract class TxnRetryableException(string message) : TikvException(mess
 /// <summary>Another transaction wrote a key after this transaction's snapshot.</summary>
 /// <param name="key">The key.</param>
 /// <param name="conflictTimestamp">The commit timestamp of the other write; 0 if the store did not report it.</param>
-public sealed class WriteConflictException(string message, byte[] key, ulong conflictTimestamp) : TxnRetryableException(message)
+public sealed class WriteConflictException(string message, byte[] key, ulong conflictTimestamp)
+    : TxnRetryableException(message)
 {
     /// <summary>The key over which the transactions conflict.</summary>
     public byte[] Key { get; } = key;
@@ -47,8 +48,12 @@ public sealed class CommitTooLateException(string message) : TxnRetryableExcepti
 /// The transaction may have committed: all of its writes have happened, or none. Don't run it again before
 /// <see cref="TikvExtensions.FindOutcomeAsync"/> has told which.
 /// </summary>
-public sealed class CommitUndeterminedException(string message, ulong startTimestamp, byte[] primaryKey, Exception? inner = null)
-    : UndeterminedException(message, inner)
+public sealed class CommitUndeterminedException(
+    string message,
+    ulong startTimestamp,
+    byte[] primaryKey,
+    Exception? inner = null
+) : UndeterminedException(message, inner)
 {
     /// <summary>The start timestamp, which identifies the transaction.</summary>
     public ulong StartTimestamp { get; } = startTimestamp;

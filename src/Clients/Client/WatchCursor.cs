@@ -35,14 +35,16 @@ public readonly record struct WatchCursor
     /// <returns>False if the text is something else.</returns>
     public static bool TryParse(string? text, out WatchCursor cursor)
     {
-        var numbers = Array.ConvertAll(
-            (text ?? "").Split('.'),
-            part => ulong.TryParse(part, NumberStyles.None, CultureInfo.InvariantCulture, out var n) ? n : (ulong?)null);
+        var numbers = Array.ConvertAll((text ?? "").Split('.'), part =>
+            ulong.TryParse(part, NumberStyles.None, CultureInfo.InvariantCulture, out var n) ? n : (ulong?)null
+        );
         if (numbers.Length == 3)
             numbers = [numbers[0], numbers[1], 0, 0, numbers[2]];
         // The cluster comes last, so that a text that was cut short is refused.
-        if (numbers is [{ } commit and <= long.MaxValue, { } start, { } era, { } last and <= long.MaxValue, { } cluster]
-            && start <= commit)
+        if (
+            numbers is [{ } commit and <= long.MaxValue, { } start, { } era, { } last and <= long.MaxValue, { } cluster]
+            && start <= commit
+        )
         {
             cursor = new WatchCursor(cluster, commit, start) { Era = era, LastCommit = last };
             return true;
@@ -53,7 +55,11 @@ public readonly record struct WatchCursor
     }
 
     /// <summary>Returns the cursor as numbers with dots between them.</summary>
-    public override string ToString() => Era == 0
-        ? string.Create(CultureInfo.InvariantCulture, $"{Timestamp}.{StartTimestamp}.{ClusterId}")
-        : string.Create(CultureInfo.InvariantCulture, $"{Timestamp}.{StartTimestamp}.{Era}.{LastCommit}.{ClusterId}");
+    public override string ToString() =>
+        Era == 0
+            ? string.Create(CultureInfo.InvariantCulture, $"{Timestamp}.{StartTimestamp}.{ClusterId}")
+            : string.Create(
+                CultureInfo.InvariantCulture,
+                $"{Timestamp}.{StartTimestamp}.{Era}.{LastCommit}.{ClusterId}"
+            );
 }

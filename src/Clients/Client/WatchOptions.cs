@@ -42,16 +42,20 @@ public sealed record WatchOptions
     internal void Check(WatchRange range)
     {
         // The end of a single key's range is one byte longer than the key.
-        var end = range.End.Length > RequestLimits.MaxKeyBytes && range.End.Span[^1] == 0 ? range.End.Span[..^1] : range.End.Span;
-        var complaint = RequestLimits.CheckRange(range.Start.Span, end) ?? this switch
-        {
-            _ when range.End.Span is [0] || (!range.End.IsEmpty && range.Start == range.End) =>
-                $"the range from {KeyText.Brief(range.Start.Span)} up to {KeyText.Brief(range.End.Span)} has no keys",
-            { Raw: true } and ({ Ordered: true } or { PreviousValues: true } or { From: not null }) =>
-                "raw keys have no versions: a watch of them can't be ordered, begin in the past, or have previous values",
-            { MaxBufferBytes: < 1024 } => "MaxBufferBytes must be at least 1024",
-            _ => null,
-        };
+        var end =
+            range.End.Length > RequestLimits.MaxKeyBytes && range.End.Span[^1] == 0
+                ? range.End.Span[..^1]
+                : range.End.Span;
+        var complaint = RequestLimits.CheckRange(range.Start.Span, end)
+            ?? this switch
+            {
+                _ when range.End.Span is [0] || (!range.End.IsEmpty && range.Start == range.End) =>
+                    $"the range from {KeyText.Brief(range.Start.Span)} up to {KeyText.Brief(range.End.Span)} has no keys",
+                { Raw: true } and ({ Ordered: true } or { PreviousValues: true } or { From: not null }) =>
+                    "raw keys have no versions: a watch of them can't be ordered, begin in the past, or have previous values",
+                { MaxBufferBytes: < 1024 } => "MaxBufferBytes must be at least 1024",
+                _ => null,
+            };
         if (complaint is not null)
             throw new InvalidRequestException(complaint);
     }

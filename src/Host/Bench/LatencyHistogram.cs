@@ -15,7 +15,8 @@ internal sealed class LatencyHistogram
     /// Returns the latency that a share (0 to 1) of the recorded ones does not exceed, or zero if nothing was recorded. Call it only
     /// after the last <see cref="Record"/>.
     /// </summary>
-    public TimeSpan Percentile(double share) => TimeSpan.FromTicks(Count == 0 ? 0 : _ticks.GetValueAtPercentile(100 * share));
+    public TimeSpan Percentile(double share) =>
+        TimeSpan.FromTicks(Count == 0 ? 0 : _ticks.GetValueAtPercentile(100 * share));
 
     /// <summary>Writes all percentiles in milliseconds, in the format that HdrHistogram's plotters read (.hgrm).</summary>
     public void WritePercentiles(TextWriter writer) =>

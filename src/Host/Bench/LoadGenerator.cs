@@ -39,21 +39,28 @@ internal sealed class LoadGenerator
 
     private TimeSpan End => _options.Warmup + _options.Duration;
 
-    public static byte[] Key(int number) => Encoding.ASCII.GetBytes("bench" + number.ToString("D10", CultureInfo.InvariantCulture));
+    public static byte[] Key(int number) =>
+        Encoding.ASCII.GetBytes("bench" + number.ToString("D10", CultureInfo.InvariantCulture));
 
     /// <summary>Returns the mix of a load that has one kind of operation.</summary>
     public static Kind[] Only(Operation operation) => [new("", 100, operation)];
 
     /// <param name="progress">Called twice a second with the number of successful operations.</param>
     public static Task<LoadResult> RunAsync(
-        LoadOptions options, IReadOnlyList<Kind> mix, Action<long>? progress, CancellationToken cancellation) =>
-        new LoadGenerator(options, mix).RunAsync(progress, cancellation);
+        LoadOptions options,
+        IReadOnlyList<Kind> mix,
+        Action<long>? progress,
+        CancellationToken cancellation
+    ) => new LoadGenerator(options, mix).RunAsync(progress, cancellation);
 
     private async Task<LoadResult> RunAsync(Action<long>? progress, CancellationToken cancellation)
     {
         var before = GeneratorCost.Read();
-        var running = Task.WhenAll(Enumerable.Range(0, _options.Clients)
-            .Select(_ => Task.Run(() => RunClientAsync(cancellation), cancellation)));
+        var running = Task.WhenAll(
+            Enumerable
+                .Range(0, _options.Clients)
+                .Select(_ => Task.Run(() => RunClientAsync(cancellation), cancellation))
+        );
         while (!running.IsCompleted)
         {
             await Task.WhenAny(running, Task.Delay(TimeSpan.FromMilliseconds(500), CancellationToken.None));
@@ -97,7 +104,9 @@ internal sealed class LoadGenerator
         var now = _watch.Elapsed;
         if (now >= End)
             return null;
-        var due = _options.Rate is { } rate ? TimeSpan.FromSeconds((Interlocked.Increment(ref _scheduled) - 1.0) / rate) : now;
+        var due = _options.Rate is { } rate
+            ? TimeSpan.FromSeconds((Interlocked.Increment(ref _scheduled) - 1.0) / rate)
+            : now;
         if (due <= now)
             return now - due;
         if (due >= End)

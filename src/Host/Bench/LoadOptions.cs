@@ -27,5 +27,6 @@ internal sealed record LoadOptions
     public bool IsZipfian { get; init; }
 
     /// <summary>Returns the number of a random key, from 0 to <see cref="Keys"/> - 1.</summary>
-    public int NextKey(Random random) => IsZipfian ? (int)Math.Min(Keys, Math.Pow(Keys + 1.0, random.NextDouble())) - 1 : random.Next(Keys);
+    public int NextKey(Random random) =>
+        IsZipfian ? (int)Math.Min(Keys, Math.Pow(Keys + 1.0, random.NextDouble())) - 1 : random.Next(Keys);
 }

@@ -15,7 +15,8 @@ internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
 
     public LatencyHistogram Latencies { get; } = new();
 
-    public IReadOnlyDictionary<string, LatencyHistogram> LatenciesByKind { get; } = kinds.ToDictionary(k => k, _ => new LatencyHistogram());
+    public IReadOnlyDictionary<string, LatencyHistogram> LatenciesByKind { get; } =
+        kinds.ToDictionary(k => k, _ => new LatencyHistogram());
 
     /// <summary>The operations of an open loop that were due, and still waited for a free client at the end.</summary>
     public long Unsent { get; internal set; }
@@ -23,7 +24,8 @@ internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
     public IEnumerable<KeyValuePair<string, long>> Errors => _errors.OrderBy(e => e.Key, StringComparer.Ordinal);
 
     /// <summary>The number of operations of which it isn't known whether they had an effect.</summary>
-    public long Undetermined => _errors.GetValueOrDefault(nameof(Client.UndeterminedException))
+    public long Undetermined =>
+        _errors.GetValueOrDefault(nameof(Client.UndeterminedException))
         + _errors.GetValueOrDefault(nameof(Client.CommitUndeterminedException));
 
     /// <summary>

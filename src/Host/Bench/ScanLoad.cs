@@ -29,7 +29,8 @@ internal sealed class ScanLoad(ITransactionClient client, int keys)
                 await client.RunAsync(transaction => PutAsync(transaction, first, end, valueBytes, token), null, token);
                 lock (gate)
                     progress(stored += end - first);
-            });
+            }
+        );
     }
 
     /// <summary>Scans once. Can be used as a <see cref="LoadGenerator.Operation"/>.</summary>
@@ -39,7 +40,13 @@ internal sealed class ScanLoad(ITransactionClient client, int keys)
             throw new InvalidOperationException($"a scan found {found} of {keys} keys");
     }
 
-    private static async Task PutAsync(ITransaction transaction, int first, int end, int valueBytes, CancellationToken cancellation)
+    private static async Task PutAsync(
+        ITransaction transaction,
+        int first,
+        int end,
+        int valueBytes,
+        CancellationToken cancellation
+    )
     {
         for (var i = first; i < end; i++)
         {
@@ -53,7 +60,9 @@ internal sealed class ScanLoad(ITransactionClient client, int keys)
     {
         using var snapshot = await client.SnapshotAsync(cancellation);
         var count = 0;
-        await foreach (var _ in snapshot.ScanAsync(LoadGenerator.FirstKey, LoadGenerator.Key(keys), options, cancellation))
+        await foreach (
+            var _ in snapshot.ScanAsync(LoadGenerator.FirstKey, LoadGenerator.Key(keys), options, cancellation)
+        )
             count++;
         return count;
     }

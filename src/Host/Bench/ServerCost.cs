@@ -55,7 +55,9 @@ internal sealed record ServerCost
     /// counter has restarted.
     /// </summary>
     public ServerCost? Since(ServerCost earlier) =>
-        _stores != earlier._stores || AcknowledgedWrites < earlier.AcknowledgedWrites || JournalBatches < earlier.JournalBatches
+        _stores != earlier._stores
+        || AcknowledgedWrites < earlier.AcknowledgedWrites
+        || JournalBatches < earlier.JournalBatches
             ? null
             : this with
             {

@@ -27,13 +27,18 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
             {
                 for (var i = 0; i < writes; i++)
                 {
-                    var written = i == 0 ? key : apart ? DistantKey(key, i) : AdjacentKey(key, i);
+                    var written =
+                        i == 0 ? key
+                        : apart ? DistantKey(key, i)
+                        : AdjacentKey(key, i);
                     if (increments)
                         IncrementCounter(value, await transaction.LockAsync(written, null, cancellation));
                     await transaction.PutAsync(written, value, cancellation);
                 }
             },
-            _options, cancellation);
+            _options,
+            cancellation
+        );
         Interlocked.Increment(ref _committed);
     }
 
@@ -44,7 +49,9 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
     {
         using var snapshot = await client.SnapshotAsync(cancellation);
         var sum = 0L;
-        await foreach (var (_, value) in snapshot.ScanAsync(LoadGenerator.FirstKey, LoadGenerator.EndKey, null, cancellation))
+        await foreach (
+            var (_, value) in snapshot.ScanAsync(LoadGenerator.FirstKey, LoadGenerator.EndKey, null, cancellation)
+        )
             sum = unchecked(sum + Counter(value));
         return sum;
     }
@@ -59,14 +66,15 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
 
     /// <summary>Returns a key that sorts behind all keys of smaller numbers. The load's own keys have the number 0.</summary>
     private static byte[] DistantKey(byte[] key, int number) =>
-    [
-        .. LoadGenerator.FirstKey,
-        .. Encoding.ASCII.GetBytes("x" + number.ToString("D6", CultureInfo.InvariantCulture)),
-        .. key.AsSpan(LoadGenerator.FirstKey.Length),
-    ];
+        [
+            .. LoadGenerator.FirstKey,
+            .. Encoding.ASCII.GetBytes("x" + number.ToString("D6", CultureInfo.InvariantCulture)),
+            .. key.AsSpan(LoadGenerator.FirstKey.Length),
+        ];
 
     private static void IncrementCounter(byte[] value, byte[]? before) =>
         BinaryPrimitives.WriteInt64BigEndian(value, unchecked((before is null ? 0 : Counter(before)) + 1));
 
-    private static long Counter(byte[] value) => value.Length < CounterBytes ? 0 : BinaryPrimitives.ReadInt64BigEndian(value);
+    private static long Counter(byte[] value) =>
+        value.Length < CounterBytes ? 0 : BinaryPrimitives.ReadInt64BigEndian(value);
 }

@@ -21,20 +21,22 @@ internal sealed class YcsbLoad(IRawClient client, LoadOptions options)
     public static byte[] Key(int record) => LoadGenerator.Key((int)(record * 1_327_217_885L % int.MaxValue));
 
     /// <param name="workload">A letter from A to F.</param>
-    public LoadGenerator.Kind[] MixOf(char workload) => workload switch
-    {
-        'A' => [new("read", 50, ReadAsync), new("update", 50, UpdateAsync)],
-        'B' => [new("read", 95, ReadAsync), new("update", 5, UpdateAsync)],
-        'C' => [new("read", 100, ReadAsync)],
-        'D' => [new("read", 95, ReadLatestAsync), new("insert", 5, InsertAsync)],
-        'E' => [new("scan", 95, ScanAsync), new("insert", 5, InsertAsync)],
-        'F' => [new("read", 50, ReadAsync), new("modify", 50, ReadModifyWriteAsync)],
-        _ => throw new ArgumentOutOfRangeException(nameof(workload)),
-    };
+    public LoadGenerator.Kind[] MixOf(char workload) =>
+        workload switch
+        {
+            'A' => [new("read", 50, ReadAsync), new("update", 50, UpdateAsync)],
+            'B' => [new("read", 95, ReadAsync), new("update", 5, UpdateAsync)],
+            'C' => [new("read", 100, ReadAsync)],
+            'D' => [new("read", 95, ReadLatestAsync), new("insert", 5, InsertAsync)],
+            'E' => [new("scan", 95, ScanAsync), new("insert", 5, InsertAsync)],
+            'F' => [new("read", 50, ReadAsync), new("modify", 50, ReadModifyWriteAsync)],
+            _ => throw new ArgumentOutOfRangeException(nameof(workload)),
+        };
 
     private byte[] PopularKey() => Key(options.NextKey(Random.Shared));
 
-    private Task<byte[]?> ReadAsync(byte[] _, byte[] value, CancellationToken cancellation) => client.GetAsync(PopularKey(), cancellation);
+    private Task<byte[]?> ReadAsync(byte[] _, byte[] value, CancellationToken cancellation) =>
+        client.GetAsync(PopularKey(), cancellation);
 
     private Task UpdateAsync(byte[] _, byte[] value, CancellationToken cancellation) =>
         client.PutAsync(PopularKey(), value, null, cancellation);

@@ -34,24 +34,33 @@ internal sealed class Bundle
         cluster.Nodes.Clear();
         Add("cluster.json", cluster);
         foreach (var node in report.Nodes)
-            Add($"nodes/{string.Concat(node.Address.Select(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' ? c : '_'))}.json", node);
+            Add(
+                $"nodes/{string.Concat(node.Address.Select(c => char.IsAsciiLetterOrDigit(c) || c is '.' or '-' ? c : '_'))}.json",
+                node
+            );
     }
 
     /// <summary>The parts that the report for a bundle needs of each node.</summary>
-    public static NodeReportRequest Parts => new()
-    {
-        HistorySeconds = 3600,
-        StepSeconds = 10,
-        WithSlowRequests = true,
-        WithLockWaits = true,
-        WithEvents = true,
-        WithSettings = true,
-        WithShards = true,
-    };
+    public static NodeReportRequest Parts =>
+        new()
+        {
+            HistorySeconds = 3600,
+            StepSeconds = 10,
+            WithSlowRequests = true,
+            WithLockWaits = true,
+            WithEvents = true,
+            WithSettings = true,
+            WithShards = true,
+        };
 
     /// <summary>Returns a bundle of the report, and of what PD knows, as far as PD answers.</summary>
     /// <param name="warn">Receives a message for each part that is missing.</param>
-    public static async Task<Bundle> GatherAsync(AdminApi admin, ClusterReport report, Action<string> warn, CancellationToken cancellation)
+    public static async Task<Bundle> GatherAsync(
+        AdminApi admin,
+        ClusterReport report,
+        Action<string> warn,
+        CancellationToken cancellation
+    )
     {
         var bundle = new Bundle(report);
         var pdError = report.PdError;
@@ -61,10 +70,15 @@ internal sealed class Bundle
             return new ListRegionsResponse { Regions = { regions.Select(r => r.Status!) }, HasMore = hasMore };
         });
         await AddAsync("operators.json", async () =>
-            new ListOperatorsResponse { Operators = { await admin.ListOperatorsAsync(regionId: 0, withEnded: true, cancellation) } });
+            new ListOperatorsResponse
+            {
+                Operators = { await admin.ListOperatorsAsync(regionId: 0, withEnded: true, cancellation) },
+            }
+        );
         await AddAsync("schedulers.json", async () => await admin.ListSchedulersAsync(cancellation));
         await AddAsync("pd-settings.json", async () =>
-            new GetSettingsResponse { Settings = { await admin.GetSettingsAsync(storeId: 0, cancellation) } });
+            new GetSettingsResponse { Settings = { await admin.GetSettingsAsync(storeId: 0, cancellation) } }
+        );
         if (bundle._missing.Count > 0)
             warn($"the bundle lacks {string.Join(", ", bundle._missing)}, because PD does not answer: {pdError}");
         return bundle;
@@ -94,7 +108,8 @@ internal sealed class Bundle
     public void Save(string file)
     {
         using var zip = ZipFile.Open(file, ZipArchiveMode.Create);
-        var missing = _missing.Count == 0 ? "" : $"\nMissing, because PD did not answer: {string.Join(", ", _missing)}\n";
+        var missing =
+            _missing.Count == 0 ? "" : $"\nMissing, because PD did not answer: {string.Join(", ", _missing)}\n";
         Write("README.txt", Contents + missing);
         foreach (var (name, content) in _files)
             Write(name, _formatter.Format(content) + "\n");

@@ -76,17 +76,19 @@ internal static partial class Redaction
         }
     }
 
-    private static bool IsAllowed(IMessage message, FieldDescriptor field) => (message, field.Name) switch
-    {
-        (Finding finding, "problem" or "remedy") => !finding.HasQuote,
+    private static bool IsAllowed(IMessage message, FieldDescriptor field) =>
+        (message, field.Name) switch
+        {
+            (Finding finding, "problem" or "remedy") => !finding.HasQuote,
 
-        // Nodes hide secrets, but show their operators paths and labels, which strangers need not see.
-        (NodeSetting setting, "value") => setting.Origin == "default" || Quantity().IsMatch(setting.Value),
-        _ => _allowed.TryGetValue(message.Descriptor.FullName, out var fields) && fields.Contains(field.Name),
-    };
+            // Nodes hide secrets, but show their operators paths and labels, which strangers need not see.
+            (NodeSetting setting, "value") => setting.Origin == "default" || Quantity().IsMatch(setting.Value),
+            _ => _allowed.TryGetValue(message.Descriptor.FullName, out var fields) && fields.Contains(field.Name),
+        };
 
     /// <summary>Keeps the id of a log message, which says what has happened.</summary>
-    private static string Replace(string text) => LogId().Match(text) is { Success: true } id ? $"{id.Value} {LeftOut}" : LeftOut;
+    private static string Replace(string text) =>
+        LogId().Match(text) is { Success: true } id ? $"{id.Value} {LeftOut}" : LeftOut;
 
     [GeneratedRegex(@"^TKA\d{3}\b")]
     private static partial Regex LogId();

@@ -30,10 +30,17 @@ internal sealed partial class CertificateFolder(string path)
     public DateTimeOffset CreateAuthority(TimeSpan validFor)
     {
         if (Has(Authority))
-            throw new CommandException(ExitCode.Failed, $"{path} already has an authority. A new one needs a folder of its own");
+            throw new CommandException(
+                ExitCode.Failed,
+                $"{path} already has an authority. A new one needs a folder of its own"
+            );
         using var key = NewKey();
         // Two authorities must have different names, so that nodes can trust both while one replaces the other.
-        var request = NewRequest($"TiKvActors authority {RandomNumberGenerator.GetHexString(8, lowercase: true)}", key, isAuthority: true);
+        var request = NewRequest(
+            $"TiKvActors authority {RandomNumberGenerator.GetHexString(8, lowercase: true)}",
+            key,
+            isAuthority: true
+        );
         var now = TimeProvider.System.GetUtcNow();
         using var certificate = request.CreateSelfSigned(now - _clockSlack, now + validFor);
         return Save(Authority, certificate, key);
@@ -50,13 +57,17 @@ internal sealed partial class CertificateFolder(string path)
         if (!FileName().IsMatch(name) || name.Equals(Authority, StringComparison.OrdinalIgnoreCase))
         {
             throw new CommandException(
-                ExitCode.BadUsage, $"\"{name}\" cannot be the name: use 1 to 64 letters, digits and . _ @ -, and not \"{Authority}\"");
+                ExitCode.BadUsage,
+                $"\"{name}\" cannot be the name: use 1 to 64 letters, digits and . _ @ -, and not \"{Authority}\""
+            );
         }
 
         if (IsOfNode(name) is { } isOfNode && isOfNode != hosts.Count > 0)
         {
             throw new CommandException(
-                ExitCode.Failed, $"{CertificateFile(name)} is the certificate of a {(isOfNode ? "node" : "user")}: choose another name");
+                ExitCode.Failed,
+                $"{CertificateFile(name)} is the certificate of a {(isOfNode ? "node" : "user")}: choose another name"
+            );
         }
 
         using var key = NewKey();
@@ -66,11 +77,17 @@ internal sealed partial class CertificateFolder(string path)
         if (hosts.Count > 0)
             request.CertificateExtensions.Add(NamesOf(hosts));
         using var authority = ReadAuthority();
-        request.CertificateExtensions.Add(X509AuthorityKeyIdentifierExtension.CreateFromCertificate(authority, true, false));
+        request.CertificateExtensions.Add(
+            X509AuthorityKeyIdentifierExtension.CreateFromCertificate(authority, true, false)
+        );
         var now = TimeProvider.System.GetUtcNow();
-        DateTimeOffset[] begins = [now - _clockSlack, authority.NotBefore], ends = [now + validFor, authority.NotAfter];
+        DateTimeOffset[] begins = [now - _clockSlack, authority.NotBefore],
+            ends = [now + validFor, authority.NotAfter];
         if (ends.Min() <= now)
-            throw new CommandException(ExitCode.Failed, $"the authority in {path} has expired: create a new one in another folder");
+            throw new CommandException(
+                ExitCode.Failed,
+                $"the authority in {path} has expired: create a new one in another folder"
+            );
         using var certificate = request.Create(authority, begins.Max(), ends.Min(), RandomNumberGenerator.GetBytes(16));
         return Save(name, certificate, key);
     }
@@ -97,9 +114,12 @@ internal sealed partial class CertificateFolder(string path)
         }
         catch (Exception e) when (e is IOException or CryptographicException or ArgumentException)
         {
-            throw new CommandException(ExitCode.Failed, Has(Authority)
-                ? $"cannot use the authority in {path}: {e.Message}"
-                : $"{path} has no authority: create one with ./tkv cert create authority, or name its folder with --dir");
+            throw new CommandException(
+                ExitCode.Failed,
+                Has(Authority)
+                    ? $"cannot use the authority in {path}: {e.Message}"
+                    : $"{path} has no authority: create one with ./tkv cert create authority, or name its folder with --dir"
+            );
         }
     }
 
@@ -126,7 +146,10 @@ internal sealed partial class CertificateFolder(string path)
             else if (HostName().IsMatch(host))
                 names.AddDnsName(host);
             else
-                throw new CommandException(ExitCode.BadUsage, $"--host {host}: must be a name or an IP address, without a port");
+                throw new CommandException(
+                    ExitCode.BadUsage,
+                    $"--host {host}: must be a name or an IP address, without a port"
+                );
         }
 
         return names.Build();
@@ -139,8 +162,12 @@ internal sealed partial class CertificateFolder(string path)
         var subject = new X500DistinguishedNameBuilder();
         subject.AddCommonName(name);
         var request = new CertificateRequest(subject.Build(), key, HashAlgorithmName.SHA256);
-        var usage = isAuthority ? X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign : X509KeyUsageFlags.DigitalSignature;
-        request.CertificateExtensions.Add(new X509BasicConstraintsExtension(isAuthority, isAuthority, 0, critical: true));
+        var usage = isAuthority
+            ? X509KeyUsageFlags.KeyCertSign | X509KeyUsageFlags.CrlSign
+            : X509KeyUsageFlags.DigitalSignature;
+        request.CertificateExtensions.Add(
+            new X509BasicConstraintsExtension(isAuthority, isAuthority, 0, critical: true)
+        );
         request.CertificateExtensions.Add(new X509KeyUsageExtension(usage, critical: true));
         request.CertificateExtensions.Add(new X509SubjectKeyIdentifierExtension(request.PublicKey, critical: false));
         return request;

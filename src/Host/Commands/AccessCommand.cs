@@ -13,32 +13,51 @@ internal sealed class AccessCommand(CommonOptions common)
 
     private readonly Argument<string> _user = new("USER") { Description = "Common name of the user's certificate" };
 
-    public Command CreateUser() => new("user", "Grants of users: list, grant, revoke, remove\n\nExample: ./tkv ctl user list")
-    {
-        WithAction(
-            new Command("list", "List the grants of all users\n\nExample: ./tkv ctl user list"),
-            async (_, tikv, output, cancellation) => PrintGrants(output, await tikv.Access.GetAsync(cancellation))),
-        GrantCommand("grant", "Give a user a grant", (access, grant, cancellation) => access.GrantAsync(grant, cancellation)),
-        GrantCommand(
-            "revoke", "Take a grant away, also from open connections",
-            (access, grant, cancellation) => access.RevokeAsync(grant, cancellation)),
-        WithAction(
-            new Command("remove", "Take all grants of a user away\n\nExample: ./tkv ctl user remove shop-app") { _user },
-            async (parsed, tikv, output, cancellation) =>
-            {
-                Warn(output, await tikv.Access.RemoveUserAsync(parsed.GetRequiredValue(_user), cancellation));
-                output.Message($"user {parsed.GetValue(_user)} has no grants any more");
-            }),
-    };
+    public Command CreateUser() =>
+        new("user", "Grants of users: list, grant, revoke, remove\n\nExample: ./tkv ctl user list")
+        {
+            WithAction(
+                new Command("list", "List the grants of all users\n\nExample: ./tkv ctl user list"),
+                async (_, tikv, output, cancellation) => PrintGrants(output, await tikv.Access.GetAsync(cancellation))
+            ),
+            GrantCommand("grant", "Give a user a grant", (access, grant, cancellation) =>
+                access.GrantAsync(grant, cancellation)
+            ),
+            GrantCommand("revoke", "Take a grant away, also from open connections", (access, grant, cancellation) =>
+                access.RevokeAsync(grant, cancellation)
+            ),
+            WithAction(
+                new Command("remove", "Take all grants of a user away\n\nExample: ./tkv ctl user remove shop-app")
+                {
+                    _user,
+                },
+                async (parsed, tikv, output, cancellation) =>
+                {
+                    Warn(output, await tikv.Access.RemoveUserAsync(parsed.GetRequiredValue(_user), cancellation));
+                    output.Message($"user {parsed.GetValue(_user)} has no grants any more");
+                }
+            ),
+        };
 
-    public Command CreateAccess() => new("access", "Access control: show, enable, disable\n\nExample: ./tkv ctl access show")
-    {
-        WithAction(
-            new Command("show", "Say whether access control is on\n\nExample: ./tkv ctl access show"),
-            async (_, tikv, output, cancellation) => PrintState(output, (await tikv.Access.GetAsync(cancellation)).IsEnabled)),
-        SwitchCommand("enable", "Let users do only what their grants allow; needs TLS, and the grant admin for yourself", isEnabled: true),
-        SwitchCommand("disable", "Let every trusted certificate do everything, and keep the grants", isEnabled: false),
-    };
+    public Command CreateAccess() =>
+        new("access", "Access control: show, enable, disable\n\nExample: ./tkv ctl access show")
+        {
+            WithAction(
+                new Command("show", "Say whether access control is on\n\nExample: ./tkv ctl access show"),
+                async (_, tikv, output, cancellation) =>
+                    PrintState(output, (await tikv.Access.GetAsync(cancellation)).IsEnabled)
+            ),
+            SwitchCommand(
+                "enable",
+                "Let users do only what their grants allow; needs TLS, and the grant admin for yourself",
+                isEnabled: true
+            ),
+            SwitchCommand(
+                "disable",
+                "Let every trusted certificate do everything, and keep the grants",
+                isEnabled: false
+            ),
+        };
 
     public Command CreateLimit()
     {
@@ -58,16 +77,25 @@ internal sealed class AccessCommand(CommonOptions common)
             HelpName = "SIZE",
         };
         var command = new Command(
-            "limit", "Show or change the limits of keyspaces\n\nExample: ./tkv ctl keyspace limit shop --requests 5000 --size 10GiB")
+            "limit",
+            "Show or change the limits of keyspaces\n\nExample: ./tkv ctl keyspace limit shop --requests 5000 --size 10GiB"
+        )
         {
-            name, requests, size,
+            name,
+            requests,
+            size,
         };
         return WithAction(command, async (parsed, tikv, output, cancellation) =>
         {
-            var (keyspace, rate, bytes) = (parsed.GetValue(name), ReadRate(parsed.GetValue(requests)), ReadSize(parsed.GetValue(size)));
+            var (keyspace, rate, bytes) = (
+                parsed.GetValue(name),
+                ReadRate(parsed.GetValue(requests)),
+                ReadSize(parsed.GetValue(size))
+            );
             if (rate is not null || bytes is not null)
             {
-                var named = keyspace ?? throw new CommandException(ExitCode.BadUsage, "give the name of the keyspace to limit");
+                var named = keyspace
+                    ?? throw new CommandException(ExitCode.BadUsage, "give the name of the keyspace to limit");
                 Warn(output, await tikv.Access.SetLimitsAsync(named, rate, bytes, cancellation));
             }
 
@@ -83,11 +111,15 @@ internal sealed class AccessCommand(CommonOptions common)
     }
 
     private Command GrantCommand(
-        string verb, string description, Func<AccessApi, UserGrant, CancellationToken, Task<IReadOnlyList<string>>> make)
+        string verb,
+        string description,
+        Func<AccessApi, UserGrant, CancellationToken, Task<IReadOnlyList<string>>> make
+    )
     {
         var privilege = new Argument<string>("GRANT")
         {
-            Description = "read, or write (which includes read), on a keyspace; monitor, to see the cluster's state; admin, for everything",
+            Description =
+                "read, or write (which includes read), on a keyspace; monitor, to see the cluster's state; admin, for everything",
         };
         privilege.AcceptOnlyFromAmong([.. Enum.GetValues<Privilege>().Select(NameOf)]);
         var keyspace = new Argument<string?>("KEYSPACE")
@@ -97,64 +129,92 @@ internal sealed class AccessCommand(CommonOptions common)
         };
         var command = new Command(verb, $"{description}\n\nExample: ./tkv ctl user {verb} shop-app write shop")
         {
-            _user, privilege, keyspace,
+            _user,
+            privilege,
+            keyspace,
         };
         return WithAction(command, async (parsed, tikv, output, cancellation) =>
         {
             var grant = new UserGrant(
-                parsed.GetRequiredValue(_user), Enum.Parse<Privilege>(parsed.GetRequiredValue(privilege), ignoreCase: true),
-                parsed.GetValue(keyspace));
+                parsed.GetRequiredValue(_user),
+                Enum.Parse<Privilege>(parsed.GetRequiredValue(privilege), ignoreCase: true),
+                parsed.GetValue(keyspace)
+            );
             Warn(output, await make(tikv.Access, grant, cancellation));
             var now = await tikv.Access.GetAsync(cancellation);
-            PrintGrants(output, now with { Grants = [.. now.Grants.Where(held => held.User == grant.User)] }, $"user {grant.User} has");
+            PrintGrants(
+                output,
+                now with
+                {
+                    Grants = [.. now.Grants.Where(held => held.User == grant.User)],
+                },
+                $"user {grant.User} has"
+            );
         });
     }
 
-    private Command SwitchCommand(string verb, string description, bool isEnabled) => WithAction(
-        new Command(verb, $"{description}\n\nExample: ./tkv ctl access {verb}"), async (_, tikv, output, cancellation) =>
-        {
-            Warn(output, await tikv.Access.SetEnabledAsync(isEnabled, cancellation));
-            PrintState(output, isEnabled);
-        });
+    private Command SwitchCommand(string verb, string description, bool isEnabled) =>
+        WithAction(
+            new Command(verb, $"{description}\n\nExample: ./tkv ctl access {verb}"),
+            async (_, tikv, output, cancellation) =>
+            {
+                Warn(output, await tikv.Access.SetEnabledAsync(isEnabled, cancellation));
+                PrintState(output, isEnabled);
+            }
+        );
 
     private Command WithAction(Command command, Func<ParseResult, TikvClient, Output, CancellationToken, Task> run)
     {
         // The parser takes an unknown option for the next argument, which would then name a user or a keyspace.
         command.Validators.Add(result =>
         {
-            if (result.Tokens.FirstOrDefault(token => token.Value.StartsWith("--", StringComparison.Ordinal)) is { } unknown)
+            if (
+                result.Tokens.FirstOrDefault(token => token.Value.StartsWith("--", StringComparison.Ordinal)) is
+                { } unknown
+            )
                 result.AddError($"unknown option {unknown.Value}");
         });
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
-        {
-            await run(parsed, tikv, output, cancellation);
-            return ExitCode.Done;
-        }));
+                {
+                    await run(parsed, tikv, output, cancellation);
+                    return ExitCode.Done;
+                }));
         return command;
     }
 
-    private static int? ReadRate(string? text) => text switch
-    {
-        null => null,
-        Unlimited => 0,
-        _ when int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var rate) && rate > 0 => rate,
-        _ => throw new CommandException(ExitCode.BadUsage, $"--requests {text}: must be '{Unlimited}', or a whole number of at least 1"),
-    };
+    private static int? ReadRate(string? text) =>
+        text switch
+        {
+            null => null,
+            Unlimited => 0,
+            _ when int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var rate) && rate > 0 =>
+                rate,
+            _ => throw new CommandException(
+                ExitCode.BadUsage,
+                $"--requests {text}: must be '{Unlimited}', or a whole number of at least 1"
+            ),
+        };
 
-    private static long? ReadSize(string? text) => text switch
-    {
-        null => null,
-        Unlimited => 0,
-        _ when ByteSizes.TryParse(text) is >= 1 << 20 and var bytes => bytes,
-        _ => throw new CommandException(ExitCode.BadUsage, $"--size {text}: must be '{Unlimited}', or 1MiB or more, such as 10GiB"),
-    };
+    private static long? ReadSize(string? text) =>
+        text switch
+        {
+            null => null,
+            Unlimited => 0,
+            _ when ByteSizes.TryParse(text) is >= 1 << 20 and var bytes => bytes,
+            _ => throw new CommandException(
+                ExitCode.BadUsage,
+                $"--size {text}: must be '{Unlimited}', or 1MiB or more, such as 10GiB"
+            ),
+        };
 
     private static string NameOf(Privilege privilege) => privilege.ToString().ToLowerInvariant();
 
     private static void Warn(Output output, IReadOnlyList<string> unconfirmed)
     {
         if (unconfirmed.Count > 0)
-            output.Alert($"warning: no answer from {string.Join(", ", unconfirmed)}. A node gets the change when it reaches PD");
+            output.Alert(
+                $"warning: no answer from {string.Join(", ", unconfirmed)}. A node gets the change when it reaches PD"
+            );
     }
 
     private static void PrintState(Output output, bool isEnabled)
@@ -179,7 +239,9 @@ internal sealed class AccessCommand(CommonOptions common)
             output.Message($"{subject} no grants");
         else if (!output.Json)
             output.Table(
-                ["user", "grant", "keyspace"], access.Grants.Select(g => new[] { g.User, NameOf(g.Privilege), g.Keyspace ?? "-" }));
+                ["user", "grant", "keyspace"],
+                access.Grants.Select(g => new[] { g.User, NameOf(g.Privilege), g.Keyspace ?? "-" })
+            );
         foreach (var grant in output.Json ? access.Grants : [])
         {
             output.JsonLine(json =>
@@ -200,25 +262,33 @@ internal sealed class AccessCommand(CommonOptions common)
     {
         if (!output.Json)
         {
-            output.Table(["keyspace", "requests/s on each store", "size limit", "size"], limits.Select(limit => new[]
-            {
-                limit.Keyspace, limit.RequestsPerSecond?.ToString(CultureInfo.InvariantCulture) ?? Unlimited,
-                limit.MaxBytes is { } max ? Sizes.Text(max) : Unlimited,
-                Sizes.Text(limit.Bytes) + (limit.Bytes >= limit.MaxBytes ? " (full)" : ""),
-            }));
+            output.Table(
+                ["keyspace", "requests/s on each store", "size limit", "size"],
+                limits.Select(limit =>
+                    new[]
+                    {
+                        limit.Keyspace,
+                        limit.RequestsPerSecond?.ToString(CultureInfo.InvariantCulture) ?? Unlimited,
+                        limit.MaxBytes is { } max ? Sizes.Text(max) : Unlimited,
+                        Sizes.Text(limit.Bytes) + (limit.Bytes >= limit.MaxBytes ? " (full)" : ""),
+                    }
+                )
+            );
             return;
         }
 
-        limits.ForEach(limit => output.JsonLine(json =>
-        {
-            json.WriteStartObject();
-            json.WriteString("keyspace", limit.Keyspace);
-            if (limit.RequestsPerSecond is { } rate)
-                json.WriteNumber("requestsPerSecond", rate);
-            if (limit.MaxBytes is { } max)
-                json.WriteNumber("maxBytes", max);
-            json.WriteNumber("bytes", limit.Bytes);
-            json.WriteEndObject();
-        }));
+        limits.ForEach(limit =>
+            output.JsonLine(json =>
+            {
+                json.WriteStartObject();
+                json.WriteString("keyspace", limit.Keyspace);
+                if (limit.RequestsPerSecond is { } rate)
+                    json.WriteNumber("requestsPerSecond", rate);
+                if (limit.MaxBytes is { } max)
+                    json.WriteNumber("maxBytes", max);
+                json.WriteNumber("bytes", limit.Bytes);
+                json.WriteEndObject();
+            })
+        );
     }
 }

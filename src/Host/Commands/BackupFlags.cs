@@ -8,98 +8,136 @@ namespace TiKvActors.Host.Commands;
 /// <summary>The arguments and options that the commands for backups share. Each command adds those that it takes.</summary>
 internal sealed class BackupFlags
 {
-    public Argument<string> Location { get; } = new("LOCATION")
-    {
-        Description = "Where the backups are: a folder, or s3://BUCKET/PREFIX[?endpoint=URL&region=NAME]",
-    };
+    public Argument<string> Location { get; } =
+        new("LOCATION")
+        {
+            Description = "Where the backups are: a folder, or s3://BUCKET/PREFIX[?endpoint=URL&region=NAME]",
+        };
 
-    public Argument<string?> Name { get; } = new("NAME")
-    {
-        Description = "Name of the backup (default: the newest complete one, if all are of the same cluster and keys)",
-        Arity = ArgumentArity.ZeroOrOne,
-    };
+    public Argument<string?> Name { get; } =
+        new("NAME")
+        {
+            Description =
+                "Name of the backup (default: the newest complete one, if all are of the same cluster and keys)",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
 
-    public Option<string?> KeyFile { get; } = new("--encryption-key-file")
-    {
-        Description = "File with the backup's encryption key: 64 hexadecimal digits",
-        HelpName = "FILE",
-    };
+    public Option<string?> KeyFile { get; } =
+        new("--encryption-key-file")
+        {
+            Description = "File with the backup's encryption key: 64 hexadecimal digits",
+            HelpName = "FILE",
+        };
 
-    public Option<string?> KeyVariable { get; } = new("--encryption-key-env")
-    {
-        Description = "Environment variable with that key",
-        HelpName = "VARIABLE",
-    };
+    public Option<string?> KeyVariable { get; } =
+        new("--encryption-key-env") { Description = "Environment variable with that key", HelpName = "VARIABLE" };
 
-    public Option<string?> Rate { get; } = new("--rate")
-    {
-        Description = "Size of the keys and values to move in a second, such as 50MiB, or 'unlimited' "
-            + $"(default: {BackupOptions.DefaultBytesPerSecondPerStore >> 20}MiB for each store when backing up, otherwise unlimited)",
-        HelpName = "SIZE",
-    };
+    public Option<string?> Rate { get; } =
+        new("--rate")
+        {
+            Description =
+                "Size of the keys and values to move in a second, such as 50MiB, or 'unlimited' "
+                + $"(default: {BackupOptions.DefaultBytesPerSecondPerStore >> 20}MiB for each store when backing up, otherwise unlimited)",
+            HelpName = "SIZE",
+        };
 
-    public Option<string?> Keyspace { get; } = new("--keyspace") { Description = "Only this keyspace (default: all)", HelpName = "NAME" };
+    public Option<string?> Keyspace { get; } =
+        new("--keyspace") { Description = "Only this keyspace (default: all)", HelpName = "NAME" };
 
-    public Option<string?> Into { get; } = new("--into")
-    {
-        Description = "Name of the keyspace in the cluster (default: its name in the backup)",
-        HelpName = "KEYSPACE",
-    };
+    public Option<string?> Into { get; } =
+        new("--into")
+        {
+            Description = "Name of the keyspace in the cluster (default: its name in the backup)",
+            HelpName = "KEYSPACE",
+        };
 
     public Option<string?> Only { get; } =
-        new Option<string?>("--only") { Description = "Only raw keys, or only transactional keys" }.AcceptOnlyFromAmong("raw", "txn");
+        new Option<string?>("--only") { Description = "Only raw keys, or only transactional keys" }.AcceptOnlyFromAmong(
+            "raw",
+            "txn"
+        );
 
-    public Option<string?> To { get; } = new("--to")
-    {
-        Description = $"Take the transactional keys of this time from a log: 'latest', {PastTimes.Forms}",
-        HelpName = "TIME",
-    };
+    public Option<string?> To { get; } =
+        new("--to")
+        {
+            Description = $"Take the transactional keys of this time from a log: 'latest', {PastTimes.Forms}",
+            HelpName = "TIME",
+        };
 
     public Option<string?> TempDir { get; } =
-        new("--temp-dir") { Description = "Folder in which --to sorts the log (default: the system's)", HelpName = "DIR" };
+        new("--temp-dir")
+        {
+            Description = "Folder in which --to sorts the log (default: the system's)",
+            HelpName = "DIR",
+        };
 
     /// <summary>Adds <see cref="To"/> to the options. Only the log can tell the timestamp of a time of day.</summary>
     public async Task<RestoreOptions> WithTimeAsync(
-        RestoreOptions options, ParseResult parsed, TikvClient client, CancellationToken cancellation) => parsed.GetValue(To) switch
+        RestoreOptions options,
+        ParseResult parsed,
+        TikvClient client,
+        CancellationToken cancellation
+    ) =>
+        parsed.GetValue(To) switch
         {
             null => options,
             "latest" => options with { ToTimestamp = ulong.MaxValue },
-            var text when PastTimes.TryParseTimestamp(text) is { } given => options with { ToTimestamp = Math.Min(long.MaxValue, given) },
-            var text => options with { ToTime = (await PastTimes.ParseTimeAsync(To.Name, text, client, cancellation)).Time },
+            var text when PastTimes.TryParseTimestamp(text) is { } given => options with
+            {
+                ToTimestamp = Math.Min(long.MaxValue, given),
+            },
+            var text => options with
+            {
+                ToTime = (await PastTimes.ParseTimeAsync(To.Name, text, client, cancellation)).Time,
+            },
         };
 
     public BackupLocation OpenLocation(ParseResult parsed) => BackupLocation.Open(parsed.GetRequiredValue(Location));
 
-    public BackupKey? ReadKey(ParseResult parsed) => (parsed.GetValue(KeyFile), parsed.GetValue(KeyVariable)) switch
-    {
-        (null, null) => null,
-        ({ } file, null) => BackupKey.FromFile(file),
-        (null, { } variable) => BackupKey.FromEnvironment(variable),
-        _ => throw new CommandException(ExitCode.BadUsage, $"give only one of {KeyFile.Name} and {KeyVariable.Name}"),
-    };
+    public BackupKey? ReadKey(ParseResult parsed) =>
+        (parsed.GetValue(KeyFile), parsed.GetValue(KeyVariable)) switch
+        {
+            (null, null) => null,
+            ({ } file, null) => BackupKey.FromFile(file),
+            (null, { } variable) => BackupKey.FromEnvironment(variable),
+            _ => throw new CommandException(
+                ExitCode.BadUsage,
+                $"give only one of {KeyFile.Name} and {KeyVariable.Name}"
+            ),
+        };
 
     /// <returns>Bytes a second; 0 for no limit; null for the default.</returns>
-    public long? ReadRate(ParseResult parsed) => parsed.GetValue(Rate) switch
-    {
-        null => null,
-        "unlimited" => 0,
-        var text when ByteSizes.TryParse(text) is >= 1024 and var bytes => bytes,
-        var text => throw new CommandException(ExitCode.BadUsage, $"--rate {text}: must be 'unlimited', or 1KiB or more, such as 50MiB"),
-    };
+    public long? ReadRate(ParseResult parsed) =>
+        parsed.GetValue(Rate) switch
+        {
+            null => null,
+            "unlimited" => 0,
+            var text when ByteSizes.TryParse(text) is >= 1024 and var bytes => bytes,
+            var text => throw new CommandException(
+                ExitCode.BadUsage,
+                $"--rate {text}: must be 'unlimited', or 1KiB or more, such as 50MiB"
+            ),
+        };
 
     public KeyKinds ReadKinds(ParseResult parsed) =>
-        parsed.GetValue(Only) switch { "raw" => KeyKinds.Raw, "txn" => KeyKinds.Transactional, _ => KeyKinds.All };
+        parsed.GetValue(Only) switch
+        {
+            "raw" => KeyKinds.Raw,
+            "txn" => KeyKinds.Transactional,
+            _ => KeyKinds.All,
+        };
 
-    public RestoreOptions ReadRestoreOptions(ParseResult parsed, TransferDisplay display) => new()
-    {
-        Name = parsed.GetValue(Name),
-        Keyspace = parsed.GetValue(Keyspace),
-        IntoKeyspace = parsed.GetValue(Into),
-        TemporaryFolder = parsed.GetValue(TempDir),
-        Kinds = ReadKinds(parsed),
-        Key = ReadKey(parsed),
-        BytesPerSecond = ReadRate(parsed),
-        Progress = display,
-        OnNotice = display.Notice,
-    };
+    public RestoreOptions ReadRestoreOptions(ParseResult parsed, TransferDisplay display) =>
+        new()
+        {
+            Name = parsed.GetValue(Name),
+            Keyspace = parsed.GetValue(Keyspace),
+            IntoKeyspace = parsed.GetValue(Into),
+            TemporaryFolder = parsed.GetValue(TempDir),
+            Kinds = ReadKinds(parsed),
+            Key = ReadKey(parsed),
+            BytesPerSecond = ReadRate(parsed),
+            Progress = display,
+            OnNotice = display.Notice,
+        };
 }

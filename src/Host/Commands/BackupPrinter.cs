@@ -12,8 +12,11 @@ namespace TiKvActors.Host.Commands;
 internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyText)
 {
     /// <summary>Describes an amount of work that is done.</summary>
-    public static string Amount(long keys, long bytes, TimeSpan took) => string.Create(
-        CultureInfo.InvariantCulture, $"{keys:N0} {(keys == 1 ? "key" : "keys")}, {Sizes.Text(bytes)}, in {took.TotalSeconds:0.0} s");
+    public static string Amount(long keys, long bytes, TimeSpan took) =>
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{keys:N0} {(keys == 1 ? "key" : "keys")}, {Sizes.Text(bytes)}, in {took.TotalSeconds:0.0} s"
+        );
 
     public void List(IReadOnlyList<BackupInfo> backups)
     {
@@ -25,9 +28,24 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
         }
 
         string[] columns = ["name", "state", "time", "cluster", "of", "keys", "size", "stored"];
-        output.Table(columns, backups.Select(b => b.State == BackupState.Damaged
-            ? new[] { b.Name, StateOf(b), "", "", "", "", "", "" }
-            : [b.Name, StateOf(b), TimeOf(b), $"{b.ClusterId}", b.Scope, Number(b.Keys), Sizes.Text(b.Bytes), StoredOf(b)]));
+        output.Table(
+            columns,
+            backups.Select(b =>
+                b.State == BackupState.Damaged
+                    ? new[] { b.Name, StateOf(b), "", "", "", "", "", "" }
+                    :
+                    [
+                        b.Name,
+                        StateOf(b),
+                        TimeOf(b),
+                        $"{b.ClusterId}",
+                        b.Scope,
+                        Number(b.Keys),
+                        Sizes.Text(b.Bytes),
+                        StoredOf(b),
+                    ]
+            )
+        );
         foreach (var problem in backups.Select(b => b.Problem).OfType<string>())
             output.Alert(problem);
     }
@@ -39,7 +57,9 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
             output.Line($"backup     {backup.Name} ({StateOf(backup)})");
             output.Line($"of         {backup.Scope} (cluster {backup.ClusterId}, API mode {ModeOf(backup)})");
             output.Line($"time       {TimeOf(backup)} (timestamp {backup.Timestamp})");
-            output.Line($"size       {Number(backup.Keys)} keys, {Sizes.Text(backup.Bytes)}; stored in {StoredOf(backup)}");
+            output.Line(
+                $"size       {Number(backup.Keys)} keys, {Sizes.Text(backup.Bytes)}; stored in {StoredOf(backup)}"
+            );
             foreach (var id in backup.OmittedImports)
                 output.Line($"without    the keys of import {id}, which was unfinished");
             if (backup.Settings.Count > 0)
@@ -64,7 +84,11 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
             {
                 output.Line($"\nlog        {log.Name}, stored in {Sizes.Text(log.StoredBytes)}");
                 output.Line($"of         {log.Scope} (cluster {log.ClusterId})");
-                foreach (var window in log.Windows.Select(window => $"{window}").DefaultIfEmpty("nothing: the log lacks a full backup"))
+                foreach (
+                    var window in log
+                        .Windows.Select(window => $"{window}")
+                        .DefaultIfEmpty("nothing: the log lacks a full backup")
+                )
                     output.Line($"restorable {window}");
             }
 
@@ -80,7 +104,10 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
         else if (sections is null)
             output.Message("the keyspaces and checksums are encrypted: give the encryption key to see them");
         else
-            output.Table(["keyspace", "kind", "range", "keys", "size", "checksum"], sections.Where(IsWorthShowing).Select(Row));
+            output.Table(
+                ["keyspace", "kind", "range", "keys", "size", "checksum"],
+                sections.Where(IsWorthShowing).Select(Row)
+            );
         if (sections?.Any(s => s is { Kind: KeyKinds.Raw, Keys: > 0 }) == true)
             output.Message("raw keys have no timestamps, so the backup has them consistent within each region only");
     }
@@ -91,10 +118,16 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
         {
             output.Table(
                 ["in", "keyspace", "kind", "range", "keys", "size", "checksum", ""],
-                comparisons.Where(c => IsWorthShowing(c.Backup) || !c.IsEqual).SelectMany(c => new string[][]
-                {
-                    ["backup", .. Row(c.Backup), ""], ["cluster", .. Row(c.Cluster), c.IsEqual ? "same" : "DIFFERENT"],
-                }));
+                comparisons
+                    .Where(c => IsWorthShowing(c.Backup) || !c.IsEqual)
+                    .SelectMany(c =>
+                        new string[][]
+                        {
+                            ["backup", .. Row(c.Backup), ""],
+                            ["cluster", .. Row(c.Cluster), c.IsEqual ? "same" : "DIFFERENT"],
+                        }
+                    )
+            );
             return;
         }
 
@@ -113,37 +146,38 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
         }
     }
 
-    private void Json(BackupInfo backup, IReadOnlyList<BackupSection>? sections) => output.JsonLine(json =>
-    {
-        json.WriteStartObject();
-        json.WriteString("name", backup.Name);
-        json.WriteString("state", StateOf(backup));
-        if (backup.Problem is not null)
+    private void Json(BackupInfo backup, IReadOnlyList<BackupSection>? sections) =>
+        output.JsonLine(json =>
         {
-            json.WriteString("problem", backup.Problem);
+            json.WriteStartObject();
+            json.WriteString("name", backup.Name);
+            json.WriteString("state", StateOf(backup));
+            if (backup.Problem is not null)
+            {
+                json.WriteString("problem", backup.Problem);
+                json.WriteEndObject();
+                return;
+            }
+
+            json.WriteNumber("clusterId", backup.ClusterId);
+            json.WriteString("apiMode", ModeOf(backup));
+            json.WriteString("scope", backup.Scope);
+            json.WriteString("time", TimeOf(backup));
+            json.WriteNumber("timestamp", backup.Timestamp);
+            json.WriteNumber("keys", backup.Keys);
+            json.WriteNumber("bytes", backup.Bytes);
+            json.WriteNumber("storedBytes", backup.StoredBytes);
+            json.WriteBoolean("encrypted", backup.IsEncrypted);
+            if (sections is not null)
+            {
+                json.WriteStartArray("sections");
+                foreach (var section in sections.Where(IsWorthShowing))
+                    Write(json, section);
+                json.WriteEndArray();
+            }
+
             json.WriteEndObject();
-            return;
-        }
-
-        json.WriteNumber("clusterId", backup.ClusterId);
-        json.WriteString("apiMode", ModeOf(backup));
-        json.WriteString("scope", backup.Scope);
-        json.WriteString("time", TimeOf(backup));
-        json.WriteNumber("timestamp", backup.Timestamp);
-        json.WriteNumber("keys", backup.Keys);
-        json.WriteNumber("bytes", backup.Bytes);
-        json.WriteNumber("storedBytes", backup.StoredBytes);
-        json.WriteBoolean("encrypted", backup.IsEncrypted);
-        if (sections is not null)
-        {
-            json.WriteStartArray("sections");
-            foreach (var section in sections.Where(IsWorthShowing))
-                Write(json, section);
-            json.WriteEndArray();
-        }
-
-        json.WriteEndObject();
-    });
+        });
 
     private void Write(Utf8JsonWriter json, BackupSection section)
     {
@@ -180,11 +214,16 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
     }
 
     private string[] Row(BackupSection section) =>
-    [
-        section.Keyspace ?? "-", KindOf(section),
-        section.Start.IsEmpty && section.End.IsEmpty ? "all" : $"[{keyText(section.Start)}, {keyText(section.End)})",
-        Number(section.Keys), Sizes.Text(section.Bytes), $"{section.Checksum:x16}",
-    ];
+        [
+            section.Keyspace ?? "-",
+            KindOf(section),
+            section.Start.IsEmpty && section.End.IsEmpty
+                ? "all"
+                : $"[{keyText(section.Start)}, {keyText(section.End)})",
+            Number(section.Keys),
+            Sizes.Text(section.Bytes),
+            $"{section.Checksum:x16}",
+        ];
 
     private static bool IsWorthShowing(BackupSection section) => section.Keyspace is not null || section.Keys > 0;
 
@@ -196,7 +235,8 @@ internal sealed class BackupPrinter(Output output, Func<TikvBytes, string> keyTe
 
     private static string TimeOf(BackupInfo backup) => TimestampCommand.Time(backup.Time);
 
-    private static string StoredOf(BackupInfo backup) => Sizes.Text(backup.StoredBytes) + (backup.IsEncrypted ? ", encrypted" : "");
+    private static string StoredOf(BackupInfo backup) =>
+        Sizes.Text(backup.StoredBytes) + (backup.IsEncrypted ? ", encrypted" : "");
 
     private static string Number(long number) => number.ToString("N0", CultureInfo.InvariantCulture);
 }

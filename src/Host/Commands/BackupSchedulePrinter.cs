@@ -26,11 +26,20 @@ internal static class BackupSchedulePrinter
 
         output.Table(
             ["schedule", "state", "cron", "keyspace", "keeps", "next", "last good backup", "location"],
-            schedules.Select(info => new[]
-            {
-                info.Schedule.Name, State(info), info.Schedule.Cron, info.Schedule.Keyspace ?? "all", Retention(info.Schedule),
-                Time(info.Next) ?? "-", info.LastGood?.Name ?? "none", info.Schedule.Location,
-            }));
+            schedules.Select(info =>
+                new[]
+                {
+                    info.Schedule.Name,
+                    State(info),
+                    info.Schedule.Cron,
+                    info.Schedule.Keyspace ?? "all",
+                    Retention(info.Schedule),
+                    Time(info.Next) ?? "-",
+                    info.LastGood?.Name ?? "none",
+                    info.Schedule.Location,
+                }
+            )
+        );
         foreach (var info in schedules)
         {
             if (info.LastError is { } error)
@@ -41,19 +50,25 @@ internal static class BackupSchedulePrinter
     }
 
     private static string State(BackupScheduleInfo info) =>
-        Names.Of(info.State) + (info.Current is { Bytes: > 0 } run ? $" ({Sizes.Text(run.Bytes)})" : "")
+        Names.Of(info.State)
+        + (info.Current is { Bytes: > 0 } run ? $" ({Sizes.Text(run.Bytes)})" : "")
         + (info.IsOverdue ? ", overdue" : "");
 
-    private static string Retention(BackupSchedule schedule) => (schedule.KeepCount, schedule.KeepFor) switch
-    {
-        (null, null) => "all",
-        (var count, null) => $"last {count}",
-        (null, { } time) => Span(time),
-        (var count, { } time) => $"{Span(time)}, at least {count}",
-    };
+    private static string Retention(BackupSchedule schedule) =>
+        (schedule.KeepCount, schedule.KeepFor) switch
+        {
+            (null, null) => "all",
+            (var count, null) => $"last {count}",
+            (null, { } time) => Span(time),
+            (var count, { } time) => $"{Span(time)}, at least {count}",
+        };
 
-    private static string Span(TimeSpan time) => string.Concat(
-        new[] { $"{time.Days}d", $"{time.Hours}h", $"{time.Minutes}m", $"{time.Seconds}s" }.Where(part => part[0] != '0'));
+    private static string Span(TimeSpan time) =>
+        string.Concat(
+            new[] { $"{time.Days}d", $"{time.Hours}h", $"{time.Minutes}m", $"{time.Seconds}s" }.Where(part =>
+                part[0] != '0'
+            )
+        );
 
     private static string? Time(DateTimeOffset? time) => time?.ToString("u", CultureInfo.InvariantCulture);
 

@@ -16,6 +16,9 @@ internal static partial class ByteSizes
         return (long)(double.Parse(parts["count"].Value, CultureInfo.InvariantCulture) * unit);
     }
 
-    [GeneratedRegex(@"\A(?<count>[0-9]{1,7}(\.[0-9]+)?) ?(?<unit>[KMGT])(?<binary>i)?B(/s)?\z", RegexOptions.IgnoreCase)]
+    [GeneratedRegex(
+        @"\A(?<count>[0-9]{1,7}(\.[0-9]+)?) ?(?<unit>[KMGT])(?<binary>i)?B(/s)?\z",
+        RegexOptions.IgnoreCase
+    )]
     private static partial Regex Size();
 }

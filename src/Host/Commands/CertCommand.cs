@@ -19,16 +19,22 @@ internal static class CertCommand
             DefaultValueFactory = _ => "certs",
             Recursive = true,
         };
-        var create = new Command("create", """
+        var create = new Command(
+            "create",
+            """
             Create an authority, or a certificate that it signs
 
             Example:
               ./tkv cert create authority
               ./tkv cert create node db1 --host db1.example.com --host 10.0.0.1
               ./tkv cert create user shop-app
-            """)
+            """
+        )
         {
-            folder, Authority(folder), Node(folder), Issuing(folder, "user", "a user, which is named USER in grants", "shop-app", _ => []),
+            folder,
+            Authority(folder),
+            Node(folder),
+            Issuing(folder, "user", "a user, which is named USER in grants", "shop-app", _ => []),
         };
         return new Command("cert", "Create certificates for TLS\n\nExample: ./tkv cert create authority") { create };
     }
@@ -36,14 +42,22 @@ internal static class CertCommand
     private static Command Authority(Option<string> folder)
     {
         var validFor = ValidFor("3650d");
-        var command = new Command("authority", "Create an authority: ca.pem, and its secret ca.key\n\nExample: ./tkv cert create authority")
+        var command = new Command(
+            "authority",
+            "Create an authority: ca.pem, and its secret ca.key\n\nExample: ./tkv cert create authority"
+        )
         {
             validFor,
         };
         command.SetAction(parsed =>
         {
             var certificates = new CertificateFolder(parsed.GetRequiredValue(folder));
-            Report(parsed, certificates, CertificateFolder.Authority, certificates.CreateAuthority(Read(parsed, validFor)));
+            Report(
+                parsed,
+                certificates,
+                CertificateFolder.Authority,
+                certificates.CreateAuthority(Read(parsed, validFor))
+            );
         });
         return command;
     }
@@ -52,45 +66,80 @@ internal static class CertCommand
     {
         var hosts = new Option<string[]>("--host")
         {
-            Description = "Name or IP address by which nodes and clients reach the node; may be repeated, and may begin with *.",
+            Description =
+                "Name or IP address by which nodes and clients reach the node; may be repeated, and may begin with *.",
             HelpName = "HOST",
             Required = true,
         };
-        var command = Issuing(
-            folder, "node", "a node, which may do everything", "db1 --host 10.0.0.1", parsed => parsed.GetRequiredValue(hosts));
+        var command = Issuing(folder, "node", "a node, which may do everything", "db1 --host 10.0.0.1", parsed =>
+            parsed.GetRequiredValue(hosts)
+        );
         command.Add(hosts);
         return command;
     }
 
-    private static Command Issuing(Option<string> folder, string kind, string owner, string example, Func<ParseResult, string[]> hosts)
+    private static Command Issuing(
+        Option<string> folder,
+        string kind,
+        string owner,
+        string example,
+        Func<ParseResult, string[]> hosts
+    )
     {
-        var name = new Argument<string>(kind.ToUpperInvariant()) { Description = "Common name of the certificate, and name of its files" };
-        var validFor = ValidFor("365d");
-        var renew = new Option<bool>("--renew") { Description = "Replace the files if they exist; the old certificate stays valid" };
-        var command = new Command(kind, $"Create the certificate of {owner}\n\nExample: ./tkv cert create {kind} {example}")
+        var name = new Argument<string>(kind.ToUpperInvariant())
         {
-            name, validFor, renew,
+            Description = "Common name of the certificate, and name of its files",
+        };
+        var validFor = ValidFor("365d");
+        var renew = new Option<bool>("--renew")
+        {
+            Description = "Replace the files if they exist; the old certificate stays valid",
+        };
+        var command = new Command(
+            kind,
+            $"Create the certificate of {owner}\n\nExample: ./tkv cert create {kind} {example}"
+        )
+        {
+            name,
+            validFor,
+            renew,
         };
         command.SetAction(parsed =>
         {
-            var (certificates, given) = (new CertificateFolder(parsed.GetRequiredValue(folder)), parsed.GetRequiredValue(name));
+            var (certificates, given) = (
+                new CertificateFolder(parsed.GetRequiredValue(folder)),
+                parsed.GetRequiredValue(name)
+            );
             if (certificates.Has(given) && given != CertificateFolder.Authority && !parsed.GetValue(renew))
-                throw new CommandException(ExitCode.Failed, $"{certificates.CertificateFile(given)} exists: replace it with --renew");
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"{certificates.CertificateFile(given)} exists: replace it with --renew"
+                );
             Report(parsed, certificates, given, certificates.Issue(given, hosts(parsed), Read(parsed, validFor)));
         });
         return command;
     }
 
     private static Option<string> ValidFor(string byDefault) =>
-        new("--valid-for") { Description = "Time until it expires, such as 90d", HelpName = "TIME", DefaultValueFactory = _ => byDefault };
+        new("--valid-for")
+        {
+            Description = "Time until it expires, such as 90d",
+            HelpName = "TIME",
+            DefaultValueFactory = _ => byDefault,
+        };
 
     private static TimeSpan Read(ParseResult parsed, Option<string> validFor) =>
-        Durations.Parse(validFor.Name, parsed.GetRequiredValue(validFor)) is var time && time > TimeSpan.Zero && time <= _maxValidity
+        Durations.Parse(validFor.Name, parsed.GetRequiredValue(validFor)) is var time
+        && time > TimeSpan.Zero
+        && time <= _maxValidity
             ? time
             : throw new CommandException(ExitCode.BadUsage, $"{validFor.Name} must be from 1s to {_maxValidity.Days}d");
 
     private static void Report(ParseResult parsed, CertificateFolder certificates, string name, DateTimeOffset end) =>
-        parsed.InvocationConfiguration.Output.Write(string.Create(
-            CultureInfo.InvariantCulture,
-            $"wrote {certificates.CertificateFile(name)} and {certificates.KeyFile(name)}, valid until {end.UtcDateTime:u}\n"));
+        parsed.InvocationConfiguration.Output.Write(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"wrote {certificates.CertificateFile(name)} and {certificates.KeyFile(name)}, valid until {end.UtcDateTime:u}\n"
+            )
+        );
 }

@@ -33,7 +33,7 @@ internal sealed class CommonOptions
     private readonly Option<bool> _json = new("--json")
     {
         Description = "Print the result as one JSON document, or as one per line for lists",
-        Recursive = true
+        Recursive = true,
     };
 
     private readonly Option<double> _timeout = new("--timeout")
@@ -81,11 +81,18 @@ internal sealed class CommonOptions
     }
 
     /// <summary>Runs a command that needs only raw keys.</summary>
-    public Task<int> WithClient(ParseResult parsed, CancellationToken cancellation, Func<IRawClient, Output, Task<int>> run) =>
-        WithTikv(parsed, cancellation, (tikv, output) => run(tikv.Raw, output));
+    public Task<int> WithClient(
+        ParseResult parsed,
+        CancellationToken cancellation,
+        Func<IRawClient, Output, Task<int>> run
+    ) => WithTikv(parsed, cancellation, (tikv, output) => run(tikv.Raw, output));
 
     /// <summary>Runs a command with a client that is closed when the command ends.</summary>
-    public async Task<int> WithTikv(ParseResult parsed, CancellationToken cancellation, Func<TikvClient, Output, Task<int>> run)
+    public async Task<int> WithTikv(
+        ParseResult parsed,
+        CancellationToken cancellation,
+        Func<TikvClient, Output, Task<int>> run
+    )
     {
         await using var tikv = await ConnectAsync(parsed, cancellation);
         var output = Output(parsed);
@@ -110,11 +117,12 @@ internal sealed class CommonOptions
 
     public TimeSpan Timeout(ParseResult parsed) => TimeSpan.FromSeconds(parsed.GetValue(_timeout));
 
-    private TikvClientOptions Options(ParseResult parsed) => new()
-    {
-        Keyspace = parsed.GetValue(_keyspace),
-        CallTimeout = Timeout(parsed),
-        ConnectTimeout = Timeout(parsed),
-        Tls = _tls.Read(parsed),
-    };
+    private TikvClientOptions Options(ParseResult parsed) =>
+        new()
+        {
+            Keyspace = parsed.GetValue(_keyspace),
+            CallTimeout = Timeout(parsed),
+            ConnectTimeout = Timeout(parsed),
+            Tls = _tls.Read(parsed),
+        };
 }

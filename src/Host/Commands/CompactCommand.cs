@@ -25,35 +25,52 @@ internal static class CompactCommand
             "Rewrite all files of stores without deleted, overwritten and expired data, one store after the other\n\n"
                 + "Stores return most of that space by themselves within a minute or two. This command returns all of it now.\n"
                 + "A store serves meanwhile, but more slowly. If the command is interrupted, the current store goes on.\n\n"
-                + "Example: ./tkv ctl compact 4") { ids };
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
+                + "Example: ./tkv ctl compact 4"
+        )
         {
-            var exitCode = ExitCode.Done;
-            foreach (var id in await ChooseAsync(tikv.Admin, parsed.GetValue(ids) ?? [], cancellation))
-            {
-                try
+            ids,
+        };
+        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
                 {
-                    Print(output, id, await tikv.Admin.CompactStoreAsync(id, new Progress(output, id), cancellation));
-                }
-                catch (TikvException e)
-                {
-                    // The other stores need their space all the more.
-                    output.Alert($"tkv: {e.Message}");
-                    exitCode = ExitCode.Failed;
-                }
-            }
+                    var exitCode = ExitCode.Done;
+                    foreach (var id in await ChooseAsync(tikv.Admin, parsed.GetValue(ids) ?? [], cancellation))
+                    {
+                        try
+                        {
+                            Print(
+                                output,
+                                id,
+                                await tikv.Admin.CompactStoreAsync(id, new Progress(output, id), cancellation)
+                            );
+                        }
+                        catch (TikvException e)
+                        {
+                            // The other stores need their space all the more.
+                            output.Alert($"tkv: {e.Message}");
+                            exitCode = ExitCode.Failed;
+                        }
+                    }
 
-            return exitCode;
-        }));
+                    return exitCode;
+                }));
         return command;
     }
 
-    private static async Task<IEnumerable<ulong>> ChooseAsync(AdminApi admin, ulong[] ids, CancellationToken cancellation)
+    private static async Task<IEnumerable<ulong>> ChooseAsync(
+        AdminApi admin,
+        ulong[] ids,
+        CancellationToken cancellation
+    )
     {
         var stores = (await admin.ListStoreStatusAsync(cancellation))
-            .Where(s => s.Condition != StoreCondition.Tombstone && !s.Store.PhysicallyDestroyed).Select(s => s.Store.Id).ToList();
+            .Where(s => s.Condition != StoreCondition.Tombstone && !s.Store.PhysicallyDestroyed)
+            .Select(s => s.Store.Id)
+            .ToList();
         if (ids.Except(stores).ToList() is [var unknown, ..])
-            throw new CommandException(ExitCode.NotFound, $"no such store: {unknown}. './tkv ctl store list' shows the stores");
+            throw new CommandException(
+                ExitCode.NotFound,
+                $"no such store: {unknown}. './tkv ctl store list' shows the stores"
+            );
         return ids.Length == 0 ? stores : ids.Distinct();
     }
 
@@ -72,7 +89,9 @@ internal static class CompactCommand
         }
         else
         {
-            output.Line($"store {storeId}: {Sizes.Text(compaction.BytesBefore)} before, {Sizes.Text(compaction.BytesAfter)} now");
+            output.Line(
+                $"store {storeId}: {Sizes.Text(compaction.BytesBefore)} before, {Sizes.Text(compaction.BytesAfter)} now"
+            );
         }
 
         output.Flush();
@@ -88,7 +107,9 @@ internal static class CompactCommand
             if (_watch.Elapsed < _next)
                 return;
             _next = _watch.Elapsed + _progressInterval;
-            output.Message(string.Create(CultureInfo.InvariantCulture, $"compacting store {storeId}: {100 * value:0}%"));
+            output.Message(
+                string.Create(CultureInfo.InvariantCulture, $"compacting store {storeId}: {100 * value:0}%")
+            );
             output.Flush();
         }
     }

@@ -41,10 +41,20 @@ internal static class CompletionCommand
         var shell = new Argument<string>("shell") { Description = "Shell: bash, zsh or fish" };
         shell.AcceptOnlyFromAmong("bash", "zsh", "fish");
         var command = new Command(
-            "completion", "Print a completion script for a shell\n\nExample: source <(./tkv completion bash)") { shell };
+            "completion",
+            "Print a completion script for a shell\n\nExample: source <(./tkv completion bash)"
+        )
+        {
+            shell,
+        };
         command.SetAction(parsed =>
         {
-            var script = parsed.GetRequiredValue(shell) switch { "bash" => Bash, "zsh" => Zsh, _ => Fish };
+            var script = parsed.GetRequiredValue(shell) switch
+            {
+                "bash" => Bash,
+                "zsh" => Zsh,
+                _ => Fish,
+            };
             parsed.InvocationConfiguration.Output.Write(script.ReplaceLineEndings("\n") + "\n");
             return ExitCode.Done;
         });

@@ -17,13 +17,33 @@ internal static class ConfigCommand
             Arity = ArgumentArity.ZeroOrOne,
         };
         var set = new Command(
-            "set", "Change a setting at once; PD remembers it\n\nExample: ./tkv ctl config set region-schedule-limit 8") { name, value };
-        set.SetAction((parsed, cancellation) => common.WithAdmin(
-            parsed, cancellation, (admin, _) =>
-                admin.ChangeSettingAsync(parsed.GetRequiredValue(name), parsed.GetValue(value) ?? "", cancellationToken: cancellation)));
-        var show = new Command("show", "Show the settings that can be changed, and their values\n\nExample: ./tkv ctl config show");
-        show.SetAction((parsed, cancellation) => common.WithAdmin(
-            parsed, cancellation, async (admin, output) => Print(output, await admin.GetSettingsAsync(0, cancellation))));
+            "set",
+            "Change a setting at once; PD remembers it\n\nExample: ./tkv ctl config set region-schedule-limit 8"
+        )
+        {
+            name,
+            value,
+        };
+        set.SetAction(
+            (parsed, cancellation) =>
+                common.WithAdmin(parsed, cancellation, (admin, _) =>
+                    admin.ChangeSettingAsync(
+                        parsed.GetRequiredValue(name),
+                        parsed.GetValue(value) ?? "",
+                        cancellationToken: cancellation
+                    )
+                )
+        );
+        var show = new Command(
+            "show",
+            "Show the settings that can be changed, and their values\n\nExample: ./tkv ctl config show"
+        );
+        show.SetAction(
+            (parsed, cancellation) =>
+                common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                    Print(output, await admin.GetSettingsAsync(0, cancellation))
+                )
+        );
         return new("config", "PD's settings: show, set\n\nExample: ./tkv ctl config show") { show, set };
     }
 
@@ -43,6 +63,9 @@ internal static class ConfigCommand
 
         output.Table(
             ["setting", "value", "initially", "meaning"],
-            settings.Select(s => new[] { s.Name, s.Value, s.InitialValue == s.Value ? "-" : s.InitialValue, s.Description }));
+            settings.Select(s =>
+                new[] { s.Name, s.Value, s.InitialValue == s.Value ? "-" : s.InitialValue, s.Description }
+            )
+        );
     }
 }

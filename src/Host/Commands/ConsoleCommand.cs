@@ -24,53 +24,80 @@ internal static class ConsoleCommand
             Description = "HOST[:PORT] of the management port of any node",
             DefaultValueFactory = _ => $"127.0.0.1:{DefaultPort}",
         };
-        var port = new Option<ushort>("--port") { Description = "Port of the local proxy (default: any free port)", HelpName = "N" };
+        var port = new Option<ushort>("--port")
+        {
+            Description = "Port of the local proxy (default: any free port)",
+            HelpName = "N",
+        };
         var noBrowser = new Option<bool>("--no-browser") { Description = "Only print the address" };
         var command = new Command(
             "console",
             "Open the management console in a browser\n\n"
                 + "With TLS, the command runs a proxy on this machine until Ctrl-C, so that the browser needs no certificate.\n\n"
-                + "Example: ./tkv console node1 --cacert ca.pem --cert client.pem --key client-key.pem") { node, port, noBrowser };
-        tls.AddTo(command);
-        command.SetAction(async (parsed, cancellation) =>
+                + "Example: ./tkv console node1 --cacert ca.pem --cert client.pem --key client-key.pem"
+        )
         {
-            var output = new Output(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, false);
-            var files = tls.Read(parsed);
-            var target = UrlOf(parsed.GetRequiredValue(node), files);
-            using var client = new HttpMessageInvoker(NewHandler(files));
-            await CheckAsync(client, target, cancellation);
-            await using var proxy = files is null ? null : await ConsoleProxy.StartAsync(target, client, parsed.GetValue(port));
-            var url = proxy?.Url ?? $"{target}";
-            output.Line(url);
-            if (!parsed.GetValue(noBrowser))
-                OpenBrowser(url, output);
-            if (proxy is not null)
-                output.Message($"forwarding to {target}; the address works for one browser, and Ctrl-C ends the proxy");
-            output.Flush();
-            if (proxy is not null)
-                await Task.Delay(Timeout.Infinite, cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            return ExitCode.Done;
-        });
+            node,
+            port,
+            noBrowser,
+        };
+        tls.AddTo(command);
+        command.SetAction(
+            async (parsed, cancellation) =>
+            {
+                var output = new Output(
+                    parsed.InvocationConfiguration.Output,
+                    parsed.InvocationConfiguration.Error,
+                    false
+                );
+                var files = tls.Read(parsed);
+                var target = UrlOf(parsed.GetRequiredValue(node), files);
+                using var client = new HttpMessageInvoker(NewHandler(files));
+                await CheckAsync(client, target, cancellation);
+                await using var proxy = files is null
+                    ? null
+                    : await ConsoleProxy.StartAsync(target, client, parsed.GetValue(port));
+                var url = proxy?.Url ?? $"{target}";
+                output.Line(url);
+                if (!parsed.GetValue(noBrowser))
+                    OpenBrowser(url, output);
+                if (proxy is not null)
+                    output.Message(
+                        $"forwarding to {target}; the address works for one browser, and Ctrl-C ends the proxy"
+                    );
+                output.Flush();
+                if (proxy is not null)
+                    await Task.Delay(Timeout.Infinite, cancellation)
+                        .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+                return ExitCode.Done;
+            }
+        );
         return command;
     }
 
     private static Uri UrlOf(string node, TikvTlsOptions? tls)
     {
         var address = node.Split("://")[^1].TrimEnd('/');
-        return (NetworkAddress.Split(address) ?? NetworkAddress.Split(NetworkAddress.Join(address, DefaultPort))) is var (host, port)
+        return
+            (NetworkAddress.Split(address) ?? NetworkAddress.Split(NetworkAddress.Join(address, DefaultPort)))
+                is var (host, port)
             && Uri.CheckHostName(host) != UriHostNameType.Unknown
             ? new Uri($"{(tls is null ? "http" : "https")}://{NetworkAddress.Join(host, port)}/")
-            : throw new CommandException(ExitCode.BadUsage, $"\"{node}\" is not the address of a node: write HOST or HOST:PORT");
+            : throw new CommandException(
+                ExitCode.BadUsage,
+                $"\"{node}\" is not the address of a node: write HOST or HOST:PORT"
+            );
     }
 
-    private static SocketsHttpHandler NewHandler(TikvTlsOptions? tls) => new()
-    {
-        UseProxy = false,
-        UseCookies = false,
-        AllowAutoRedirect = false,
-        ConnectTimeout = _connectTimeout,
-        ConnectCallback = tls?.ForHttp(),
-    };
+    private static SocketsHttpHandler NewHandler(TikvTlsOptions? tls) =>
+        new()
+        {
+            UseProxy = false,
+            UseCookies = false,
+            AllowAutoRedirect = false,
+            ConnectTimeout = _connectTimeout,
+            ConnectCallback = tls?.ForHttp(),
+        };
 
     /// <summary>Checks the address and the certificates now, because a browser would not say what is wrong.</summary>
     private static async Task CheckAsync(HttpMessageInvoker client, Uri target, CancellationToken cancellation)
@@ -83,13 +110,18 @@ internal static class ConsoleCommand
             using var response = await client.SendAsync(request, patience.Token);
             response.EnsureSuccessStatusCode();
         }
-        catch (Exception e) when (e is HttpRequestException or OperationCanceledException && !cancellation.IsCancellationRequested)
+        catch (Exception e)
+            when (e is HttpRequestException or OperationCanceledException && !cancellation.IsCancellationRequested)
         {
-            var hint = target.Scheme == "http" ? "If it uses TLS, give --cacert, --cert and --key." : "Do both sides trust each other?";
+            var hint =
+                target.Scheme == "http"
+                    ? "If it uses TLS, give --cacert, --cert and --key."
+                    : "Do both sides trust each other?";
             throw new CommandException(
                 ExitCode.Failed,
                 $"no console at {target} ({(e is HttpRequestException ? e.GetBaseException().Message : "no answer")}). "
-                    + $"Is this a node's management port, usually {DefaultPort}? {hint}");
+                    + $"Is this a node's management port, usually {DefaultPort}? {hint}"
+            );
         }
     }
 

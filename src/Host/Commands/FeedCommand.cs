@@ -15,35 +15,60 @@ internal sealed class FeedCommand(CommonOptions common)
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
     private static readonly TimeSpan _maxFinalLag = TimeSpan.FromSeconds(30);
 
-    public Command CreateFeed() => new("feed", "Manage the named feeds, which write log backups\n\nExample: ./tkv ctl feed list")
-    {
-        Create("ctl feed create"),
-        List("ctl feed list"),
-        Change("ctl feed pause", "Pause a feed; it holds garbage collection back up to its limit", feeds => feeds.PauseAsync),
-        Change("ctl feed resume", "Let a feed go on from its checkpoint", feeds => feeds.ResumeAsync),
-        Remove("ctl feed remove"),
-    };
+    public Command CreateFeed() =>
+        new("feed", "Manage the named feeds, which write log backups\n\nExample: ./tkv ctl feed list")
+        {
+            Create("ctl feed create"),
+            List("ctl feed list"),
+            Change("ctl feed pause", "Pause a feed; it holds garbage collection back up to its limit", feeds =>
+                feeds.PauseAsync
+            ),
+            Change("ctl feed resume", "Let a feed go on from its checkpoint", feeds => feeds.ResumeAsync),
+            Remove("ctl feed remove"),
+        };
 
     public Command CreateLog() =>
-        new("log", "Back up every change, for restoring to a point in time\n\nExample: ./tkv backup log start s3://backups/shop")
+        new(
+            "log",
+            "Back up every change, for restoring to a point in time\n\nExample: ./tkv backup log start s3://backups/shop"
+        )
         {
-            Create("backup log start"), List("backup log status"), Remove("backup log stop"),
+            Create("backup log start"),
+            List("backup log status"),
+            Remove("backup log stop"),
         };
 
     private Command Create(string path)
     {
         var (flags, name) = (new BackupFlags(), NameArgument());
-        var keepFor = Duration("--keep-for", "How far back restores can go, at least; a full backup is made this often", "7d");
+        var keepFor = Duration(
+            "--keep-for",
+            "How far back restores can go, at least; a full backup is made this often",
+            "7d"
+        );
         var maxLag = Duration("--max-gc-lag", "Lag up to which the feed holds garbage collection back", "1d");
         var noWait = new Option<bool>("--no-wait") { Description = "Return before the first full backup is complete" };
-        var command = new Command(VerbOf(path), $"""
+        var command = new Command(
+            VerbOf(path),
+            $"""
             Create a feed that writes a full backup of transactional keys, and then all their changes
 
             The node that runs PD does that. So all PD nodes must share the folder, and have S3's credentials and the
             encryption key. Paths must be absolute.
 
             Example: ./tkv {path} s3://backups/shop --keyspace shop
-            """) { flags.Location, name, flags.Keyspace, keepFor, maxLag, flags.KeyFile, flags.KeyVariable, noWait };
+            """
+        )
+        {
+            flags.Location,
+            name,
+            flags.Keyspace,
+            keepFor,
+            maxLag,
+            flags.KeyFile,
+            flags.KeyVariable,
+            noWait,
+        };
         return WithAction(command, async (client, parsed, output, cancellation) =>
         {
             var feed = new Feed
@@ -62,17 +87,23 @@ internal sealed class FeedCommand(CommonOptions common)
         });
     }
 
-    private Command List(string path) => WithAction(
-        new Command(VerbOf(path), $"List the feeds, with their lag and the times that can be restored\n\nExample: ./tkv {path}"),
-        (_, _, _, _) => Task.CompletedTask);
+    private Command List(string path) =>
+        WithAction(
+            new Command(
+                VerbOf(path),
+                $"List the feeds, with their lag and the times that can be restored\n\nExample: ./tkv {path}"
+            ),
+            (_, _, _, _) => Task.CompletedTask
+        );
 
     private Command Remove(string path)
     {
         var name = NameArgument();
-        var help = $"Remove a feed after its next checkpoint; its log can still be restored\n\nExample: ./tkv {path} {DefaultName}";
-        return WithAction(
-            new Command(VerbOf(path), help) { name },
-            (client, parsed, output, cancellation) => RemoveAsync(client, parsed.GetRequiredValue(name), output, cancellation));
+        var help =
+            $"Remove a feed after its next checkpoint; its log can still be restored\n\nExample: ./tkv {path} {DefaultName}";
+        return WithAction(new Command(VerbOf(path), help) { name }, (client, parsed, output, cancellation) =>
+            RemoveAsync(client, parsed.GetRequiredValue(name), output, cancellation)
+        );
     }
 
     private Command Change(string path, string description, Func<FeedApi, Func<string, CancellationToken, Task>> change)
@@ -82,18 +113,21 @@ internal sealed class FeedCommand(CommonOptions common)
             new Command(VerbOf(path), $"{description}\n\nExample: ./tkv {path} {DefaultName}") { name },
             async (client, parsed, _, cancellation) =>
                 await change(client.Feeds)(
-                    (await FindAsync(client.Feeds, parsed.GetRequiredValue(name), cancellation)).Feed.Name, cancellation));
+                    (await FindAsync(client.Feeds, parsed.GetRequiredValue(name), cancellation)).Feed.Name,
+                    cancellation
+                )
+        );
     }
 
     /// <summary>Makes a command run an action, and then list the feeds.</summary>
     private Command WithAction(Command command, Func<TikvClient, ParseResult, Output, CancellationToken, Task> run)
     {
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
-        {
-            await run(client, parsed, output, cancellation);
-            Print(output, await client.Feeds.ListAsync(cancellation), await client.GetClockAsync(cancellation));
-            return ExitCode.Done;
-        }));
+                {
+                    await run(client, parsed, output, cancellation);
+                    Print(output, await client.Feeds.ListAsync(cancellation), await client.GetClockAsync(cancellation));
+                    return ExitCode.Done;
+                }));
         return command;
     }
 
@@ -102,8 +136,11 @@ internal sealed class FeedCommand(CommonOptions common)
     {
         var now = await client.Admin.GetTimestampAsync(cancellation);
         FeedInfo info;
-        while ((info = await FindAsync(client.Feeds, name, cancellation)).State == FeedState.Running && info.Checkpoint < now
-            && info.Lag < _maxFinalLag)
+        while (
+            (info = await FindAsync(client.Feeds, name, cancellation)).State == FeedState.Running
+            && info.Checkpoint < now
+            && info.Lag < _maxFinalLag
+        )
             await Task.Delay(_pollInterval, cancellation);
         await client.Feeds.RemoveAsync(name, cancellation);
         output.Message($"removed feed {name}; restorable: {WindowOf(info, await client.GetClockAsync(cancellation))}");
@@ -112,7 +149,7 @@ internal sealed class FeedCommand(CommonOptions common)
     private static async Task WaitAsync(FeedApi feeds, string name, Output output, CancellationToken cancellation)
     {
         FeedInfo info;
-        for (var shown = ""; (info = await FindAsync(feeds, name, cancellation)).State == FeedState.Starting;)
+        for (var shown = ""; (info = await FindAsync(feeds, name, cancellation)).State == FeedState.Starting; )
         {
             var awaited = info.WaitingFor ?? "its first full backup; it goes on if you interrupt this command";
             if (awaited != shown)
@@ -122,7 +159,9 @@ internal sealed class FeedCommand(CommonOptions common)
 
         if (info.State == FeedState.Failing)
             throw new CommandException(
-                ExitCode.Failed, $"feed {name} fails on PD's node: {info.Error} (it keeps trying until: ./tkv ctl feed remove {name})");
+                ExitCode.Failed,
+                $"feed {name} fails on PD's node: {info.Error} (it keeps trying until: ./tkv ctl feed remove {name})"
+            );
     }
 
     private static void Print(Output output, IReadOnlyList<FeedInfo> feeds, ClusterClock clock)
@@ -140,12 +179,20 @@ internal sealed class FeedCommand(CommonOptions common)
             return;
         }
 
-        output.Table(["feed", "state", "lag", "scope", "restorable", "location"], feeds.Select(info => new[]
-        {
-            info.Feed.Name, Names.Of(info.State), string.Create(CultureInfo.InvariantCulture, $"{info.Lag.TotalSeconds:N0} s"),
-            info.Feed.Keyspace is { } keyspace ? $"keyspace {keyspace}" : "the cluster",
-            WindowOf(info, clock), info.Feed.Location,
-        }));
+        output.Table(
+            ["feed", "state", "lag", "scope", "restorable", "location"],
+            feeds.Select(info =>
+                new[]
+                {
+                    info.Feed.Name,
+                    Names.Of(info.State),
+                    string.Create(CultureInfo.InvariantCulture, $"{info.Lag.TotalSeconds:N0} s"),
+                    info.Feed.Keyspace is { } keyspace ? $"keyspace {keyspace}" : "the cluster",
+                    WindowOf(info, clock),
+                    info.Feed.Location,
+                }
+            )
+        );
         foreach (var info in feeds)
         {
             if (info is { State: FeedState.Failing })
@@ -154,7 +201,8 @@ internal sealed class FeedCommand(CommonOptions common)
                 output.Message($"feed {info.Feed.Name} waits for {info.WaitingFor}");
             if (info.GapReason is not null)
                 output.Message(
-                    $"the log of feed {info.Feed.Name} has a gap, because {info.GapReason}. './tkv backup show' lists the times before it");
+                    $"the log of feed {info.Feed.Name} has a gap, because {info.GapReason}. './tkv backup show' lists the times before it"
+                );
         }
     }
 
@@ -177,7 +225,8 @@ internal sealed class FeedCommand(CommonOptions common)
     }
 
     private static async Task<FeedInfo> FindAsync(FeedApi feeds, string name, CancellationToken cancellation) =>
-        await feeds.GetAsync(name, cancellation) ?? throw new CommandException(ExitCode.NotFound, $"no such feed: {name}");
+        await feeds.GetAsync(name, cancellation)
+        ?? throw new CommandException(ExitCode.NotFound, $"no such feed: {name}");
 
     private static string WindowOf(FeedInfo info, ClusterClock clock) =>
         info.RestorableFrom == 0 ? "nothing" : new RestoreWindow(info.RestorableFrom, info.Checkpoint).ToString(clock);
@@ -188,5 +237,10 @@ internal sealed class FeedCommand(CommonOptions common)
         new("NAME") { Description = "Name of the feed", DefaultValueFactory = _ => DefaultName };
 
     private static Option<string> Duration(string name, string description, string byDefault) =>
-        new(name) { Description = description, HelpName = "TIME", DefaultValueFactory = _ => byDefault };
+        new(name)
+        {
+            Description = description,
+            HelpName = "TIME",
+            DefaultValueFactory = _ => byDefault,
+        };
 }

@@ -13,16 +13,18 @@ internal static class FindingPrinter
     public static Severity? Worst(ClusterReport report) => report.Findings.Max(f => (Severity?)f.Severity);
 
     /// <summary>Returns healthy, warning or critical. A cluster with notes is healthy.</summary>
-    public static string Health(ClusterReport report) => Worst(report) is { } worst and > Severity.Note ? Names.Of(worst) : "healthy";
+    public static string Health(ClusterReport report) =>
+        Worst(report) is { } worst and > Severity.Note ? Names.Of(worst) : "healthy";
 
     public static Style StyleOf(ClusterReport report) => StyleOf(Worst(report));
 
-    public static Style StyleOf(Severity? severity) => severity switch
-    {
-        Severity.Critical => new Style(Color.Red, decoration: Decoration.Bold),
-        Severity.Warning => new Style(Color.Olive, decoration: Decoration.Bold),
-        _ => new Style(Color.Green),
-    };
+    public static Style StyleOf(Severity? severity) =>
+        severity switch
+        {
+            Severity.Critical => new Style(Color.Red, decoration: Decoration.Bold),
+            Severity.Warning => new Style(Color.Olive, decoration: Decoration.Bold),
+            _ => new Style(Color.Green),
+        };
 
     /// <summary>Prints each check with its result, and with its findings and their remedies.</summary>
     public static void Print(ClusterReport report, Output output)
@@ -34,7 +36,11 @@ internal static class FindingPrinter
             var (result, severity, cause) = ResultOf(report, check);
             var findings = report.Findings.Where(f => f.Check == check).ToList();
             var style = result == "unknown" ? Style.Plain : StyleOf(severity);
-            screen.Write(new Paragraph(check.PadRight(indent)).Append(result, style).Append(cause is null ? "\n" : $" (see {cause})\n"));
+            screen.Write(
+                new Paragraph(check.PadRight(indent))
+                    .Append(result, style)
+                    .Append(cause is null ? "\n" : $" (see {cause})\n")
+            );
             foreach (var finding in findings)
             {
                 var problem = findings.Count > 1 ? $"{Names.Of(finding.Severity)}: {finding.Problem}" : finding.Problem;
@@ -67,7 +73,9 @@ internal static class FindingPrinter
         if (report.Survival.Count > 0)
             output.Line("\nRight now, the loss of");
         foreach (var outcome in report.Survival)
-            output.Line($"    {outcome.Failure,-14} {(outcome.Stops.Length == 0 ? "would stop nothing" : $"could stop {outcome.Stops}")}");
+            output.Line(
+                $"    {outcome.Failure, -14} {(outcome.Stops.Length == 0 ? "would stop nothing" : $"could stop {outcome.Stops}")}"
+            );
     }
 
     /// <summary>Writes the property <c>survives</c>.</summary>

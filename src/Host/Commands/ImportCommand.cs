@@ -8,38 +8,53 @@ namespace TiKvActors.Host.Commands;
 /// <summary>The commands <c>tkv ctl import …</c>.</summary>
 internal static class ImportCommand
 {
-    public static Command Create(CommonOptions common) => new(
-        "import", "Restores and bulk loads that have not ended, and whose keys are closed to clients\n\nExample: ./tkv ctl import list")
-    {
-        List(common),
-        Abort(common),
-    };
+    public static Command Create(CommonOptions common) =>
+        new(
+            "import",
+            "Restores and bulk loads that have not ended, and whose keys are closed to clients\n\nExample: ./tkv ctl import list"
+        )
+        {
+            List(common),
+            Abort(common),
+        };
 
     private static Command List(CommonOptions common)
     {
-        var command = new Command("list", "List the running and the interrupted imports\n\nExample: ./tkv ctl import list");
+        var command = new Command(
+            "list",
+            "List the running and the interrupted imports\n\nExample: ./tkv ctl import list"
+        );
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
-        {
-            var imports = await client.Imports.ListAsync(cancellation);
-            if (output.Json)
-            {
-                foreach (var import in imports)
-                    PrintJson(output, import);
-            }
-            else if (imports.Count == 0)
-            {
-                output.Message("no restore or bulk load is under way");
-            }
-            else
-            {
-                output.Table(["id", "what", "state", "done", "last progress"], imports.Select(i => new[]
                 {
-                    $"{i.Id}", i.Description, i.State, $"{Sizes.Text(i.Bytes)} of {Sizes.Text(i.TotalBytes)}", $"{i.ChangedAt:u}",
-                }));
-            }
+                    var imports = await client.Imports.ListAsync(cancellation);
+                    if (output.Json)
+                    {
+                        foreach (var import in imports)
+                            PrintJson(output, import);
+                    }
+                    else if (imports.Count == 0)
+                    {
+                        output.Message("no restore or bulk load is under way");
+                    }
+                    else
+                    {
+                        output.Table(
+                            ["id", "what", "state", "done", "last progress"],
+                            imports.Select(i =>
+                                new[]
+                                {
+                                    $"{i.Id}",
+                                    i.Description,
+                                    i.State,
+                                    $"{Sizes.Text(i.Bytes)} of {Sizes.Text(i.TotalBytes)}",
+                                    $"{i.ChangedAt:u}",
+                                }
+                            )
+                        );
+                    }
 
-            return ExitCode.Done;
-        }));
+                    return ExitCode.Done;
+                }));
         return command;
     }
 
@@ -48,26 +63,34 @@ internal static class ImportCommand
         var id = new Argument<ulong>("ID") { Description = "Id of the import" };
         var command = new Command(
             "abort",
-            "Delete what an import has written, and open its keys again\n\nExample: ./tkv ctl import abort 471445379297247232") { id };
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
+            "Delete what an import has written, and open its keys again\n\nExample: ./tkv ctl import abort 471445379297247232"
+        )
         {
-            if (!await client.Imports.AbortAsync(parsed.GetValue(id), cancellation))
-                throw new CommandException(ExitCode.NotFound, $"there is no import {parsed.GetValue(id)}: see ./tkv ctl import list");
-            output.Message($"aborted import {parsed.GetValue(id)}");
-            return ExitCode.Done;
-        }));
+            id,
+        };
+        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
+                {
+                    if (!await client.Imports.AbortAsync(parsed.GetValue(id), cancellation))
+                        throw new CommandException(
+                            ExitCode.NotFound,
+                            $"there is no import {parsed.GetValue(id)}: see ./tkv ctl import list"
+                        );
+                    output.Message($"aborted import {parsed.GetValue(id)}");
+                    return ExitCode.Done;
+                }));
         return command;
     }
 
-    private static void PrintJson(Output output, ImportInfo import) => output.JsonLine(json =>
-    {
-        json.WriteStartObject();
-        json.WriteNumber("id", import.Id);
-        json.WriteString("description", import.Description);
-        json.WriteString("state", import.State);
-        json.WriteNumber("bytes", import.Bytes);
-        json.WriteNumber("totalBytes", import.TotalBytes);
-        json.WriteString("changedAt", import.ChangedAt);
-        json.WriteEndObject();
-    });
+    private static void PrintJson(Output output, ImportInfo import) =>
+        output.JsonLine(json =>
+        {
+            json.WriteStartObject();
+            json.WriteNumber("id", import.Id);
+            json.WriteString("description", import.Description);
+            json.WriteString("state", import.State);
+            json.WriteNumber("bytes", import.Bytes);
+            json.WriteNumber("totalBytes", import.TotalBytes);
+            json.WriteString("changedAt", import.ChangedAt);
+            json.WriteEndObject();
+        });
 }

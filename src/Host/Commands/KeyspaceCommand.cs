@@ -14,18 +14,30 @@ namespace TiKvActors.Host.Commands;
 internal static class KeyspaceCommand
 {
     public static Command Create(CommonOptions common) =>
-        new("keyspace", "Keyspaces (API mode v2): create, list, show, disable, enable, limit\n\nExample: ./tkv ctl keyspace list")
+        new(
+            "keyspace",
+            "Keyspaces (API mode v2): create, list, show, disable, enable, limit\n\nExample: ./tkv ctl keyspace list"
+        )
         {
             New(common),
             List(common),
+            KeyspaceSubcommand(common, "show", "Show one keyspace; exit status 3 if it does not exist", (_, found, _) =>
+                Task.FromResult(found)
+            ),
             KeyspaceSubcommand(
-                common, "show", "Show one keyspace; exit status 3 if it does not exist", (_, found, _) => Task.FromResult(found)),
+                common,
+                "disable",
+                "Stop clients from opening a keyspace, and keep its data; exit status 3 if it does not exist",
+                (admin, found, cancellation) =>
+                    admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Disabled, cancellation)
+            ),
             KeyspaceSubcommand(
-                common, "disable", "Stop clients from opening a keyspace, and keep its data; exit status 3 if it does not exist",
-                (admin, found, cancellation) => admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Disabled, cancellation)),
-            KeyspaceSubcommand(
-                common, "enable", "Let clients open a disabled keyspace again; exit status 3 if it does not exist",
-                (admin, found, cancellation) => admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Enabled, cancellation)),
+                common,
+                "enable",
+                "Let clients open a disabled keyspace again; exit status 3 if it does not exist",
+                (admin, found, cancellation) =>
+                    admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Enabled, cancellation)
+            ),
             new AccessCommand(common).CreateLimit(),
         };
 
@@ -34,32 +46,48 @@ internal static class KeyspaceCommand
         var name = new Argument<string>("NAME") { Description = "Name of 1 to 20 letters, digits, - and _" };
         var command = new Command(
             "create",
-            "Create a keyspace and print its id, which is part of each of its keys\n\nExample: ./tkv ctl keyspace create shop") { name };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-            Print(output, admin, [await admin.CreateKeyspaceAsync(parsed.GetRequiredValue(name), cancellation)])));
+            "Create a keyspace and print its id, which is part of each of its keys\n\nExample: ./tkv ctl keyspace create shop"
+        )
+        {
+            name,
+        };
+        command.SetAction(
+            (parsed, cancellation) =>
+                common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                    Print(output, admin, [await admin.CreateKeyspaceAsync(parsed.GetRequiredValue(name), cancellation)])
+                )
+        );
         return command;
     }
 
     private static Command List(CommonOptions common)
     {
         var command = new Command("list", "List the keyspaces by id\n\nExample: ./tkv ctl keyspace list");
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-            Print(output, admin, await admin.ListKeyspacesAsync(cancellation))));
+        command.SetAction(
+            (parsed, cancellation) =>
+                common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                    Print(output, admin, await admin.ListKeyspacesAsync(cancellation))
+                )
+        );
         return command;
     }
 
     private static Command KeyspaceSubcommand(
-        CommonOptions common, string verb, string description, Func<AdminApi, KeyspaceMeta, CancellationToken, Task<KeyspaceMeta>> run)
+        CommonOptions common,
+        string verb,
+        string description,
+        Func<AdminApi, KeyspaceMeta, CancellationToken, Task<KeyspaceMeta>> run
+    )
     {
         var name = new Argument<string>("NAME") { Description = "Name of the keyspace" };
         var command = new Command(verb, $"{description}\n\nExample: ./tkv ctl keyspace {verb} shop") { name };
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-        {
-            var wanted = parsed.GetRequiredValue(name);
-            var found = await admin.GetKeyspaceAsync(wanted, cancellation)
-                ?? throw new CommandException(ExitCode.NotFound, $"no such keyspace: {wanted}");
-            Print(output, admin, [await run(admin, found, cancellation)]);
-        }));
+                {
+                    var wanted = parsed.GetRequiredValue(name);
+                    var found = await admin.GetKeyspaceAsync(wanted, cancellation)
+                        ?? throw new CommandException(ExitCode.NotFound, $"no such keyspace: {wanted}");
+                    Print(output, admin, [await run(admin, found, cancellation)]);
+                }));
         return command;
     }
 
@@ -70,11 +98,17 @@ internal static class KeyspaceCommand
         {
             output.Table(
                 ["id", "keyspace", "keys", "state", "created"],
-                keyspaces.Select(k => new[]
-                {
-                    k.Id.ToString(CultureInfo.InvariantCulture), k.Name, keys.Length == 0 ? "-" : string.Join(", ", keys), State(k),
-                    Created(k) ?? "-",
-                }));
+                keyspaces.Select(k =>
+                    new[]
+                    {
+                        k.Id.ToString(CultureInfo.InvariantCulture),
+                        k.Name,
+                        keys.Length == 0 ? "-" : string.Join(", ", keys),
+                        State(k),
+                        Created(k) ?? "-",
+                    }
+                )
+            );
             return;
         }
 
@@ -98,18 +132,22 @@ internal static class KeyspaceCommand
     }
 
     /// <returns>The kinds of keys in the cluster. Empty if no write has decided the kind yet (API mode v1).</returns>
-    private static string[] KeysOf(AdminApi admin) => (admin.ApiVersion, admin.KeyKind) switch
-    {
-        (APIVersion.V2, _) => ["raw", "transactional"],
-        (APIVersion.V1, KeyKind.Unknown) => [],
-        (APIVersion.V1, KeyKind.Transactional) => ["transactional"],
-        _ => ["raw"],
-    };
+    private static string[] KeysOf(AdminApi admin) =>
+        (admin.ApiVersion, admin.KeyKind) switch
+        {
+            (APIVersion.V2, _) => ["raw", "transactional"],
+            (APIVersion.V1, KeyKind.Unknown) => [],
+            (APIVersion.V1, KeyKind.Transactional) => ["transactional"],
+            _ => ["raw"],
+        };
 
     private static string State(KeyspaceMeta keyspace) => keyspace.State.ToString().ToLowerInvariant();
 
     /// <returns>Null if the keyspace has existed since the cluster was created.</returns>
-    private static string? Created(KeyspaceMeta keyspace) => keyspace.CreatedAt == 0
-        ? null
-        : DateTimeOffset.FromUnixTimeSeconds(keyspace.CreatedAt).ToString("yyyy-MM-dd HH:mm:ss'Z'", CultureInfo.InvariantCulture);
+    private static string? Created(KeyspaceMeta keyspace) =>
+        keyspace.CreatedAt == 0
+            ? null
+            : DateTimeOffset
+                .FromUnixTimeSeconds(keyspace.CreatedAt)
+                .ToString("yyyy-MM-dd HH:mm:ss'Z'", CultureInfo.InvariantCulture);
 }

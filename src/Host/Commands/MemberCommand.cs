@@ -19,26 +19,34 @@ internal static class MemberCommand
         Description = "Return as soon as the change is recorded; the group completes it in the background",
     };
 
-    public static Command Create(CommonOptions common) => new(
-        "member",
-        "Members of the meta group, the Raft group that stores PD's state: list, add, remove, replace\n\nExample: ./tkv ctl member list")
-    {
-        List(common), Add(common), Remove(common), Replace(common),
-    };
+    public static Command Create(CommonOptions common) =>
+        new(
+            "member",
+            "Members of the meta group, the Raft group that stores PD's state: list, add, remove, replace\n\nExample: ./tkv ctl member list"
+        )
+        {
+            List(common),
+            Add(common),
+            Remove(common),
+            Replace(common),
+        };
 
     private static Command List(CommonOptions common)
     {
         var command = new Command(
             "list",
-            "List the members, as seen by the group's leader\n\nExample: ./tkv ctl member list");
+            "List the members, as seen by the group's leader\n\nExample: ./tkv ctl member list"
+        );
         var all = new Option<bool>("--all") { Description = "Include removed members, whose ids cannot be used again" };
         command.Add(all);
-        command.SetAction(async (parsed, cancellation) =>
-        {
-            await using var tikv = common.ForNodes(parsed);
-            Print(common.Output(parsed), await tikv.Admin.ListMembersAsync(cancellation), parsed.GetValue(all));
-            return ExitCode.Done;
-        });
+        command.SetAction(
+            async (parsed, cancellation) =>
+            {
+                await using var tikv = common.ForNodes(parsed);
+                Print(common.Output(parsed), await tikv.Admin.ListMembersAsync(cancellation), parsed.GetValue(all));
+                return ExitCode.Done;
+            }
+        );
         return command;
     }
 
@@ -49,14 +57,27 @@ internal static class MemberCommand
             "add",
             "Add a member\n\n"
                 + "Start its node before or after this command. The node's tikv.meta.members must name it under the same id.\n\n"
-                + "Example: ./tkv ctl member add 4 10.0.0.4:2551") { id, address, _noWait };
-        command.SetAction((parsed, cancellation) =>
+                + "Example: ./tkv ctl member add 4 10.0.0.4:2551"
+        )
         {
-            var (member, at) = (parsed.GetRequiredValue(id), parsed.GetRequiredValue(address));
-            return ChangeAsync(
-                common, parsed, client => client.AddMemberAsync(member, at, cancellation),
-                list => IsVoter(list, member), member, cancellation);
-        });
+            id,
+            address,
+            _noWait,
+        };
+        command.SetAction(
+            (parsed, cancellation) =>
+            {
+                var (member, at) = (parsed.GetRequiredValue(id), parsed.GetRequiredValue(address));
+                return ChangeAsync(
+                    common,
+                    parsed,
+                    client => client.AddMemberAsync(member, at, cancellation),
+                    list => IsVoter(list, member),
+                    member,
+                    cancellation
+                );
+            }
+        );
         return command;
     }
 
@@ -67,14 +88,26 @@ internal static class MemberCommand
             "remove",
             "Remove a member; exit status 3 if it does not exist\n\n"
                 + "Its id cannot be used again. Its node keeps running as a store.\n\n"
-                + "Example: ./tkv ctl member remove 3") { id, _noWait };
-        command.SetAction((parsed, cancellation) =>
+                + "Example: ./tkv ctl member remove 3"
+        )
         {
-            var member = parsed.GetRequiredValue(id);
-            return ChangeAsync(
-                common, parsed, client => client.RemoveMemberAsync(member, cancellation),
-                list => IsGone(list, member), member, cancellation);
-        });
+            id,
+            _noWait,
+        };
+        command.SetAction(
+            (parsed, cancellation) =>
+            {
+                var member = parsed.GetRequiredValue(id);
+                return ChangeAsync(
+                    common,
+                    parsed,
+                    client => client.RemoveMemberAsync(member, cancellation),
+                    list => IsGone(list, member),
+                    member,
+                    cancellation
+                );
+            }
+        );
         return command;
     }
 
@@ -85,14 +118,32 @@ internal static class MemberCommand
             "replace",
             "Replace a member, for example one whose directory was lost\n\n"
                 + "The old member is removed once the new one has caught up.\n\n"
-                + "Example: ./tkv ctl member replace 3 4 10.0.0.3:2551") { old, id, address, _noWait };
-        command.SetAction((parsed, cancellation) =>
+                + "Example: ./tkv ctl member replace 3 4 10.0.0.3:2551"
+        )
         {
-            var (from, to, at) = (parsed.GetRequiredValue(old), parsed.GetRequiredValue(id), parsed.GetRequiredValue(address));
-            return ChangeAsync(
-                common, parsed, client => client.ReplaceMemberAsync(from, to, at, cancellation),
-                list => IsVoter(list, to) && IsGone(list, from), to, cancellation);
-        });
+            old,
+            id,
+            address,
+            _noWait,
+        };
+        command.SetAction(
+            (parsed, cancellation) =>
+            {
+                var (from, to, at) = (
+                    parsed.GetRequiredValue(old),
+                    parsed.GetRequiredValue(id),
+                    parsed.GetRequiredValue(address)
+                );
+                return ChangeAsync(
+                    common,
+                    parsed,
+                    client => client.ReplaceMemberAsync(from, to, at, cancellation),
+                    list => IsVoter(list, to) && IsGone(list, from),
+                    to,
+                    cancellation
+                );
+            }
+        );
         return command;
     }
 
@@ -103,8 +154,13 @@ internal static class MemberCommand
 
     /// <param name="subject">The member whose progress is reported.</param>
     private static async Task<int> ChangeAsync(
-        CommonOptions common, ParseResult parsed, Func<AdminApi, Task<IReadOnlyList<Member>>> change,
-        Func<IReadOnlyList<Member>, bool> isDone, ulong subject, CancellationToken cancellation)
+        CommonOptions common,
+        ParseResult parsed,
+        Func<AdminApi, Task<IReadOnlyList<Member>>> change,
+        Func<IReadOnlyList<Member>, bool> isDone,
+        ulong subject,
+        CancellationToken cancellation
+    )
     {
         var output = common.Output(parsed);
         await using var tikv = common.ForNodes(parsed);
@@ -121,7 +177,8 @@ internal static class MemberCommand
                 {
                     throw new CommandException(
                         ExitCode.Failed,
-                        $"the change is recorded, but not complete; the group continues it in the background: {told}");
+                        $"the change is recorded, but not complete; the group continues it in the background: {told}"
+                    );
                 }
 
                 await Task.Delay(_pollInterval, cancellation);
@@ -144,19 +201,27 @@ internal static class MemberCommand
         }
     }
 
-    private static bool IsVoter(IReadOnlyList<Member> members, ulong id) => members.Any(m => m.Id == id && m is { Role: Role.Voter });
+    private static bool IsVoter(IReadOnlyList<Member> members, ulong id) =>
+        members.Any(m => m.Id == id && m is { Role: Role.Voter });
 
-    private static bool IsGone(IReadOnlyList<Member> members, ulong id) => members.Any(m => m.Id == id && m is { Role: Role.Removed });
+    private static bool IsGone(IReadOnlyList<Member> members, ulong id) =>
+        members.Any(m => m.Id == id && m is { Role: Role.Removed });
 
     private static string Progress(IReadOnlyList<Member> members, ulong subject) =>
         members.FirstOrDefault(m => m.Id == subject) switch
         {
-            { Known: false } m => Text($"member {m.Id} waits for its node: no node at {m.Address} has connected as member {m.Id} yet"),
+            { Known: false } m => Text(
+                $"member {m.Id} waits for its node: no node at {m.Address} has connected as member {m.Id} yet"
+            ),
             { Role: Role.Waiting } m => Text($"member {m.Id} is about to become a learner"),
-            { Role: Role.Learner, Removed: false, Answers: false } m => Text($"member {m.Id} is a learner and does not answer"),
+            { Role: Role.Learner, Removed: false, Answers: false } m => Text(
+                $"member {m.Id} is a learner and does not answer"
+            ),
             { Role: Role.Learner, Removed: false } m => Text($"member {m.Id} is a learner and is catching up"),
             { Removed: true } m => Text($"member {m.Id} is about to be removed"),
-            { Role: Role.Voter } m => Text($"member {m.Id} is a voter; the member that it replaces is about to be removed"),
+            { Role: Role.Voter } m => Text(
+                $"member {m.Id} is a voter; the member that it replaces is about to be removed"
+            ),
             { } m => Text($"member {m.Id} is about to become a voter"),
             null => "the group does not list the member yet",
         };
@@ -173,40 +238,54 @@ internal static class MemberCommand
         {
             output.Table(
                 ["member", "address", "role", "answers", "entries behind", "in tikv.meta.members", "replaces"],
-                shown.Select(m => new[]
-                {
-                    Text($"{m.Id}"), m.Address, RoleOf(m), m.Answers ? "yes" : "no", Text($"{m.Behind}"), m.Listed ? "yes" : "no",
-                    m.Replaces == 0 ? "" : Text($"{m.Replaces}"),
-                }));
+                shown.Select(m =>
+                    new[]
+                    {
+                        Text($"{m.Id}"),
+                        m.Address,
+                        RoleOf(m),
+                        m.Answers ? "yes" : "no",
+                        Text($"{m.Behind}"),
+                        m.Listed ? "yes" : "no",
+                        m.Replaces == 0 ? "" : Text($"{m.Replaces}"),
+                    }
+                )
+            );
         }
 
         output.Flush();
     }
 
-    private static void Json(Output output, Member member) => output.JsonLine(json =>
-    {
-        json.WriteStartObject();
-        json.WriteNumber("id", member.Id);
-        json.WriteString("address", member.Address);
-        json.WriteString("role", member.Role.ToString().ToLowerInvariant());
-        json.WriteBoolean("leader", member.Leads);
-        json.WriteBoolean("answers", member.Answers);
-        json.WriteNumber("behind", member.Behind);
-        json.WriteBoolean("leaving", member.Removed);
-        json.WriteBoolean("known", member.Known);
-        json.WriteBoolean("listed", member.Listed);
-        if (member.Replaces != 0)
-            json.WriteNumber("replaces", member.Replaces);
-        json.WriteEndObject();
-    });
+    private static void Json(Output output, Member member) =>
+        output.JsonLine(json =>
+        {
+            json.WriteStartObject();
+            json.WriteNumber("id", member.Id);
+            json.WriteString("address", member.Address);
+            json.WriteString("role", member.Role.ToString().ToLowerInvariant());
+            json.WriteBoolean("leader", member.Leads);
+            json.WriteBoolean("answers", member.Answers);
+            json.WriteNumber("behind", member.Behind);
+            json.WriteBoolean("leaving", member.Removed);
+            json.WriteBoolean("known", member.Known);
+            json.WriteBoolean("listed", member.Listed);
+            if (member.Replaces != 0)
+                json.WriteNumber("replaces", member.Replaces);
+            json.WriteEndObject();
+        });
 
-    private static string RoleOf(Member member) => (member.Role switch
-    {
-        Role.Waiting => "not in the group yet",
-        Role.Incoming => "voter (joining)",
-        Role.Outgoing => "voter (leaving)",
-        var role => role.ToString().ToLowerInvariant(),
-    }) + (member.Leads ? ", leader" : "") + (member is { Removed: true, Role: not Role.Removed } ? ", leaving" : "");
+    private static string RoleOf(Member member) =>
+        (
+            member.Role switch
+            {
+                Role.Waiting => "not in the group yet",
+                Role.Incoming => "voter (joining)",
+                Role.Outgoing => "voter (leaving)",
+                var role => role.ToString().ToLowerInvariant(),
+            }
+        )
+        + (member.Leads ? ", leader" : "")
+        + (member is { Removed: true, Role: not Role.Removed } ? ", leaving" : "");
 
     private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
 }

@@ -14,36 +14,60 @@ internal static class MvccCommand
     {
         var key = new Argument<string>("KEY");
         var get = new Command(
-            "get", "Show the lock and all versions of a key; exit status 3 if it has none\n\nExample: ./tkv ctl mvcc get user:1") { key };
-        get.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+            "get",
+            "Show the lock and all versions of a key; exit status 3 if it has none\n\nExample: ./tkv ctl mvcc get user:1"
+        )
         {
-            var wanted = keys.Parse(parsed, "KEY", parsed.GetRequiredValue(key));
-            var info = await admin.GetMvccAsync(wanted, cancellation);
-            if (info is { Lock: null, Writes.Count: 0, Values.Count: 0 })
-                throw new CommandException(ExitCode.NotFound, $"no lock and no versions of key {keys.Format(parsed, wanted)}");
-            Print(output, wanted, info, bytes => keys.Format(parsed, bytes));
-        }));
+            key,
+        };
+        get.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var wanted = keys.Parse(parsed, "KEY", parsed.GetRequiredValue(key));
+                    var info = await admin.GetMvccAsync(wanted, cancellation);
+                    if (info is { Lock: null, Writes.Count: 0, Values.Count: 0 })
+                        throw new CommandException(
+                            ExitCode.NotFound,
+                            $"no lock and no versions of key {keys.Format(parsed, wanted)}"
+                        );
+                    Print(output, wanted, info, bytes => keys.Format(parsed, bytes));
+                }));
         var start = new Argument<ulong>("START") { Description = "Start timestamp of the transaction" };
         var find = new Command(
             "find",
             "Find keys that a transaction has locked or changed, one per region, by reading all records; exit status 3 if there is none\n\n"
-                + "Example: ./tkv ctl mvcc find 461234567890123456") { start };
-        find.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                + "Example: ./tkv ctl mvcc find 461234567890123456"
+        )
         {
-            var any = false;
-            await foreach (var (found, info) in admin.FindMvccAsync(parsed.GetRequiredValue(start), cancellation))
-            {
-                any = true;
-                Print(output, found, info, bytes => keys.Format(parsed, bytes));
-            }
+            start,
+        };
+        find.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var any = false;
+                    await foreach (
+                        var (found, info) in admin.FindMvccAsync(parsed.GetRequiredValue(start), cancellation)
+                    )
+                    {
+                        any = true;
+                        Print(output, found, info, bytes => keys.Format(parsed, bytes));
+                    }
 
-            if (!any)
-                throw new CommandException(
-                    ExitCode.NotFound,
-                    string.Create(CultureInfo.InvariantCulture, $"no locks or versions of transaction {parsed.GetRequiredValue(start)}"));
-        }));
+                    if (!any)
+                        throw new CommandException(
+                            ExitCode.NotFound,
+                            string.Create(
+                                CultureInfo.InvariantCulture,
+                                $"no locks or versions of transaction {parsed.GetRequiredValue(start)}"
+                            )
+                        );
+                }));
         return new Command(
-            "mvcc", "Locks and versions of transactional keys: get, find\n\nExample: ./tkv ctl mvcc get user:1") { get, find };
+            "mvcc",
+            "Locks and versions of transactional keys: get, find\n\nExample: ./tkv ctl mvcc get user:1"
+        )
+        {
+            get,
+            find,
+        };
     }
 
     /// <summary>Prints a row for the lock, then one for each write record, the newest first.</summary>
@@ -57,11 +81,21 @@ internal static class MvccCommand
 
         var rows = new List<string[]>();
         if (info.Lock is { } held)
-            rows.Add([format(key), $"lock ({held.Type})", Text(held.StartTs), "-",
-                ValueOf(info, held.Type, held.ShortValue, held.StartTs, format)]);
+            rows.Add([
+                format(key),
+                $"lock ({held.Type})",
+                Text(held.StartTs),
+                "-",
+                ValueOf(info, held.Type, held.ShortValue, held.StartTs, format),
+            ]);
         foreach (var write in info.Writes)
-            rows.Add([format(key), $"{write.Type}", Text(write.StartTs), Text(write.CommitTs),
-                ValueOf(info, write.Type, write.ShortValue, write.StartTs, format)]);
+            rows.Add([
+                format(key),
+                $"{write.Type}",
+                Text(write.StartTs),
+                Text(write.CommitTs),
+                ValueOf(info, write.Type, write.ShortValue, write.StartTs, format),
+            ]);
         output.Table(["key", "record", "start", "commit", "value"], rows);
     }
 
@@ -96,7 +130,13 @@ internal static class MvccCommand
     }
 
     /// <summary>Returns the value of a lock or write record. Short values are stored in the record itself.</summary>
-    private static string ValueOf(MvccInfo info, Op type, ByteString shortValue, ulong startTs, RegionPrinter.KeyFormat format) =>
+    private static string ValueOf(
+        MvccInfo info,
+        Op type,
+        ByteString shortValue,
+        ulong startTs,
+        RegionPrinter.KeyFormat format
+    ) =>
         type != Op.Put ? "" : format((info.Values.FirstOrDefault(v => v.StartTs == startTs)?.Value ?? shortValue).Span);
 
     private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);

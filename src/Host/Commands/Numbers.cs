@@ -14,21 +14,27 @@ internal static class Numbers
         {
             Description = description,
             HelpName = "N",
-            DefaultValueFactory = _ => byDefault
+            DefaultValueFactory = _ => byDefault,
         };
         option.Validators.Add(result =>
         {
             if (result.Given<int>() is { } given && (given < least || given > most))
-                result.AddError(string.Create(CultureInfo.InvariantCulture, $"{name} {given}: must be from {least} to {most}"));
+                result.AddError(
+                    string.Create(CultureInfo.InvariantCulture, $"{name} {given}: must be from {least} to {most}")
+                );
         });
         return option;
     }
 
     /// <summary>Returns the given number, for validators: they also run if the text is not a number.</summary>
     /// <returns>Null if nothing was given, or if the text is not a number, which is reported separately.</returns>
-    public static T? Given<T>(this SymbolResult result) where T : struct, IParsable<T> =>
-        result.Tokens is [{ Value: var text }] && !text.Contains(',', StringComparison.Ordinal)
-            && T.TryParse(text, CultureInfo.InvariantCulture, out var given) ? given : null;
+    public static T? Given<T>(this SymbolResult result)
+        where T : struct, IParsable<T> =>
+        result.Tokens is [{ Value: var text }]
+        && !text.Contains(',', StringComparison.Ordinal)
+        && T.TryParse(text, CultureInfo.InvariantCulture, out var given)
+            ? given
+            : null;
 
     /// <returns>A message for a text that is not a valid number; null for any other error.</returns>
     public static string? DescribeError(ParseError error)
@@ -49,8 +55,10 @@ internal static class Numbers
         };
         if (isNumber || error.SymbolResult!.Tokens is not [var token])
             return null;
-        var why = BigInteger.TryParse(token.Value, CultureInfo.InvariantCulture, out _) ? "out of range"
-            : type == typeof(double) ? "not a number" : "not a whole number";
+        var why =
+            BigInteger.TryParse(token.Value, CultureInfo.InvariantCulture, out _) ? "out of range"
+            : type == typeof(double) ? "not a number"
+            : "not a whole number";
         return $"{name} {token.Value}: {why}";
     }
 }

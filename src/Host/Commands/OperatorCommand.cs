@@ -12,21 +12,36 @@ internal static class OperatorCommand
 {
     public static Command Create(CommonOptions common)
     {
-        var add = new Command("add",
-            "Begin a change of a region, in place of the one that PD may have begun\n\nExample: ./tkv ctl operator add transfer-leader 4 2")
+        var add = new Command(
+            "add",
+            "Begin a change of a region, in place of the one that PD may have begun\n\nExample: ./tkv ctl operator add transfer-leader 4 2"
+        )
         {
-            Add(common, "transfer-leader", "Let another store lead a region", ["REGION", "STORE"],
-                (admin, ids, c) => admin.TransferLeaderAsync(ids[0], ids[1], c)),
-            Add(common, "transfer-peer", "Move a replica of a region from one store to another", ["REGION", "FROM", "TO"],
-                (admin, ids, c) => admin.MovePeerAsync(ids[0], ids[1], ids[2], c)),
-            Add(common, "merge-region", "Merge a region into an adjacent one", ["REGION", "INTO"],
-                (admin, ids, c) => admin.MergeRegionAsync(ids[0], ids[1], c)),
-            Add(common, "scatter-region", "Move a region to stores that have few", ["REGION"],
-                (admin, ids, c) => admin.ScatterRegionAsync(ids[0], c)),
+            Add(common, "transfer-leader", "Let another store lead a region", ["REGION", "STORE"], (admin, ids, c) =>
+                admin.TransferLeaderAsync(ids[0], ids[1], c)
+            ),
+            Add(
+                common,
+                "transfer-peer",
+                "Move a replica of a region from one store to another",
+                ["REGION", "FROM", "TO"],
+                (admin, ids, c) => admin.MovePeerAsync(ids[0], ids[1], ids[2], c)
+            ),
+            Add(common, "merge-region", "Merge a region into an adjacent one", ["REGION", "INTO"], (admin, ids, c) =>
+                admin.MergeRegionAsync(ids[0], ids[1], c)
+            ),
+            Add(common, "scatter-region", "Move a region to stores that have few", ["REGION"], (admin, ids, c) =>
+                admin.ScatterRegionAsync(ids[0], c)
+            ),
         };
-        return new("operator", "Operators, PD's changes of regions: list, add, cancel\n\nExample: ./tkv ctl operator list")
+        return new(
+            "operator",
+            "Operators, PD's changes of regions: list, add, cancel\n\nExample: ./tkv ctl operator list"
+        )
         {
-            List(common), add, Cancel(common),
+            List(common),
+            add,
+            Cancel(common),
         };
     }
 
@@ -36,7 +51,9 @@ internal static class OperatorCommand
         if (output.Json)
             Json(output, begun);
         else
-            output.Message($"begun: {Goal(begun)}; './tkv ctl operator list --region {Text(begun.RegionId)}' shows the progress");
+            output.Message(
+                $"begun: {Goal(begun)}; './tkv ctl operator list --region {Text(begun.RegionId)}' shows the progress"
+            );
     }
 
     private static Command List(CommonOptions common)
@@ -47,53 +64,81 @@ internal static class OperatorCommand
             HelpName = "ID",
         };
         var ended = new Option<bool>("--ended") { Description = "Also show the last operators that have ended" };
-        var command = new Command("list", "List the operators\n\nExample: ./tkv ctl operator list --ended") { region, ended };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+        var command = new Command("list", "List the operators\n\nExample: ./tkv ctl operator list --ended")
         {
-            var id = parsed.GetValue(region);
-            var found = await admin.ListOperatorsAsync(id, parsed.GetValue(ended) || id != 0, cancellation);
-            if (output.Json)
-            {
-                foreach (var one in found)
-                    Json(output, one);
-                return;
-            }
-
-            output.Table(
-                ["region", "kind", "goal", "status", "running for", "detail"],
-                found.Select(o => new[]
+            region,
+            ended,
+        };
+        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
-                    Text(o.RegionId), o.Kind, Goal(o), Names.Of(o.Status), Seconds(o.RunningMillis),
-                    o.Detail.Length > 0 ? o.Detail : o.Reason,
+                    var id = parsed.GetValue(region);
+                    var found = await admin.ListOperatorsAsync(id, parsed.GetValue(ended) || id != 0, cancellation);
+                    if (output.Json)
+                    {
+                        foreach (var one in found)
+                            Json(output, one);
+                        return;
+                    }
+
+                    output.Table(
+                        ["region", "kind", "goal", "status", "running for", "detail"],
+                        found.Select(o =>
+                            new[]
+                            {
+                                Text(o.RegionId),
+                                o.Kind,
+                                Goal(o),
+                                Names.Of(o.Status),
+                                Seconds(o.RunningMillis),
+                                o.Detail.Length > 0 ? o.Detail : o.Reason,
+                            }
+                        )
+                    );
                 }));
-        }));
         return command;
     }
 
     private static Command Cancel(CommonOptions common)
     {
         var id = new Argument<ulong>("REGION") { Description = "Id of the region" };
-        var command = new Command("cancel", "Cancel the operator of a region\n\nExample: ./tkv ctl operator cancel 4") { id };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+        var command = new Command("cancel", "Cancel the operator of a region\n\nExample: ./tkv ctl operator cancel 4")
         {
-            var cancelled = await admin.CancelOperatorAsync(parsed.GetRequiredValue(id), cancellation);
-            if (output.Json)
-                Json(output, cancelled);
-        }));
+            id,
+        };
+        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var cancelled = await admin.CancelOperatorAsync(parsed.GetRequiredValue(id), cancellation);
+                    if (output.Json)
+                        Json(output, cancelled);
+                }));
         return command;
     }
 
     private static Command Add(
-        CommonOptions common, string name, string description, string[] arguments,
-        Func<AdminApi, IReadOnlyList<ulong>, CancellationToken, Task<Operator>> run)
+        CommonOptions common,
+        string name,
+        string description,
+        string[] arguments,
+        Func<AdminApi, IReadOnlyList<ulong>, CancellationToken, Task<Operator>> run
+    )
     {
-        var ids = arguments.Select(
-            a => new Argument<ulong>(a) { Description = a is "REGION" or "INTO" ? "Id of the region" : "Id of the store" }).ToList();
+        var ids = arguments
+            .Select(a => new Argument<ulong>(a)
+            {
+                Description = a is "REGION" or "INTO" ? "Id of the region" : "Id of the store",
+            })
+            .ToList();
         var command = new Command(
-            name, $"{description}\n\nExample: ./tkv ctl operator add {name} {string.Join(' ', Enumerable.Range(4, ids.Count))}");
+            name,
+            $"{description}\n\nExample: ./tkv ctl operator add {name} {string.Join(' ', Enumerable.Range(4, ids.Count))}"
+        );
         ids.ForEach(command.Add);
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-            PrintStarted(output, await run(admin, [.. ids.Select(parsed.GetRequiredValue)], cancellation))));
+        command.SetAction(
+            (parsed, cancellation) =>
+                common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                    PrintStarted(output, await run(admin, [.. ids.Select(parsed.GetRequiredValue)], cancellation))
+                )
+        );
         return command;
     }
 
@@ -109,30 +154,32 @@ internal static class OperatorCommand
         return $"region {Text(one.RegionId)} {string.Join(", ", parts)}".TrimEnd();
     }
 
-    private static void Json(Output output, Operator one) => output.JsonLine(json =>
-    {
-        json.WriteStartObject();
-        json.WriteNumber("region", one.RegionId);
-        json.WriteString("kind", one.Kind);
-        json.WriteString("reason", one.Reason);
-        json.WriteStartArray("stores");
-        foreach (var id in one.StoreIds)
-            json.WriteNumberValue(id);
-        json.WriteEndArray();
-        if (one.LeaderStoreId != 0)
-            json.WriteNumber("leaderStore", one.LeaderStoreId);
-        if (one.MergeIntoRegionId != 0)
-            json.WriteNumber("mergeInto", one.MergeIntoRegionId);
-        json.WriteString("status", Names.Of(one.Status));
-        json.WriteNumber("runningMs", one.RunningMillis);
-        if (one.Status != OperatorStatus.Running)
-            json.WriteNumber("endedMs", one.EndedMillis);
-        if (one.Detail.Length > 0)
-            json.WriteString("detail", one.Detail);
-        json.WriteEndObject();
-    });
+    private static void Json(Output output, Operator one) =>
+        output.JsonLine(json =>
+        {
+            json.WriteStartObject();
+            json.WriteNumber("region", one.RegionId);
+            json.WriteString("kind", one.Kind);
+            json.WriteString("reason", one.Reason);
+            json.WriteStartArray("stores");
+            foreach (var id in one.StoreIds)
+                json.WriteNumberValue(id);
+            json.WriteEndArray();
+            if (one.LeaderStoreId != 0)
+                json.WriteNumber("leaderStore", one.LeaderStoreId);
+            if (one.MergeIntoRegionId != 0)
+                json.WriteNumber("mergeInto", one.MergeIntoRegionId);
+            json.WriteString("status", Names.Of(one.Status));
+            json.WriteNumber("runningMs", one.RunningMillis);
+            if (one.Status != OperatorStatus.Running)
+                json.WriteNumber("endedMs", one.EndedMillis);
+            if (one.Detail.Length > 0)
+                json.WriteString("detail", one.Detail);
+            json.WriteEndObject();
+        });
 
-    private static string Seconds(ulong millis) => string.Create(CultureInfo.InvariantCulture, $"{millis / 1000.0:0.0} s");
+    private static string Seconds(ulong millis) =>
+        string.Create(CultureInfo.InvariantCulture, $"{millis / 1000.0:0.0} s");
 
     private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
 }

@@ -8,47 +8,63 @@ namespace TiKvActors.Host.Commands;
 /// <summary>The commands <c>tkv ctl placement …</c>, which show and change the rules for the replicas of key ranges.</summary>
 internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
 {
-    public Command Create() => new(
-        "placement",
-        "Placement rules, which say how many replicas a key range has, and on which stores: show, set, remove\n\n"
-            + "Example: ./tkv ctl placement show")
-    {
-        Show(), Set(), Remove(),
-    };
+    public Command Create() =>
+        new(
+            "placement",
+            "Placement rules, which say how many replicas a key range has, and on which stores: show, set, remove\n\n"
+                + "Example: ./tkv ctl placement show"
+        )
+        {
+            Show(),
+            Set(),
+            Remove(),
+        };
 
     private Command Show()
     {
         var command = new Command(
             "show",
             "Show the placement rules, and the stores that they allow\n\nThey are in the order in which they apply.\n\n"
-                + "Example: ./tkv ctl placement show");
+                + "Example: ./tkv ctl placement show"
+        );
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-        {
-            var rules = await admin.ListPlacementRulesAsync(cancellation);
-            if (output.Json)
-            {
-                foreach (var rule in rules)
-                    Json(output, rule, bytes => keys.Format(parsed, bytes));
-                return;
-            }
-
-            output.Table(
-                ["rule", "index", "keyspace", "start", "end", "replicas", "on stores with", "which are"],
-                rules.Select(r => new[]
                 {
-                    r.Status.Rule.Name, Place(r.Status), RegionPrinter.Keyspace(r.Range),
-                    RegionPrinter.Boundary(r.Range.StartKey, "first", bytes => keys.Format(parsed, bytes)),
-                    RegionPrinter.Boundary(r.Range.EndKey, "last", bytes => keys.Format(parsed, bytes)), Replicas(r.Status),
-                    r.Status.Stores.Length == 0 ? "-" : r.Status.Stores, string.Join(", ", r.Status.StoreIds),
+                    var rules = await admin.ListPlacementRulesAsync(cancellation);
+                    if (output.Json)
+                    {
+                        foreach (var rule in rules)
+                            Json(output, rule, bytes => keys.Format(parsed, bytes));
+                        return;
+                    }
+
+                    output.Table(
+                        ["rule", "index", "keyspace", "start", "end", "replicas", "on stores with", "which are"],
+                        rules.Select(r =>
+                            new[]
+                            {
+                                r.Status.Rule.Name,
+                                Place(r.Status),
+                                RegionPrinter.Keyspace(r.Range),
+                                RegionPrinter.Boundary(r.Range.StartKey, "first", bytes => keys.Format(parsed, bytes)),
+                                RegionPrinter.Boundary(r.Range.EndKey, "last", bytes => keys.Format(parsed, bytes)),
+                                Replicas(r.Status),
+                                r.Status.Stores.Length == 0 ? "-" : r.Status.Stores,
+                                string.Join(", ", r.Status.StoreIds),
+                            }
+                        )
+                    );
                 }));
-        }));
         return command;
     }
 
     private Command Set()
     {
         var id = new Argument<string>("RULE") { Description = "ID or GROUP/ID; a rule with the same name is replaced" };
-        var start = new Option<string?>("--start") { Description = "First key of the range (default: all keys)", HelpName = "KEY" };
+        var start = new Option<string?>("--start")
+        {
+            Description = "First key of the range (default: all keys)",
+            HelpName = "KEY",
+        };
         var end = new Option<string?>("--end") { Description = "End of the range, exclusive", HelpName = "KEY" };
         var txn = new Option<bool>("--txn") { Description = "The range has transactional keys instead of raw keys" };
         var role = new Option<string>("--role")
@@ -57,11 +73,19 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
             DefaultValueFactory = _ => "voter",
         };
         role.AcceptOnlyFromAmong([.. PlacementRule.RoleNames]);
-        var index = new Option<int>("--index") { Description = "Place of the rule in its group (default: 0)", HelpName = "N" };
-        var overrides = new Option<bool>("--override") { Description = "Cancel the earlier rules of the group in this range" };
+        var index = new Option<int>("--index")
+        {
+            Description = "Place of the rule in its group (default: 0)",
+            HelpName = "N",
+        };
+        var overrides = new Option<bool>("--override")
+        {
+            Description = "Cancel the earlier rules of the group in this range",
+        };
         var locations = new Option<string?>("--location-labels")
         {
-            Description = "Labels by which these replicas should be far apart, the largest unit first (default: PD's setting)",
+            Description =
+                "Labels by which these replicas should be far apart, the largest unit first (default: PD's setting)",
             HelpName = "KEY[,...]",
         };
         var isolation = new Option<string?>("--isolation-level")
@@ -81,8 +105,14 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         });
         var constraints = new (Option<string[]> Option, LabelOperator Operator)[]
         {
-            (Constraint("--in", "Only stores where the label has one of the values", "KEY=VALUE[,...]"), LabelOperator.In),
-            (Constraint("--not-in", "Only stores where the label has none of the values", "KEY=VALUE[,...]"), LabelOperator.NotIn),
+            (
+                Constraint("--in", "Only stores where the label has one of the values", "KEY=VALUE[,...]"),
+                LabelOperator.In
+            ),
+            (
+                Constraint("--not-in", "Only stores where the label has none of the values", "KEY=VALUE[,...]"),
+                LabelOperator.NotIn
+            ),
             (Constraint("--exists", "Only stores that have the label", "KEY"), LabelOperator.Exists),
             (Constraint("--not-exists", "Only stores that lack the label", "KEY"), LabelOperator.NotExists),
         };
@@ -94,35 +124,56 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
                 + "Example: ./tkv ctl placement set orders --start order: --end 'order;' --count 5\n"
                 + "Example: ./tkv ctl placement set fast --start cart: --end 'cart;' --in disk=ssd\n"
                 + "Example: ./tkv ctl placement set copy --role learner --in zone=z3\n"
-                + "Example: ./tkv ctl placement set pd/far --role follower --count 2 --in zone=z3 --isolation-level host")
-            { id, start, end, txn, role, count, index, overrides, locations, isolation };
+                + "Example: ./tkv ctl placement set pd/far --role follower --count 2 --in zone=z3 --isolation-level host"
+        )
+        {
+            id,
+            start,
+            end,
+            txn,
+            role,
+            count,
+            index,
+            overrides,
+            locations,
+            isolation,
+        };
         foreach (var (option, _) in constraints)
             command.Add(option);
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, _) =>
-        {
-            var rule = new PlacementRule(PlacementRule.Named(parsed.GetRequiredValue(id)))
-            {
-                RoleName = parsed.GetRequiredValue(role),
-                Index = parsed.GetValue(index),
-                Override = parsed.GetValue(overrides),
-                LocationLabels = { (parsed.GetValue(locations) ?? parsed.GetValue(isolation))?.Split(',') ?? [] },
-                IsolationLevel = parsed.GetValue(isolation) ?? "",
-            };
-            if (parsed.GetValue(start) is not null || parsed.GetValue(end) is not null || parsed.GetValue(txn))
-            {
-                (rule.StartKey, rule.EndKey) = admin.RegionRangeOf(
-                    KeyOf(start), KeyOf(end), parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw);
-            }
+                {
+                    var rule = new PlacementRule(PlacementRule.Named(parsed.GetRequiredValue(id)))
+                    {
+                        RoleName = parsed.GetRequiredValue(role),
+                        Index = parsed.GetValue(index),
+                        Override = parsed.GetValue(overrides),
+                        LocationLabels =
+                        {
+                            (parsed.GetValue(locations) ?? parsed.GetValue(isolation))?.Split(',') ?? [],
+                        },
+                        IsolationLevel = parsed.GetValue(isolation) ?? "",
+                    };
+                    if (parsed.GetValue(start) is not null || parsed.GetValue(end) is not null || parsed.GetValue(txn))
+                    {
+                        (rule.StartKey, rule.EndKey) = admin.RegionRangeOf(
+                            KeyOf(start),
+                            KeyOf(end),
+                            parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw
+                        );
+                    }
 
-            if (parsed.GetValue(count) is { } wanted)
-                rule.Count = (uint)wanted;
-            rule.Constraints.AddRange(
-                constraints.SelectMany(c => (parsed.GetValue(c.Option) ?? []).Select(text => Parse(text, c.Operator))));
-            await admin.SetPlacementRuleAsync(rule, cancellation);
+                    if (parsed.GetValue(count) is { } wanted)
+                        rule.Count = (uint)wanted;
+                    rule.Constraints.AddRange(
+                        constraints.SelectMany(c =>
+                            (parsed.GetValue(c.Option) ?? []).Select(text => Parse(text, c.Operator))
+                        )
+                    );
+                    await admin.SetPlacementRuleAsync(rule, cancellation);
 
-            ReadOnlyMemory<byte> KeyOf(Option<string?> option) =>
-                parsed.GetValue(option) is { } text ? keys.Parse(parsed, option.Name, text) : default;
-        }));
+                    ReadOnlyMemory<byte> KeyOf(Option<string?> option) =>
+                        parsed.GetValue(option) is { } text ? keys.Parse(parsed, option.Name, text) : default;
+                }));
         return command;
     }
 
@@ -132,7 +183,9 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         var hasValues = helpName.Contains('=', StringComparison.Ordinal);
         option.Validators.Add(result =>
         {
-            foreach (var token in result.Tokens.Where(t => t.Value.Contains('=', StringComparison.Ordinal) != hasValues))
+            foreach (
+                var token in result.Tokens.Where(t => t.Value.Contains('=', StringComparison.Ordinal) != hasValues)
+            )
                 result.AddError($"{name} {token.Value}: it must have the form {helpName}");
         });
         return option;
@@ -141,15 +194,27 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
     private static LabelConstraint Parse(string text, LabelOperator how)
     {
         var parts = text.Split('=', 2);
-        return new LabelConstraint { Key = parts[0], Operator = how, Values = { parts.Skip(1).SelectMany(p => p.Split(',')) } };
+        return new LabelConstraint
+        {
+            Key = parts[0],
+            Operator = how,
+            Values = { parts.Skip(1).SelectMany(p => p.Split(',')) },
+        };
     }
 
     private Command Remove()
     {
         var id = new Argument<string>("RULE") { Description = "Id of the rule, as 'show' prints it" };
-        var command = new Command("remove", "Remove a placement rule\n\nExample: ./tkv ctl placement remove orders") { id };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(
-            parsed, cancellation, (admin, _) => admin.RemovePlacementRuleAsync(parsed.GetRequiredValue(id), cancellation)));
+        var command = new Command("remove", "Remove a placement rule\n\nExample: ./tkv ctl placement remove orders")
+        {
+            id,
+        };
+        command.SetAction(
+            (parsed, cancellation) =>
+                common.WithAdmin(parsed, cancellation, (admin, _) =>
+                    admin.RemovePlacementRuleAsync(parsed.GetRequiredValue(id), cancellation)
+                )
+        );
         return command;
     }
 
@@ -160,44 +225,45 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         $"{status.Replicas} {status.Rule.RoleName}{(status.Replicas == 1 ? "" : "s")}"
         + (status.Rule.IsolationLevel is { Length: > 0 } level ? $", one per {level}" : "");
 
-    private static void Json(Output output, PlacementRuleInfo info, RegionPrinter.KeyFormat format) => output.JsonLine(json =>
-    {
-        var (status, rule) = (info.Status, info.Status.Rule);
-        json.WriteStartObject();
-        json.WriteString("id", rule.Id);
-        if (info.Range.Keyspace is { } keyspace)
+    private static void Json(Output output, PlacementRuleInfo info, RegionPrinter.KeyFormat format) =>
+        output.JsonLine(json =>
         {
-            json.WriteNumber("keyspace", keyspace.Id.Value);
-            json.WriteString("keys", Names.Of(keyspace.Keys));
-        }
-
-        json.WriteString("start", format(info.Range.StartKey));
-        json.WriteString("end", format(info.Range.EndKey));
-        json.WriteString("group", rule.Group);
-        json.WriteNumber("index", rule.Index);
-        json.WriteBoolean("override", rule.Override);
-        json.WriteString("locationLabels", string.Join(',', rule.LocationLabels));
-        json.WriteString("isolationLevel", rule.IsolationLevel);
-        json.WriteString("role", rule.RoleName);
-        json.WriteNumber("count", status.Replicas);
-        json.WriteStartArray("constraints");
-        foreach (var constraint in rule.Constraints)
-        {
+            var (status, rule) = (info.Status, info.Status.Rule);
             json.WriteStartObject();
-            json.WriteString("key", constraint.Key);
-            json.WriteString("op", Names.Of(constraint.Operator));
-            json.WriteStartArray("values");
-            foreach (var value in constraint.Values)
-                json.WriteStringValue(value);
+            json.WriteString("id", rule.Id);
+            if (info.Range.Keyspace is { } keyspace)
+            {
+                json.WriteNumber("keyspace", keyspace.Id.Value);
+                json.WriteString("keys", Names.Of(keyspace.Keys));
+            }
+
+            json.WriteString("start", format(info.Range.StartKey));
+            json.WriteString("end", format(info.Range.EndKey));
+            json.WriteString("group", rule.Group);
+            json.WriteNumber("index", rule.Index);
+            json.WriteBoolean("override", rule.Override);
+            json.WriteString("locationLabels", string.Join(',', rule.LocationLabels));
+            json.WriteString("isolationLevel", rule.IsolationLevel);
+            json.WriteString("role", rule.RoleName);
+            json.WriteNumber("count", status.Replicas);
+            json.WriteStartArray("constraints");
+            foreach (var constraint in rule.Constraints)
+            {
+                json.WriteStartObject();
+                json.WriteString("key", constraint.Key);
+                json.WriteString("op", Names.Of(constraint.Operator));
+                json.WriteStartArray("values");
+                foreach (var value in constraint.Values)
+                    json.WriteStringValue(value);
+                json.WriteEndArray();
+                json.WriteEndObject();
+            }
+
+            json.WriteEndArray();
+            json.WriteStartArray("stores");
+            foreach (var store in status.StoreIds)
+                json.WriteNumberValue(store);
             json.WriteEndArray();
             json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
-        json.WriteStartArray("stores");
-        foreach (var store in status.StoreIds)
-            json.WriteNumberValue(store);
-        json.WriteEndArray();
-        json.WriteEndObject();
-    });
+        });
 }

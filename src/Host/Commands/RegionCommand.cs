@@ -10,23 +10,40 @@ namespace TiKvActors.Host.Commands;
 internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
 {
     public Command Create() =>
-        new("region",
+        new(
+            "region",
             "Regions: list, show, check, why, split, merge, transfer-leader, scatter, replicate, verify, replace-replica\n\n"
-                + "Example: ./tkv ctl region list")
+                + "Example: ./tkv ctl region list"
+        )
         {
-            List(), Show(), Check(), Why(), Split(), Merge(), TransferLeader(), Scatter(), ReplicateCommand.Create(common),
-            VerifyCommands.Verify(common), VerifyCommands.ReplaceReplica(common),
+            List(),
+            Show(),
+            Check(),
+            Why(),
+            Split(),
+            Merge(),
+            TransferLeader(),
+            Scatter(),
+            ReplicateCommand.Create(common),
+            VerifyCommands.Verify(common),
+            VerifyCommands.ReplaceReplica(common),
         };
 
     private Command List()
     {
-        var store = new Option<ulong>("--store") { Description = "Only regions with a peer on this store", HelpName = "ID" };
+        var store = new Option<ulong>("--store")
+        {
+            Description = "Only regions with a peer on this store",
+            HelpName = "ID",
+        };
         var problem = new Option<string>("--problem")
         {
             Description = "Only regions with this problem, as 'check' shows it, for example missing-peer",
             HelpName = "NAME",
         };
-        problem.AcceptOnlyFromAmong([.. Enum.GetValues<RegionProblem>().Where(p => p != RegionProblem.NoProblem).Select(Names.Of)]);
+        problem.AcceptOnlyFromAmong([
+            .. Enum.GetValues<RegionProblem>().Where(p => p != RegionProblem.NoProblem).Select(Names.Of),
+        ]);
         var sort = new Option<string>("--sort")
         {
             Description = "Order of the regions; those with the highest values come first",
@@ -35,39 +52,52 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         sort.AcceptOnlyFromAmong("key", "size", "keys", "writes", "reads");
         var limit = Numbers.Option("--limit", "Maximum number of regions", 1000, 1, 10_000);
         var command = new Command(
-            "list", "List the regions with their sizes and loads\n\nExample: ./tkv ctl region list --sort writes --limit 10")
+            "list",
+            "List the regions with their sizes and loads\n\nExample: ./tkv ctl region list --sort writes --limit 10"
+        )
         {
-            store, problem, sort, limit,
+            store,
+            problem,
+            sort,
+            limit,
         };
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-        {
-            var (regions, hasMore) = await admin.ListRegionsAsync(
-                new RegionFilter
                 {
-                    StoreId = parsed.GetValue(store),
-                    Problem = Names.Parse<RegionProblem>(parsed.GetValue(problem)),
-                    Order = Names.Parse<RegionOrder>($"by-{parsed.GetValue(sort)}"),
-                    Limit = parsed.GetValue(limit),
-                }, cancellation);
-            Print(regions, parsed, output);
-            if (hasMore)
-                output.Message($"more regions match: --limit shows up to 10000 of them");
-        }));
+                    var (regions, hasMore) = await admin.ListRegionsAsync(
+                        new RegionFilter
+                        {
+                            StoreId = parsed.GetValue(store),
+                            Problem = Names.Parse<RegionProblem>(parsed.GetValue(problem)),
+                            Order = Names.Parse<RegionOrder>($"by-{parsed.GetValue(sort)}"),
+                            Limit = parsed.GetValue(limit),
+                        },
+                        cancellation
+                    );
+                    Print(regions, parsed, output);
+                    if (hasMore)
+                        output.Message($"more regions match: --limit shows up to 10000 of them");
+                }));
         return command;
     }
 
     private Command Show()
     {
         var id = Id();
-        var command = new Command("show", "Show one region; exit status 3 if it does not exist\n\nExample: ./tkv ctl region show 4") { id };
-        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+        var command = new Command(
+            "show",
+            "Show one region; exit status 3 if it does not exist\n\nExample: ./tkv ctl region show 4"
+        )
         {
-            var region = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-            if (output.Json)
-                RegionPrinter.Json(output, region, bytes => keys.Format(parsed, bytes));
-            else
-                RegionPrinter.Details(output, region, bytes => keys.Format(parsed, bytes));
-        }));
+            id,
+        };
+        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var region = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+                    if (output.Json)
+                        RegionPrinter.Json(output, region, bytes => keys.Format(parsed, bytes));
+                    else
+                        RegionPrinter.Details(output, region, bytes => keys.Format(parsed, bytes));
+                }));
         return command;
     }
 
@@ -78,18 +108,21 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             "Count the regions that have a problem; exit status 1 if there are any\n\n"
                 + "PD repairs most problems by itself. './tkv ctl region why ID' says what it waits for.\n"
                 + "Replicas that differ (inconsistent-peer) wait for your choice: see './tkv ctl region verify'.\n\n"
-                + "Example: ./tkv ctl region check");
+                + "Example: ./tkv ctl region check"
+        );
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
-        {
-            var checkedRegions = await tikv.Admin.CheckRegionsAsync(cancellation);
-            // An empty region is no fault: it costs a little, and a merge removes it.
-            var faults = checkedRegions.Problems.Where(p => p.Problem != RegionProblem.EmptyRegion).Sum(p => (long)p.Regions);
-            if (output.Json)
-                Json(output, checkedRegions);
-            else
-                Print(output, checkedRegions);
-            return faults == 0 && checkedRegions.CoversAllKeys ? ExitCode.Done : ExitCode.Failed;
-        }));
+                {
+                    var checkedRegions = await tikv.Admin.CheckRegionsAsync(cancellation);
+                    // An empty region is no fault: it costs a little, and a merge removes it.
+                    var faults = checkedRegions
+                        .Problems.Where(p => p.Problem != RegionProblem.EmptyRegion)
+                        .Sum(p => (long)p.Regions);
+                    if (output.Json)
+                        Json(output, checkedRegions);
+                    else
+                        Print(output, checkedRegions);
+                    return faults == 0 && checkedRegions.CoversAllKeys ? ExitCode.Done : ExitCode.Failed;
+                }));
         return command;
     }
 
@@ -99,35 +132,43 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         {
             output.Table(
                 ["problem", "regions", "examples"],
-                found.Problems.Select(p => new[] { Names.Of(p.Problem), Text(p.Regions), string.Join(", ", p.SampleRegionIds) }));
+                found.Problems.Select(p =>
+                    new[] { Names.Of(p.Problem), Text(p.Regions), string.Join(", ", p.SampleRegionIds) }
+                )
+            );
         }
 
         if (!found.CoversAllKeys)
             output.Line("some keys belong to no region that PD knows: it may have started a moment ago");
-        output.Line(found.Problems.Count == 0 ? $"{Text(found.Regions)} regions, no problems" : $"{Text(found.Regions)} regions in all");
+        output.Line(
+            found.Problems.Count == 0
+                ? $"{Text(found.Regions)} regions, no problems"
+                : $"{Text(found.Regions)} regions in all"
+        );
     }
 
-    private static void Json(Output output, CheckRegionsResponse found) => output.JsonLine(json =>
-    {
-        json.WriteStartObject();
-        json.WriteNumber("regions", found.Regions);
-        json.WriteBoolean("coversAllKeys", found.CoversAllKeys);
-        json.WriteStartArray("problems");
-        foreach (var problem in found.Problems)
+    private static void Json(Output output, CheckRegionsResponse found) =>
+        output.JsonLine(json =>
         {
             json.WriteStartObject();
-            json.WriteString("problem", Names.Of(problem.Problem));
-            json.WriteNumber("regions", problem.Regions);
-            json.WriteStartArray("examples");
-            foreach (var id in problem.SampleRegionIds)
-                json.WriteNumberValue(id);
+            json.WriteNumber("regions", found.Regions);
+            json.WriteBoolean("coversAllKeys", found.CoversAllKeys);
+            json.WriteStartArray("problems");
+            foreach (var problem in found.Problems)
+            {
+                json.WriteStartObject();
+                json.WriteString("problem", Names.Of(problem.Problem));
+                json.WriteNumber("regions", problem.Regions);
+                json.WriteStartArray("examples");
+                foreach (var id in problem.SampleRegionIds)
+                    json.WriteNumberValue(id);
+                json.WriteEndArray();
+                json.WriteEndObject();
+            }
+
             json.WriteEndArray();
             json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
-        json.WriteEndObject();
-    });
+        });
 
     private Command Why()
     {
@@ -136,106 +177,172 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
             "why",
             "Explain why a region is where it is: what PD considers, and what prevents a move or a merge; "
                 + "exit status 3 if it does not exist\n\n"
-                + "Example: ./tkv ctl region why 4") { id };
-        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+                + "Example: ./tkv ctl region why 4"
+        )
         {
-            await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-            var (region, findings) = await admin.ExplainRegionAsync(parsed.GetRequiredValue(id), cancellation);
-            if (output.Json)
-            {
-                Json(output, region, findings);
-                return;
-            }
-
-            RegionPrinter.Details(output, region, bytes => keys.Format(parsed, bytes));
-            foreach (var finding in findings)
-            {
-                output.Line("");
-                output.Line($"{finding.Kind}: {finding.Conclusion}");
-                if (finding.Candidates.Count == 0)
-                    continue;
-                output.Table(
-                    ["  store", "score", "obstacle"],
-                    finding.Candidates.Select(c => new[]
+            id,
+        };
+        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
+                    var (region, findings) = await admin.ExplainRegionAsync(parsed.GetRequiredValue(id), cancellation);
+                    if (output.Json)
                     {
-                        $"  {Text(c.StoreId)}", c.Score.ToString("0.##", CultureInfo.InvariantCulture),
-                        c.Obstacle.Length == 0 ? "-" : c.Obstacle,
-                    }));
-            }
-        }));
+                        Json(output, region, findings);
+                        return;
+                    }
+
+                    RegionPrinter.Details(output, region, bytes => keys.Format(parsed, bytes));
+                    foreach (var finding in findings)
+                    {
+                        output.Line("");
+                        output.Line($"{finding.Kind}: {finding.Conclusion}");
+                        if (finding.Candidates.Count == 0)
+                            continue;
+                        output.Table(
+                            ["  store", "score", "obstacle"],
+                            finding.Candidates.Select(c =>
+                                new[]
+                                {
+                                    $"  {Text(c.StoreId)}",
+                                    c.Score.ToString("0.##", CultureInfo.InvariantCulture),
+                                    c.Obstacle.Length == 0 ? "-" : c.Obstacle,
+                                }
+                            )
+                        );
+                    }
+                }));
         return command;
     }
 
-    private static void Json(Output output, Client.RegionInfo region, IEnumerable<RegionFinding> findings) => output.JsonLine(json =>
-    {
-        json.WriteStartObject();
-        json.WriteNumber("id", region.Region.Id);
-        json.WriteStartArray("findings");
-        foreach (var finding in findings)
+    private static void Json(Output output, Client.RegionInfo region, IEnumerable<RegionFinding> findings) =>
+        output.JsonLine(json =>
         {
             json.WriteStartObject();
-            json.WriteString("kind", finding.Kind);
-            json.WriteString("conclusion", finding.Conclusion);
-            json.WriteStartArray("candidates");
-            foreach (var candidate in finding.Candidates)
+            json.WriteNumber("id", region.Region.Id);
+            json.WriteStartArray("findings");
+            foreach (var finding in findings)
             {
                 json.WriteStartObject();
-                json.WriteNumber("store", candidate.StoreId);
-                json.WriteNumber("score", candidate.Score);
-                if (candidate.Obstacle.Length > 0)
-                    json.WriteString("obstacle", candidate.Obstacle);
+                json.WriteString("kind", finding.Kind);
+                json.WriteString("conclusion", finding.Conclusion);
+                json.WriteStartArray("candidates");
+                foreach (var candidate in finding.Candidates)
+                {
+                    json.WriteStartObject();
+                    json.WriteNumber("store", candidate.StoreId);
+                    json.WriteNumber("score", candidate.Score);
+                    if (candidate.Obstacle.Length > 0)
+                        json.WriteString("obstacle", candidate.Obstacle);
+                    json.WriteEndObject();
+                }
+
+                json.WriteEndArray();
                 json.WriteEndObject();
             }
 
             json.WriteEndArray();
             json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
-        json.WriteEndObject();
-    });
+        });
 
     private Command Split()
     {
-        var starts = new Argument<string[]>("KEY") { Arity = ArgumentArity.OneOrMore, Description = "First keys of the new regions" };
+        var starts = new Argument<string[]>("KEY")
+        {
+            Arity = ArgumentArity.OneOrMore,
+            Description = "First keys of the new regions",
+        };
         var txn = new Option<bool>("--txn") { Description = "Split at transactional keys instead of raw keys" };
         var command = new Command(
             "split",
             "Split regions so that each given key is the first key of a region\n\n"
                 + "PD merges regions that stay small, after split-merge-interval ('./tkv ctl config show').\n\n"
-                + "Example: ./tkv ctl region split user:5000 user:7000") { starts, txn };
-        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+                + "Example: ./tkv ctl region split user:5000 user:7000"
+        )
         {
-            var wanted = parsed.GetRequiredValue(starts).Select(text => (TikvBytes)keys.Parse(parsed, "KEY", text)).ToList();
-            Print(
-                await admin.SplitRegionsAsync(wanted, parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw, cancellation),
-                parsed, output);
-        }));
+            starts,
+            txn,
+        };
+        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var wanted = parsed
+                        .GetRequiredValue(starts)
+                        .Select(text => (TikvBytes)keys.Parse(parsed, "KEY", text))
+                        .ToList();
+                    Print(
+                        await admin.SplitRegionsAsync(
+                            wanted,
+                            parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw,
+                            cancellation
+                        ),
+                        parsed,
+                        output
+                    );
+                }));
         return command;
     }
 
     private Command Merge()
     {
-        var (id, into) = (Id(), new Argument<ulong>("INTO") { Description = "Id of the adjacent region that takes over the keys" });
+        var (id, into) = (
+            Id(),
+            new Argument<ulong>("INTO") { Description = "Id of the adjacent region that takes over the keys" }
+        );
         var command = new Command(
             "merge",
             "Merge a region into an adjacent one\n\nPD merges small regions by itself.\n\n"
-                + "Example: ./tkv ctl region merge 4 8") { id, into };
-        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-            OperatorCommand.PrintStarted(
-                output, await admin.MergeRegionAsync(parsed.GetRequiredValue(id), parsed.GetRequiredValue(into), cancellation))));
+                + "Example: ./tkv ctl region merge 4 8"
+        )
+        {
+            id,
+            into,
+        };
+        command.SetAction(
+            (parsed, cancellation) =>
+                WithAdmin(parsed, cancellation, async (admin, output) =>
+                    OperatorCommand.PrintStarted(
+                        output,
+                        await admin.MergeRegionAsync(
+                            parsed.GetRequiredValue(id),
+                            parsed.GetRequiredValue(into),
+                            cancellation
+                        )
+                    )
+                )
+        );
         return command;
     }
 
     private Command TransferLeader()
     {
-        var (id, store) =
-            (Id(), new Argument<ulong>("STORE") { Description = "Id of the store that shall lead the region; it has a replica" });
+        var (id, store) = (
+            Id(),
+            new Argument<ulong>("STORE")
+            {
+                Description = "Id of the store that shall lead the region; it has a replica",
+            }
+        );
         var command = new Command(
-            "transfer-leader", "Let another store lead a region\n\nExample: ./tkv ctl region transfer-leader 4 2") { id, store };
-        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-            OperatorCommand.PrintStarted(
-                output, await admin.TransferLeaderAsync(parsed.GetRequiredValue(id), parsed.GetRequiredValue(store), cancellation))));
+            "transfer-leader",
+            "Let another store lead a region\n\nExample: ./tkv ctl region transfer-leader 4 2"
+        )
+        {
+            id,
+            store,
+        };
+        command.SetAction(
+            (parsed, cancellation) =>
+                WithAdmin(parsed, cancellation, async (admin, output) =>
+                    OperatorCommand.PrintStarted(
+                        output,
+                        await admin.TransferLeaderAsync(
+                            parsed.GetRequiredValue(id),
+                            parsed.GetRequiredValue(store),
+                            cancellation
+                        )
+                    )
+                )
+        );
         return command;
     }
 
@@ -244,16 +351,28 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var id = Id();
         var command = new Command(
             "scatter",
-            "Move the replicas and the leader of a region to stores that have few\n\nExample: ./tkv ctl region scatter 4") { id };
-        command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
-            OperatorCommand.PrintStarted(output, await admin.ScatterRegionAsync(parsed.GetRequiredValue(id), cancellation))));
+            "Move the replicas and the leader of a region to stores that have few\n\nExample: ./tkv ctl region scatter 4"
+        )
+        {
+            id,
+        };
+        command.SetAction(
+            (parsed, cancellation) =>
+                WithAdmin(parsed, cancellation, async (admin, output) =>
+                    OperatorCommand.PrintStarted(
+                        output,
+                        await admin.ScatterRegionAsync(parsed.GetRequiredValue(id), cancellation)
+                    )
+                )
+        );
         return command;
     }
 
     private static Argument<ulong> Id() => new("ID") { Description = "Id of the region, as 'list' shows it" };
 
     private static async Task<Client.RegionInfo> FindAsync(AdminApi admin, ulong id, CancellationToken cancellation) =>
-        await admin.GetRegionAsync(id, cancellation) ?? throw new CommandException(ExitCode.NotFound, $"no such region: {Text(id)}");
+        await admin.GetRegionAsync(id, cancellation)
+        ?? throw new CommandException(ExitCode.NotFound, $"no such region: {Text(id)}");
 
     private void Print(IEnumerable<Client.RegionInfo> regions, ParseResult parsed, Output output)
     {

@@ -17,29 +17,51 @@ internal static class RegionPrinter
     public delegate string KeyFormat(ReadOnlySpan<byte> key);
 
     public static void Table(Output output, IEnumerable<RegionInfo> regions, KeyFormat format) =>
-        output.Table(["region", "keyspace", "start", "end", "size", "writes", "reads", "leader", "peers (store/peer)", "problems"],
-            regions.Select(r => new[]
-            {
-                Text(r.Region.Id),
-                Keyspace(r),
-                Boundary(r.StartKey, "first", format),
-                Boundary(r.EndKey, "last", format),
-                r.Status?.Statistics is { } s ? Sizes.Text(s.ApproximateSize) : "-",
-                Rate(r, s => s.WriteRequests),
-                Rate(r, s => s.ReadRequests),
-                Leader(r),
-                Peers(r.Region),
-                Problems(r),
-            }));
+        output.Table(
+            [
+                "region",
+                "keyspace",
+                "start",
+                "end",
+                "size",
+                "writes",
+                "reads",
+                "leader",
+                "peers (store/peer)",
+                "problems",
+            ],
+            regions.Select(r =>
+                new[]
+                {
+                    Text(r.Region.Id),
+                    Keyspace(r),
+                    Boundary(r.StartKey, "first", format),
+                    Boundary(r.EndKey, "last", format),
+                    r.Status?.Statistics is { } s ? Sizes.Text(s.ApproximateSize) : "-",
+                    Rate(r, s => s.WriteRequests),
+                    Rate(r, s => s.ReadRequests),
+                    Leader(r),
+                    Peers(r.Region),
+                    Problems(r),
+                }
+            )
+        );
 
     /// <summary>Prints only the keys and the peers.</summary>
-    public static void Ranges(Output output, IEnumerable<RegionInfo> regions, KeyFormat format) => output.Table(
-        ["region", "keyspace", "start", "end", "peers (store/peer)"],
-        regions.Select(r => new[]
-        {
-            r.Region.Id == 0 ? "-" : Text(r.Region.Id), Keyspace(r), Boundary(r.StartKey, "first", format),
-            Boundary(r.EndKey, "last", format), r.Region.Peers.Count == 0 ? "-" : Peers(r.Region),
-        }));
+    public static void Ranges(Output output, IEnumerable<RegionInfo> regions, KeyFormat format) =>
+        output.Table(
+            ["region", "keyspace", "start", "end", "peers (store/peer)"],
+            regions.Select(r =>
+                new[]
+                {
+                    r.Region.Id == 0 ? "-" : Text(r.Region.Id),
+                    Keyspace(r),
+                    Boundary(r.StartKey, "first", format),
+                    Boundary(r.EndKey, "last", format),
+                    r.Region.Peers.Count == 0 ? "-" : Peers(r.Region),
+                }
+            )
+        );
 
     public static void Details(Output output, RegionInfo region, KeyFormat format)
     {
@@ -53,12 +75,14 @@ internal static class RegionPrinter
         if (region.Status is not { } status)
             return;
         output.Line(
-            $"size    {Sizes.Text(status.Statistics?.ApproximateSize ?? 0)}, about {Text(status.Statistics?.ApproximateKeys ?? 0)} keys");
+            $"size    {Sizes.Text(status.Statistics?.ApproximateSize ?? 0)}, about {Text(status.Statistics?.ApproximateKeys ?? 0)} keys"
+        );
         output.Line($"load    {Rate(region, s => s.WriteRequests)} writes, {Rate(region, s => s.ReadRequests)} reads");
         output.Line($"state   {Problems(region)}");
     }
 
-    public static void Json(Output output, RegionInfo region, KeyFormat format) => output.JsonLine(json => Write(json, region, format));
+    public static void Json(Output output, RegionInfo region, KeyFormat format) =>
+        output.JsonLine(json => Write(json, region, format));
 
     public static void Write(Utf8JsonWriter json, RegionInfo region, KeyFormat format)
     {
@@ -114,14 +138,20 @@ internal static class RegionPrinter
     public static string Keyspace(RegionInfo region) =>
         region.Keyspace is { } keyspace ? $"{keyspace.Id} {keyspace.Keys.ToString().ToLowerInvariant()}" : "-";
 
-    public static string Boundary(byte[] key, string unbounded, KeyFormat format) => key.Length == 0 ? $"({unbounded})" : format(key);
+    public static string Boundary(byte[] key, string unbounded, KeyFormat format) =>
+        key.Length == 0 ? $"({unbounded})" : format(key);
 
-    private static string Epoch(Region region) => $"{Text(region.RegionEpoch.ConfVer)}, {Text(region.RegionEpoch.Version)}";
+    private static string Epoch(Region region) =>
+        $"{Text(region.RegionEpoch.ConfVer)}, {Text(region.RegionEpoch.Version)}";
 
-    private static string Leader(RegionInfo region) => region.Leader is { } leader ? $"store {Text(leader.StoreId)}" : "unknown";
+    private static string Leader(RegionInfo region) =>
+        region.Leader is { } leader ? $"store {Text(leader.StoreId)}" : "unknown";
 
-    private static string Peers(Region region) => string.Join("  ", region.Peers.Select(p =>
-        $"{Text(p.StoreId)}/{Text(p.Id)}" + (p.Role == PeerRole.Voter ? "" : $" {p.Role}")));
+    private static string Peers(Region region) =>
+        string.Join(
+            "  ",
+            region.Peers.Select(p => $"{Text(p.StoreId)}/{Text(p.Id)}" + (p.Role == PeerRole.Voter ? "" : $" {p.Role}"))
+        );
 
     private static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
 }

@@ -14,31 +14,45 @@ internal static class ReplicateCommand
     {
         var replicas = new Argument<int>("REPLICAS")
         {
-            Description = "Number of replicas, at most the number of stores that are up; 3 survive the loss of one store",
+            Description =
+                "Number of replicas, at most the number of stores that are up; 3 survive the loss of one store",
         };
         replicas.Validators.Add(result =>
         {
             if (result.Given<int>() < 1)
                 result.AddError("REPLICAS must be at least 1");
         });
-        var noWait = new Option<bool>("--no-wait") { Description = "Return at once; PD adds the replicas in the background" };
+        var noWait = new Option<bool>("--no-wait")
+        {
+            Description = "Return at once; PD adds the replicas in the background",
+        };
         var command = new Command(
             "replicate",
             "Set the number of replicas of every region, each on its own store\n\n"
                 + "PD adds the missing replicas, even if this command is interrupted.\n\n"
-                + "Example: ./tkv ctl region replicate 3") { replicas, noWait };
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
+                + "Example: ./tkv ctl region replicate 3"
+        )
         {
-            await tikv.Admin.SetReplicasAsync(parsed.GetRequiredValue(replicas), cancellation);
-            if (!parsed.GetValue(noWait))
-                await WaitAsync(tikv.Admin, output, common.Timeout(parsed), cancellation);
-            return ExitCode.Done;
-        }));
+            replicas,
+            noWait,
+        };
+        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
+                {
+                    await tikv.Admin.SetReplicasAsync(parsed.GetRequiredValue(replicas), cancellation);
+                    if (!parsed.GetValue(noWait))
+                        await WaitAsync(tikv.Admin, output, common.Timeout(parsed), cancellation);
+                    return ExitCode.Done;
+                }));
         return command;
     }
 
     /// <param name="patience">How long to wait for the next sign of progress.</param>
-    private static async Task WaitAsync(AdminApi admin, Output output, TimeSpan patience, CancellationToken cancellation)
+    private static async Task WaitAsync(
+        AdminApi admin,
+        Output output,
+        TimeSpan patience,
+        CancellationToken cancellation
+    )
     {
         var (told, progress) = ("", new StallWatch(patience, TimeProvider.System));
         while (true)
@@ -54,7 +68,10 @@ internal static class ReplicateCommand
                 return;
             if (progress.HasStalled(now.Incomplete))
             {
-                throw new CommandException(ExitCode.Failed, $"not complete yet; PD continues in the background: {told}");
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"not complete yet; PD continues in the background: {told}"
+                );
             }
 
             await Task.Delay(_pollInterval, cancellation);
@@ -63,5 +80,5 @@ internal static class ReplicateCommand
 
     private static string Describe(Replication now) =>
         $"{now.Regions - now.Incomplete} of {now.Regions} regions have "
-            + $"{now.Replicas} replicas{(now.WaitsFor.Length > 0 ? $"; {now.WaitsFor}" : "")}";
+        + $"{now.Replicas} replicas{(now.WaitsFor.Length > 0 ? $"; {now.WaitsFor}" : "")}";
 }

@@ -27,9 +27,18 @@ internal static class ResetPdCommand
 
     /// <param name="yes">The option that skips the question.</param>
     /// <param name="confirm">Asks the question, and throws unless the answer is yes.</param>
-    public static Command Create(CommonOptions common, Option<bool> yes, Func<ParseResult, Output, string, CancellationToken, Task> confirm)
+    public static Command Create(
+        CommonOptions common,
+        Option<bool> yes,
+        Func<ParseResult, Output, string, CancellationToken, Task> confirm
+    )
     {
-        var data = new Option<DirectoryInfo>("--data") { Description = "Data directory of the node", HelpName = "DIR", Required = true };
+        var data = new Option<DirectoryInfo>("--data")
+        {
+            Description = "Data directory of the node",
+            HelpName = "DIR",
+            Required = true,
+        };
         var seed = new Option<string?>("--seed")
         {
             Description = "The seeds with which the node was started; needed only if it is not a PD node",
@@ -42,7 +51,8 @@ internal static class ResetPdCommand
         };
         var skip = new Option<int>("--skip-seconds")
         {
-            Description = "How far timestamps move beyond this machine's clock; raise it if the clocks of the lost nodes were ahead",
+            Description =
+                "How far timestamps move beyond this machine's clock; raise it if the clocks of the lost nodes were ahead",
             HelpName = "SECONDS",
             DefaultValueFactory = _ => 3,
         };
@@ -52,21 +62,26 @@ internal static class ResetPdCommand
                 result.AddError($"--skip-seconds must be from 1 to {MaxSkippedSeconds}");
         });
         var command = new Command("reset-pd", Description) { data, seed, address, skip, yes };
-        command.SetAction(async (parsed, cancellation) =>
-        {
-            var (directory, output) = (parsed.GetRequiredValue(data).FullName, common.Output(parsed));
-            if (!StoreEngines.Exist(directory))
-                throw new CommandException(ExitCode.BadUsage, $"--data {directory}: this is not the data directory of a node");
-            using var engines = StoreEngines.Open(directory);
-            var reset = Plan(engines, parsed.GetValue(seed), parsed.GetValue(address));
-            await RefuseIfMajorityRunsAsync(reset, cancellation);
-            output.Message(Describe(reset));
-            await confirm(parsed, output, "The other PD members can never return.", cancellation);
-            await reset.RunAsync(TimeProvider.System.GetUtcNow(), TimeSpan.FromSeconds(parsed.GetValue(skip)));
-            Report(reset, output);
-            output.Flush();
-            return ExitCode.Done;
-        });
+        command.SetAction(
+            async (parsed, cancellation) =>
+            {
+                var (directory, output) = (parsed.GetRequiredValue(data).FullName, common.Output(parsed));
+                if (!StoreEngines.Exist(directory))
+                    throw new CommandException(
+                        ExitCode.BadUsage,
+                        $"--data {directory}: this is not the data directory of a node"
+                    );
+                using var engines = StoreEngines.Open(directory);
+                var reset = Plan(engines, parsed.GetValue(seed), parsed.GetValue(address));
+                await RefuseIfMajorityRunsAsync(reset, cancellation);
+                output.Message(Describe(reset));
+                await confirm(parsed, output, "The other PD members can never return.", cancellation);
+                await reset.RunAsync(TimeProvider.System.GetUtcNow(), TimeSpan.FromSeconds(parsed.GetValue(skip)));
+                Report(reset, output);
+                output.Flush();
+                return ExitCode.Done;
+            }
+        );
         return command;
     }
 
@@ -93,8 +108,9 @@ internal static class ResetPdCommand
             throw new CommandException(
                 ExitCode.Failed,
                 $"nothing was changed: nodes still run at {Text(running)}, "
-                + $"so PD has a majority{(reset.HasState ? " with this node" : "")}. "
-                    + "Start this node, and replace lost members with './tkv ctl member replace'. If those are new nodes, stop them first");
+                    + $"so PD has a majority{(reset.HasState ? " with this node" : "")}. "
+                    + "Start this node, and replace lost members with './tkv ctl member replace'. If those are new nodes, stop them first"
+            );
         }
     }
 
@@ -109,17 +125,19 @@ internal static class ResetPdCommand
             await client.ConnectAsync(host.Trim('[', ']'), port, timeout.Token);
             return true;
         }
-        catch (Exception e) when (e is SocketException || (e is OperationCanceledException && !cancellation.IsCancellationRequested))
+        catch (Exception e)
+            when (e is SocketException || (e is OperationCanceledException && !cancellation.IsCancellationRequested))
         {
             return false;
         }
     }
 
-    private static string Describe(PdReset reset) => reset.HasState
-        ? $"member {Text([reset.Member])} goes on without {(reset.Others.Count == 0 ? "other members" : Text(reset.Others))}. "
-            + "PD's last changes, such as new keyspaces or settings, may be lost"
-        : $"this node has no copy of PD's state. It becomes member {Text([reset.Member])} in place of {Text(reset.Others)}. "
-            + "The names of keyspaces, placement rules, settings and GC barriers are lost. If a PD node is left, run the command there";
+    private static string Describe(PdReset reset) =>
+        reset.HasState
+            ? $"member {Text([reset.Member])} goes on without {(reset.Others.Count == 0 ? "other members" : Text(reset.Others))}. "
+                + "PD's last changes, such as new keyspaces or settings, may be lost"
+            : $"this node has no copy of PD's state. It becomes member {Text([reset.Member])} in place of {Text(reset.Others)}. "
+                + "The names of keyspaces, placement rules, settings and GC barriers are lost. If a PD node is left, run the command there";
 
     private static void Report(PdReset reset, Output output)
     {
@@ -139,12 +157,15 @@ internal static class ResetPdCommand
             output.Line($"member {seed} is now the only member of PD");
         }
 
-        output.Message(reset.HasState
-            ? "1. Start this node as before, and all other nodes that are left"
-            : $"1. Start this node with --role pd,store, and give it and all other nodes that are left --seed {seed}");
+        output.Message(
+            reset.HasState
+                ? "1. Start this node as before, and all other nodes that are left"
+                : $"1. Start this node with --role pd,store, and give it and all other nodes that are left --seed {seed}"
+        );
         output.Message("2. If stores are lost, too: './tkv ctl store list', then './tkv ctl unsafe recover ID...'");
         output.Message("3. Add PD nodes again: './tkv ctl member add'");
     }
 
-    private static string Text(IEnumerable<MetaMember> members) => string.Join(", ", members.Select(m => $"{m.Id}@{m.Address}"));
+    private static string Text(IEnumerable<MetaMember> members) =>
+        string.Join(", ", members.Select(m => $"{m.Id}@{m.Address}"));
 }

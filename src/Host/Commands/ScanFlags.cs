@@ -10,7 +10,10 @@ internal sealed class ScanFlags
     private readonly int? _defaultLimit;
     private readonly Option<int?> _limit;
     private readonly Option<bool> _reverse = new("--reverse") { Description = "Scan backwards, from END to START" };
-    private readonly Option<bool> _keysOnly = new("--keys-only") { Description = "Print only the keys, without their values" };
+    private readonly Option<bool> _keysOnly = new("--keys-only")
+    {
+        Description = "Print only the keys, without their values",
+    };
 
     /// <param name="defaultLimit">The limit if none is given; null for all keys.</param>
     public ScanFlags(Command command, int? defaultLimit)
@@ -18,7 +21,8 @@ internal sealed class ScanFlags
         _defaultLimit = defaultLimit;
         _limit = new Option<int?>("--limit")
         {
-            Description = $"Print at most this many keys (default: {defaultLimit?.ToString(CultureInfo.InvariantCulture) ?? "all"})",
+            Description =
+                $"Print at most this many keys (default: {defaultLimit?.ToString(CultureInfo.InvariantCulture) ?? "all"})",
             HelpName = "N",
         };
         _limit.Validators.Add(result =>
@@ -31,10 +35,11 @@ internal sealed class ScanFlags
         command.Add(_keysOnly);
     }
 
-    public ScanOptions Options(ParseResult parsed) => new()
-    {
-        Limit = parsed.GetValue(_limit) ?? _defaultLimit,
-        Reverse = parsed.GetValue(_reverse),
-        KeysOnly = parsed.GetValue(_keysOnly),
-    };
+    public ScanOptions Options(ParseResult parsed) =>
+        new()
+        {
+            Limit = parsed.GetValue(_limit) ?? _defaultLimit,
+            Reverse = parsed.GetValue(_reverse),
+            KeysOnly = parsed.GetValue(_keysOnly),
+        };
 }

@@ -19,8 +19,11 @@ internal static class SchedulerCommand
             if (result.Given<double>() is { } given && (given <= 0 || given > _longestPause.TotalSeconds))
                 result.AddError($"SECONDS must be more than 0 and at most {_longestPause.TotalSeconds}");
         });
-        return new("scheduler", "Schedulers, which spread regions and leaders over the stores: list, add, remove, pause, resume\n\n"
-            + "Example: ./tkv ctl scheduler list")
+        return new(
+            "scheduler",
+            "Schedulers, which spread regions and leaders over the stores: list, add, remove, pause, resume\n\n"
+                + "Example: ./tkv ctl scheduler list"
+        )
         {
             List(common, keys),
             Change(common, keys, "add", "Start a scheduler", SchedulerChange.Add),
@@ -32,91 +35,127 @@ internal static class SchedulerCommand
 
     private static Command List(CommonOptions common, KeyNotation keys)
     {
-        var command = new Command("list", "List the schedulers and what they last found\n\nExample: ./tkv ctl scheduler list");
+        var command = new Command(
+            "list",
+            "List the schedulers and what they last found\n\nExample: ./tkv ctl scheduler list"
+        );
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
-        {
-            var found = await admin.ListSchedulersAsync(cancellation);
-            if (output.Json)
-            {
-                foreach (var status in found.Schedulers)
-                    Json(output, status, Format);
-                return;
-            }
-
-            output.Table(
-                ["scheduler", "state", "operators", "last finding"],
-                found.Schedulers.Select(s => new[]
                 {
-                    Describe(s.Scheduler, Format), s.PausedMillis == 0 ? "running" : $"paused for {Seconds(s.PausedMillis)}",
-                    s.RunningOperators.ToString(CultureInfo.InvariantCulture), s.Finding.Length == 0 ? "-" : s.Finding,
-                }));
-            var added = found.Schedulers.Where(s => s.Scheduler.StoreId == 0).Select(s => s.Scheduler.Name);
-            output.Message($"can be added: {string.Join(", ", found.Names.Except(added))}");
+                    var found = await admin.ListSchedulersAsync(cancellation);
+                    if (output.Json)
+                    {
+                        foreach (var status in found.Schedulers)
+                            Json(output, status, Format);
+                        return;
+                    }
 
-            string Format(ByteString regionKey) => keys.Format(parsed, admin.KeyOf(regionKey));
-        }));
+                    output.Table(
+                        ["scheduler", "state", "operators", "last finding"],
+                        found.Schedulers.Select(s =>
+                            new[]
+                            {
+                                Describe(s.Scheduler, Format),
+                                s.PausedMillis == 0 ? "running" : $"paused for {Seconds(s.PausedMillis)}",
+                                s.RunningOperators.ToString(CultureInfo.InvariantCulture),
+                                s.Finding.Length == 0 ? "-" : s.Finding,
+                            }
+                        )
+                    );
+                    var added = found.Schedulers.Where(s => s.Scheduler.StoreId == 0).Select(s => s.Scheduler.Name);
+                    output.Message($"can be added: {string.Join(", ", found.Names.Except(added))}");
+
+                    string Format(ByteString regionKey) => keys.Format(parsed, admin.KeyOf(regionKey));
+                }));
         return command;
     }
 
     private static Command Change(
-        CommonOptions common, KeyNotation keys, string verb, string description, SchedulerChange change, Argument<double>? pause = null)
+        CommonOptions common,
+        KeyNotation keys,
+        string verb,
+        string description,
+        SchedulerChange change,
+        Argument<double>? pause = null
+    )
     {
         var name = new Argument<string>("NAME") { Description = "Name of the scheduler, as 'list' shows it" };
-        var store = new Option<ulong>("--store") { Description = "Store of evict-leader or grant-leader", HelpName = "ID" };
+        var store = new Option<ulong>("--store")
+        {
+            Description = "Store of evict-leader or grant-leader",
+            HelpName = "ID",
+        };
         var start = new Option<string?>("--start")
         {
             Description = "First key of scatter-range; without it, the first of all keys",
             HelpName = "KEY",
         };
-        var end =
-            new Option<string?>("--end") { Description = "End of scatter-range, exclusive; without it, after all keys", HelpName = "KEY" };
-        var command = new Command(verb, $"{description}\n\nExample: "
-            + $"./tkv ctl scheduler {verb} {(change == SchedulerChange.Pause ? "balance-region 600" : "evict-leader --store 2")}") { name };
+        var end = new Option<string?>("--end")
+        {
+            Description = "End of scatter-range, exclusive; without it, after all keys",
+            HelpName = "KEY",
+        };
+        var command = new Command(
+            verb,
+            $"{description}\n\nExample: "
+                + $"./tkv ctl scheduler {verb} {(change == SchedulerChange.Pause ? "balance-region 600" : "evict-leader --store 2")}"
+        )
+        {
+            name,
+        };
         if (pause is not null)
             command.Add(pause);
         command.Add(store);
         command.Add(start);
         command.Add(end);
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, _) =>
-        {
-            var scheduler = new Scheduler
-            {
-                Name = parsed.GetRequiredValue(name),
-                StoreId = parsed.GetValue(store),
-                StartKey = KeyOf(start),
-                EndKey = KeyOf(end),
-            };
-            await admin.ChangeSchedulerAsync(
-                scheduler, change, pause is null ? default : TimeSpan.FromSeconds(parsed.GetValue(pause)), cancellation);
+                {
+                    var scheduler = new Scheduler
+                    {
+                        Name = parsed.GetRequiredValue(name),
+                        StoreId = parsed.GetValue(store),
+                        StartKey = KeyOf(start),
+                        EndKey = KeyOf(end),
+                    };
+                    await admin.ChangeSchedulerAsync(
+                        scheduler,
+                        change,
+                        pause is null ? default : TimeSpan.FromSeconds(parsed.GetValue(pause)),
+                        cancellation
+                    );
 
-            ByteString KeyOf(Option<string?> option) =>
-                parsed.GetValue(option) is { } text ? admin.RegionKeyOf(keys.Parse(parsed, option.Name, text)) : ByteString.Empty;
-        }));
+                    ByteString KeyOf(Option<string?> option) =>
+                        parsed.GetValue(option) is { } text
+                            ? admin.RegionKeyOf(keys.Parse(parsed, option.Name, text))
+                            : ByteString.Empty;
+                }));
         return command;
     }
 
-    private static string Describe(Scheduler scheduler, Func<ByteString, string> format) => scheduler.Name
+    private static string Describe(Scheduler scheduler, Func<ByteString, string> format) =>
+        scheduler.Name
         + (scheduler.StoreId == 0 ? "" : $" of store {scheduler.StoreId}")
         + (scheduler.StartKey.IsEmpty ? "" : $" from {format(scheduler.StartKey)}")
         + (scheduler.EndKey.IsEmpty ? "" : $" to {format(scheduler.EndKey)}");
 
-    private static void Json(Output output, SchedulerStatus status, Func<ByteString, string> format) => output.JsonLine(json =>
-    {
-        json.WriteStartObject();
-        json.WriteString("name", status.Scheduler.Name);
-        if (status.Scheduler.StoreId != 0)
-            json.WriteNumber("store", status.Scheduler.StoreId);
-        if (!status.Scheduler.StartKey.IsEmpty || !status.Scheduler.EndKey.IsEmpty)
+    private static void Json(Output output, SchedulerStatus status, Func<ByteString, string> format) =>
+        output.JsonLine(json =>
         {
-            json.WriteString("start", format(status.Scheduler.StartKey));
-            json.WriteString("end", format(status.Scheduler.EndKey));
-        }
+            json.WriteStartObject();
+            json.WriteString("name", status.Scheduler.Name);
+            if (status.Scheduler.StoreId != 0)
+                json.WriteNumber("store", status.Scheduler.StoreId);
+            if (!status.Scheduler.StartKey.IsEmpty || !status.Scheduler.EndKey.IsEmpty)
+            {
+                json.WriteString("start", format(status.Scheduler.StartKey));
+                json.WriteString("end", format(status.Scheduler.EndKey));
+            }
 
-        json.WriteNumber("pausedMs", status.PausedMillis);
-        json.WriteNumber("operators", status.RunningOperators);
-        json.WriteString("finding", status.Finding);
-        json.WriteEndObject();
-    });
+            json.WriteNumber("pausedMs", status.PausedMillis);
+            json.WriteNumber("operators", status.RunningOperators);
+            json.WriteString("finding", status.Finding);
+            json.WriteEndObject();
+        });
 
-    private static string Seconds(ulong millis) => string.Create(CultureInfo.InvariantCulture, $"{millis / 1000.0:0} s");
+    private static string Seconds(ulong millis) =>
+        string.Create(CultureInfo.InvariantCulture, $"{millis / 1000.0:0} s");
 }

@@ -19,8 +19,13 @@ internal static class ScriptCommand
             Hidden = Environment.GetEnvironmentVariable(ScriptVariable) is null,
             TreatUnmatchedTokensAsErrors = false,
         };
-        command.SetAction(int (ParseResult _) => throw new CommandException(
-            ExitCode.BadUsage, $"'{path}' needs the sources: run ./tkv {path} in a checkout of the repository"));
+        command.SetAction(
+            int (ParseResult _) =>
+                throw new CommandException(
+                    ExitCode.BadUsage,
+                    $"'{path}' needs the sources: run ./tkv {path} in a checkout of the repository"
+                )
+        );
         return command;
     }
 }

@@ -24,7 +24,8 @@ internal static class ServerCommand
 
     private static readonly Option<string?> _stopWait = new("--stop-wait")
     {
-        Description = "After Ctrl-C or SIGTERM, keep serving for up to this time, such as 2m, until the cluster can spare the node "
+        Description =
+            "After Ctrl-C or SIGTERM, keep serving for up to this time, such as 2m, until the cluster can spare the node "
             + "(default: stop at once)",
         HelpName = "TIME",
     };
@@ -40,15 +41,21 @@ internal static class ServerCommand
         config.AcceptExistingOnly();
         var role = new Option<string?>("--role")
         {
-            Description = "Roles of the node: pd, store or both; auto is both if --seed names this node, else store (default: pd,store)",
+            Description =
+                "Roles of the node: pd, store or both; auto is both if --seed names this node, else store (default: pd,store)",
             HelpName = "pd,store",
         };
         var site = new Option<string?>("--site")
         {
-            Description = "Data centre or zone of the node, in a cluster over several sites; it becomes the label zone (default: none)",
+            Description =
+                "Data centre or zone of the node, in a cluster over several sites; it becomes the label zone (default: none)",
             HelpName = "NAME",
         };
-        var data = new Option<DirectoryInfo?>("--data") { Description = "Data directory (default: ./data)", HelpName = "DIR" };
+        var data = new Option<DirectoryInfo?>("--data")
+        {
+            Description = "Data directory (default: ./data)",
+            HelpName = "DIR",
+        };
         var api = new Option<string?>("--api")
         {
             Description = "API mode, fixed at the cluster's first start (default: v2)",
@@ -57,7 +64,8 @@ internal static class ServerCommand
         api.AcceptOnlyFromAmong("v2", "v1", "v1ttl");
         var host = new Option<string?>("--host")
         {
-            Description = "Name, IPv4 or IPv6 address on which this node listens, and by which other nodes reach it; the node waits "
+            Description =
+                "Name, IPv4 or IPv6 address on which this node listens, and by which other nodes reach it; the node waits "
                 + "until a name resolves (default: 127.0.0.1)",
             HelpName = "HOST",
         };
@@ -67,14 +75,21 @@ internal static class ServerCommand
                 "Name or address by which clients reach this node (default: --host); for mapped ports, see tikv.grpc.advertised-port",
             HelpName = "HOST",
         };
-        var port = new Option<int?>("--port") { Description = "Port of the actor protocol (default: 2551)", HelpName = "PORT" };
+        var port = new Option<int?>("--port")
+        {
+            Description = "Port of the actor protocol (default: 2551)",
+            HelpName = "PORT",
+        };
         port.Validators.Add(result =>
         {
             if (result.Given<int>() is < 1 or > 65_535)
                 result.AddError("--port must be from 1 to 65535");
         });
-        var portOffset =
-            new Option<int>("--port-offset") { Description = "Number to add to every port of this node (default: 0)", HelpName = "N" };
+        var portOffset = new Option<int>("--port-offset")
+        {
+            Description = "Number to add to every port of this node (default: 0)",
+            HelpName = "N",
+        };
         portOffset.Validators.Add(result =>
         {
             if (result.Given<int>() is < 0 or > 60_000)
@@ -82,18 +97,21 @@ internal static class ServerCommand
         });
         var seed = new Option<string[]>("--seed")
         {
-            Description = "PD nodes that form the cluster at its first start; give every node the same list, in any order "
+            Description =
+                "PD nodes that form the cluster at its first start; give every node the same list, in any order "
                 + "(default: this node alone)",
             HelpName = "HOST:PORT[,...]",
         };
         var set = Setting();
         var noGrpc = new Option<bool>("--no-grpc")
         {
-            Description = "Do not open the ports for clients (PD 2379, store 20160, status of the store 20180; settings: tikv.grpc)",
+            Description =
+                "Do not open the ports for clients (PD 2379, store 20160, status of the store 20180; settings: tikv.grpc)",
         };
         var allowPlaintext = new Option<bool>("--allow-plaintext")
         {
-            Description = "Let other machines connect without TLS; anyone who reaches a port can then read and change everything "
+            Description =
+                "Let other machines connect without TLS; anyone who reaches a port can then read and change everything "
                 + "(default: refuse to start)",
         };
         var logFormat = new Option<string?>("--log-format")
@@ -104,73 +122,101 @@ internal static class ServerCommand
         logFormat.AcceptOnlyFromAmong("text", "json");
         var probes = new Option<string?>("--probes")
         {
-            Description = "Further port without TLS, for Kubernetes and load balancers; it has only the statuses of /alive and /ready "
+            Description =
+                "Further port without TLS, for Kubernetes and load balancers; it has only the statuses of /alive and /ready "
                 + "(default: none)",
             HelpName = "HOST:PORT",
         };
         var command = new Command("server", Description)
         {
-            config, role, site, data, api, host, advertiseHost, port, portOffset, seed, noGrpc, allowPlaintext, probes, _stopWait,
-            logFormat, set,
+            config,
+            role,
+            site,
+            data,
+            api,
+            host,
+            advertiseHost,
+            port,
+            portOffset,
+            seed,
+            noGrpc,
+            allowPlaintext,
+            probes,
+            _stopWait,
+            logFormat,
+            set,
         };
-        command.SetAction(async (parsed, cancellation) =>
-        {
-            var options = new ServerOptions
+        command.SetAction(
+            async (parsed, cancellation) =>
             {
-                ConfigFiles = parsed.GetValue(config) is { Length: > 0 } files
-                    ? [.. files.Select(f => f.FullName)]
-                    : Split(SystemText.Variable("TKV_CONFIG")),
-                Settings = parsed.GetValue(set) ?? [],
-                LogFormat = parsed.GetValue(logFormat),
-                Roles = parsed.GetValue(role) ?? SystemText.Variable("TKV_ROLE"),
-                DataDirectory = parsed.GetValue(data)?.FullName ?? SystemText.Variable("TKV_DATA"),
-                Site = parsed.GetValue(site) ?? SystemText.Variable("TKV_SITE"),
-                ApiMode = parsed.GetValue(api) ?? SystemText.Variable("TKV_API"),
-                Host = parsed.GetValue(host) ?? SystemText.Variable("TKV_HOST"),
-                AdvertisedHost = parsed.GetValue(advertiseHost) ?? SystemText.Variable("TKV_ADVERTISE_HOST"),
-                Port = parsed.GetValue(port) ?? PortOf(SystemText.Variable("TKV_PORT")),
-                PortOffset = parsed.GetValue(portOffset),
-                HasGrpc = !parsed.GetValue(noGrpc),
-                AllowsPlaintext = parsed.GetValue(allowPlaintext),
-                Probes = AddressOf(parsed.GetValue(probes) ?? SystemText.Variable("TKV_PROBES")),
-                StopWait = StopWaitOf(parsed),
-                Seeds =
-                    parsed.GetValue(seed) is { Length: > 0 } seeds ? [.. seeds.SelectMany(Split)] : Split(SystemText.Variable("TKV_SEED")),
-            };
-            var output = new Output(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, json: false);
-            await new ServerRun(options, output).RunAsync(cancellation);
-            return ExitCode.Done;
-        });
+                var options = new ServerOptions
+                {
+                    ConfigFiles = parsed.GetValue(config) is { Length: > 0 } files
+                        ? [.. files.Select(f => f.FullName)]
+                        : Split(SystemText.Variable("TKV_CONFIG")),
+                    Settings = parsed.GetValue(set) ?? [],
+                    LogFormat = parsed.GetValue(logFormat),
+                    Roles = parsed.GetValue(role) ?? SystemText.Variable("TKV_ROLE"),
+                    DataDirectory = parsed.GetValue(data)?.FullName ?? SystemText.Variable("TKV_DATA"),
+                    Site = parsed.GetValue(site) ?? SystemText.Variable("TKV_SITE"),
+                    ApiMode = parsed.GetValue(api) ?? SystemText.Variable("TKV_API"),
+                    Host = parsed.GetValue(host) ?? SystemText.Variable("TKV_HOST"),
+                    AdvertisedHost = parsed.GetValue(advertiseHost) ?? SystemText.Variable("TKV_ADVERTISE_HOST"),
+                    Port = parsed.GetValue(port) ?? PortOf(SystemText.Variable("TKV_PORT")),
+                    PortOffset = parsed.GetValue(portOffset),
+                    HasGrpc = !parsed.GetValue(noGrpc),
+                    AllowsPlaintext = parsed.GetValue(allowPlaintext),
+                    Probes = AddressOf(parsed.GetValue(probes) ?? SystemText.Variable("TKV_PROBES")),
+                    StopWait = StopWaitOf(parsed),
+                    Seeds = parsed.GetValue(seed) is { Length: > 0 } seeds
+                        ? [.. seeds.SelectMany(Split)]
+                        : Split(SystemText.Variable("TKV_SEED")),
+                };
+                var output = new Output(
+                    parsed.InvocationConfiguration.Output,
+                    parsed.InvocationConfiguration.Error,
+                    json: false
+                );
+                await new ServerRun(options, output).RunAsync(cancellation);
+                return ExitCode.Done;
+            }
+        );
         return command;
     }
 
-    public static Option<string[]> Setting() => new("--set")
-    {
-        Description = "Setting that overrides the --config files, such as tikv.pd.initial-stores=5",
-        HelpName = "KEY=VALUE",
-    };
+    public static Option<string[]> Setting() =>
+        new("--set")
+        {
+            Description = "Setting that overrides the --config files, such as tikv.pd.initial-stores=5",
+            HelpName = "KEY=VALUE",
+        };
 
     /// <summary>Returns how long a command may wait after a signal before it begins to stop: zero for all but this one.</summary>
     /// <exception cref="CommandException">The time is malformed, or too long.</exception>
     public static TimeSpan StopWaitOf(ParseResult parsed)
     {
-        if (!parsed.CommandResult.Command.Options.Contains(_stopWait)
-            || (parsed.GetValue(_stopWait) ?? SystemText.Variable("TKV_STOP_WAIT")) is not { } text)
+        if (
+            !parsed.CommandResult.Command.Options.Contains(_stopWait)
+            || (parsed.GetValue(_stopWait) ?? SystemText.Variable("TKV_STOP_WAIT")) is not { } text
+        )
             return TimeSpan.Zero;
         var wait = Durations.Parse(_stopWait.Name, text);
-        return wait.TotalDays <= 1 ? wait : throw new CommandException(ExitCode.BadUsage, $"{_stopWait.Name} {text}: must be at most 1d");
+        return wait.TotalDays <= 1
+            ? wait
+            : throw new CommandException(ExitCode.BadUsage, $"{_stopWait.Name} {text}: must be at most 1d");
     }
 
-    private static (string Host, int Port)? AddressOf(string? probes) => probes is null
-        ? null
-        : NetworkAddress.Split(probes) ?? throw new CommandException(ExitCode.BadUsage, $"--probes {probes}: it must be host:port");
+    private static (string Host, int Port)? AddressOf(string? probes) =>
+        probes is null
+            ? null
+            : NetworkAddress.Split(probes)
+                ?? throw new CommandException(ExitCode.BadUsage, $"--probes {probes}: it must be host:port");
 
     private static string[] Split(string? list) =>
         list?.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries) ?? [];
 
-    private static int? PortOf(string? text) => text is null
-        ? null
-        : int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var port)
-            ? port
-            : throw new CommandException(ExitCode.BadUsage, $"TKV_PORT = {text}: not a port number");
+    private static int? PortOf(string? text) =>
+        text is null ? null
+        : int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var port) ? port
+        : throw new CommandException(ExitCode.BadUsage, $"TKV_PORT = {text}: not a port number");
 }

@@ -34,10 +34,11 @@ internal sealed class SiteFlags
 
     /// <returns>Null without <c>--sites</c>.</returns>
     /// <exception cref="CommandException">An option is not valid.</exception>
-    public SiteLayout? Read(ParseResult parsed) => (parsed.GetValue(_sites), parsed.GetValue(_delay), parsed.GetValue(_jitter)) switch
-    {
-        (null, null, null) => null,
-        (null, _, _) => throw new CommandException(ExitCode.BadUsage, "--delay and --jitter need --sites"),
-        var (sites, delay, jitter) => new SiteLayout(sites, delay, jitter),
-    };
+    public SiteLayout? Read(ParseResult parsed) =>
+        (parsed.GetValue(_sites), parsed.GetValue(_delay), parsed.GetValue(_jitter)) switch
+        {
+            (null, null, null) => null,
+            (null, _, _) => throw new CommandException(ExitCode.BadUsage, "--delay and --jitter need --sites"),
+            var (sites, delay, jitter) => new SiteLayout(sites, delay, jitter),
+        };
 }

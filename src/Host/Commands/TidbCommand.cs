@@ -18,12 +18,22 @@ internal static class TidbCommand
         var initSql = new Command(
             "init-sql",
             "Print the SQL statements that make TiDB push down only what the stores implement\n\n"
-                + $"Give them to TiDB's first start with -initialize-sql-file, or run them on every TiDB server.{Example}") { scansOnly };
+                + $"Give them to TiDB's first start with -initialize-sql-file, or run them on every TiDB server.{Example}"
+        )
+        {
+            scansOnly,
+        };
         initSql.SetAction(parsed =>
         {
             parsed.InvocationConfiguration.Output.Write(TidbSetup.Script(parsed.GetValue(scansOnly)));
             return ExitCode.Done;
         });
-        return new Command("tidb", $"Prepare TiDB, which serves MySQL's protocol and keeps its data in the cluster{Example}") { initSql };
+        return new Command(
+            "tidb",
+            $"Prepare TiDB, which serves MySQL's protocol and keeps its data in the cluster{Example}"
+        )
+        {
+            initSql,
+        };
     }
 }

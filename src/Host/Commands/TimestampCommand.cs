@@ -14,7 +14,8 @@ internal static class TimestampCommand
         var given = new Argument<ulong?>("TIMESTAMP")
         {
             Arity = ArgumentArity.ZeroOrOne,
-            Description = "Timestamp to explain, without asking PD how far it was ahead of the time of day (default: request a new one)",
+            Description =
+                "Timestamp to explain, without asking PD how far it was ahead of the time of day (default: request a new one)",
         };
         given.Validators.Add(result =>
         {
@@ -22,29 +23,41 @@ internal static class TimestampCommand
                 result.AddError("TIMESTAMP is too large: its time is in the year 3084 or later");
         });
         var command = new Command(
-            "tso", "Request a timestamp from PD, or show the time of a given one\n\nExample: ./tkv ctl tso") { given };
-        command.SetAction(async (parsed, cancellation) =>
+            "tso",
+            "Request a timestamp from PD, or show the time of a given one\n\nExample: ./tkv ctl tso"
+        )
         {
-            var output = common.Output(parsed);
-            if (parsed.GetValue(given) is { } timestamp)
+            given,
+        };
+        command.SetAction(
+            async (parsed, cancellation) =>
             {
-                Print(output, (long)timestamp, clock: null);
-            }
-            else
-            {
-                await using var tikv = await common.ConnectAsync(parsed, cancellation);
-                var admin = tikv.Admin;
-                Print(output, (long)await admin.GetTimestampAsync(cancellation), await tikv.GetClockAsync(cancellation));
-            }
+                var output = common.Output(parsed);
+                if (parsed.GetValue(given) is { } timestamp)
+                {
+                    Print(output, (long)timestamp, clock: null);
+                }
+                else
+                {
+                    await using var tikv = await common.ConnectAsync(parsed, cancellation);
+                    var admin = tikv.Admin;
+                    Print(
+                        output,
+                        (long)await admin.GetTimestampAsync(cancellation),
+                        await tikv.GetClockAsync(cancellation)
+                    );
+                }
 
-            output.Flush();
-            return ExitCode.Done;
-        });
+                output.Flush();
+                return ExitCode.Done;
+            }
+        );
         return command;
     }
 
     /// <summary>Formats a time in UTC.</summary>
-    public static string Time(DateTimeOffset time) => time.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
+    public static string Time(DateTimeOffset time) =>
+        time.UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss.fff'Z'", CultureInfo.InvariantCulture);
 
     private static void Print(Output output, long timestamp, ClusterClock? clock)
     {
@@ -65,6 +78,8 @@ internal static class TimestampCommand
         }
 
         output.Line(string.Create(CultureInfo.InvariantCulture, $"timestamp  {timestamp}"));
-        output.Line(string.Create(CultureInfo.InvariantCulture, $"time       {time} ({physical} ms), logical {logical}"));
+        output.Line(
+            string.Create(CultureInfo.InvariantCulture, $"time       {time} ({physical} ms), logical {logical}")
+        );
     }
 }

@@ -9,8 +9,11 @@ namespace TiKvActors.Host.Commands;
 /// </summary>
 internal static class Tkv
 {
-    public static Task<int> RunAsync(string[] args, InvocationConfiguration io, CancellationToken cancellation = default) =>
-        RunAsync(Root(), args, io, cancellation);
+    public static Task<int> RunAsync(
+        string[] args,
+        InvocationConfiguration io,
+        CancellationToken cancellation = default
+    ) => RunAsync(Root(), args, io, cancellation);
 
     /// <summary>Runs a command line of this process with its standard streams.</summary>
     internal static async Task<int> RunOnConsoleAsync(Command root, string[] args)
@@ -29,19 +32,30 @@ internal static class Tkv
             Console.SetError(InstalledTool.Reword(Console.Error));
         }
 
-        return await RunAsync(root, args, new InvocationConfiguration
-        {
-            Output = Console.Out,
-            Error = Console.Error,
-            ProcessTerminationTimeout = TimeSpan.FromSeconds(30)
-        });
+        return await RunAsync(
+            root,
+            args,
+            new InvocationConfiguration
+            {
+                Output = Console.Out,
+                Error = Console.Error,
+                ProcessTerminationTimeout = TimeSpan.FromSeconds(30),
+            }
+        );
     }
 
     internal static async Task<int> RunAsync(
-        Command root, string[] args, InvocationConfiguration io, CancellationToken cancellation = default)
+        Command root,
+        string[] args,
+        InvocationConfiguration io,
+        CancellationToken cancellation = default
+    )
     {
         io.EnableDefaultExceptionHandler = false;
-        var parsed = root.Parse(args, new ParserConfiguration { EnablePosixBundling = false, ResponseFileTokenReplacer = null });
+        var parsed = root.Parse(
+            args,
+            new ParserConfiguration { EnablePosixBundling = false, ResponseFileTokenReplacer = null }
+        );
         if (parsed.Errors.Count > 0)
         {
             foreach (var error in parsed.Errors)
@@ -66,7 +80,8 @@ internal static class Tkv
     internal static RootCommand Root() =>
         new(
             "TiKvActors: a distributed key-value store with TiKV's data model\n\n"
-                + "Example: ./tkv playground, then in a second terminal: ./tkv raw put hello world")
+                + "Example: ./tkv playground, then in a second terminal: ./tkv raw put hello world"
+        )
         {
             PlaygroundCommand.Create(),
             PlaygroundCommand.CreateNode(),
@@ -82,15 +97,25 @@ internal static class Tkv
             ConsoleCommand.Create(),
             BenchCommand.Create(),
             CompletionCommand.Create(),
-            ScriptCommand.Create("pack", "Write the NuGet packages and the archives of the program: ./tkv pack [--output DIR]"),
-            ScriptCommand.Create("sim", "Run the deterministic simulation: ./tkv sim --seeds N [--from S] [--profile NAME]"),
+            ScriptCommand.Create(
+                "pack",
+                "Write the NuGet packages and the archives of the program: ./tkv pack [--output DIR]"
+            ),
+            ScriptCommand.Create(
+                "sim",
+                "Run the deterministic simulation: ./tkv sim --seeds N [--from S] [--profile NAME]"
+            ),
             ScriptCommand.Create("test", "Run the tests of the repository: ./tkv test [--full] [AREA]"),
         };
 
     private static string CommandPath(ParseResult parsed)
     {
         var names = new List<string>();
-        for (var symbol = parsed.CommandResult; symbol != null; symbol = symbol.Parent as System.CommandLine.Parsing.CommandResult)
+        for (
+            var symbol = parsed.CommandResult;
+            symbol != null;
+            symbol = symbol.Parent as System.CommandLine.Parsing.CommandResult
+        )
             names.Add(symbol.Command is RootCommand ? "tkv" : symbol.Command.Name);
         names.Reverse();
         return string.Join(' ', names);

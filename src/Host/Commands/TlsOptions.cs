@@ -7,9 +7,14 @@ namespace TiKvActors.Host.Commands;
 /// <summary>The options with which a command connects by TLS.</summary>
 internal sealed class TlsOptions
 {
-    private readonly Option<FileInfo?> _cacert =
-        PemFile("--cacert", "Certificates of the authorities that signed the nodes' certificates; turns on TLS");
-    private readonly Option<FileInfo?> _cert = PemFile("--cert", "Client certificate, if the cluster requires one; needs --key");
+    private readonly Option<FileInfo?> _cacert = PemFile(
+        "--cacert",
+        "Certificates of the authorities that signed the nodes' certificates; turns on TLS"
+    );
+    private readonly Option<FileInfo?> _cert = PemFile(
+        "--cert",
+        "Client certificate, if the cluster requires one; needs --key"
+    );
     private readonly Option<FileInfo?> _key = PemFile("--key", "Private key of --cert");
 
     public void AddTo(Command command)
@@ -23,12 +28,14 @@ internal sealed class TlsOptions
     public TikvTlsOptions? Read(ParseResult parsed)
     {
         var (authority, certificate, key) = (PathOf(parsed, _cacert), PathOf(parsed, _cert), PathOf(parsed, _key));
-        return authority is null && certificate is null && key is null ? null : new TikvTlsOptions
-        {
-            AuthorityFile = authority,
-            CertificateFile = certificate,
-            KeyFile = key,
-        };
+        return authority is null && certificate is null && key is null
+            ? null
+            : new TikvTlsOptions
+            {
+                AuthorityFile = authority,
+                CertificateFile = certificate,
+                KeyFile = key,
+            };
     }
 
     private static string? PathOf(ParseResult parsed, Option<FileInfo?> option) =>
@@ -37,5 +44,10 @@ internal sealed class TlsOptions
     private static string VariableOf(string option) => $"TKV_{option.TrimStart('-').ToUpperInvariant()}";
 
     private static Option<FileInfo?> PemFile(string name, string description) =>
-        new(name) { Description = $"{description} (PEM; default: ${VariableOf(name)})", HelpName = "FILE", Recursive = true };
+        new(name)
+        {
+            Description = $"{description} (PEM; default: ${VariableOf(name)})",
+            HelpName = "FILE",
+            Recursive = true,
+        };
 }

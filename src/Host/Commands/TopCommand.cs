@@ -12,44 +12,68 @@ internal static class TopCommand
 
     public static Command Create(CommonOptions common, KeyNotation keys)
     {
-        var interval = Numbers.Option("--interval", "Seconds between two snapshots", byDefault: 2, least: 1, most: 3600);
-        var count = Numbers.Option("--count", "Number of snapshots after which to end; 0: no end", byDefault: 0, least: 0, int.MaxValue);
+        var interval = Numbers.Option(
+            "--interval",
+            "Seconds between two snapshots",
+            byDefault: 2,
+            least: 1,
+            most: 3600
+        );
+        var count = Numbers.Option(
+            "--count",
+            "Number of snapshots after which to end; 0: no end",
+            byDefault: 0,
+            least: 0,
+            int.MaxValue
+        );
         var command = new Command(
             "top",
             "Show the health of the cluster, the load of each node, and the busiest regions, until q or Ctrl-C. "
                 + "With --json, or if the output is no terminal, print one snapshot after the other"
-                + "\n\nExample: ./tkv ctl top --json --count 1")
+                + "\n\nExample: ./tkv ctl top --json --count 1"
+        )
         {
-            interval, count,
+            interval,
+            count,
         };
-        command.SetAction(async (parsed, cancellation) =>
-        {
-            await using var tikv = common.ForNodes(parsed);
-            var output = common.Output(parsed);
-            using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-            var snapshots = WatchAsync(tikv, TimeSpan.FromSeconds(parsed.GetValue(interval)), parsed.GetValue(count), ending.Token);
-            string Format(ReadOnlySpan<byte> key) => keys.Format(parsed, key);
-            try
+        command.SetAction(
+            async (parsed, cancellation) =>
             {
-                if (output is { IsTerminal: true, Json: false })
-                    await ShowAsync(snapshots, output.CreateScreen(), Format, ending);
-                else
-                    await PrintAsync(snapshots, output, Format);
-            }
-            catch (OperationCanceledException) when (ending.IsCancellationRequested)
-            {
-                // Ctrl-C or q: the normal way to end.
-            }
+                await using var tikv = common.ForNodes(parsed);
+                var output = common.Output(parsed);
+                using var ending = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+                var snapshots = WatchAsync(
+                    tikv,
+                    TimeSpan.FromSeconds(parsed.GetValue(interval)),
+                    parsed.GetValue(count),
+                    ending.Token
+                );
+                string Format(ReadOnlySpan<byte> key) => keys.Format(parsed, key);
+                try
+                {
+                    if (output is { IsTerminal: true, Json: false })
+                        await ShowAsync(snapshots, output.CreateScreen(), Format, ending);
+                    else
+                        await PrintAsync(snapshots, output, Format);
+                }
+                catch (OperationCanceledException) when (ending.IsCancellationRequested)
+                {
+                    // Ctrl-C or q: the normal way to end.
+                }
 
-            return ExitCode.Done;
-        });
+                return ExitCode.Done;
+            }
+        );
         return command;
     }
 
     /// <exception cref="TikvException">No node answers for the first snapshot, so the endpoints are probably wrong.</exception>
     private static async IAsyncEnumerable<TopSnapshot> WatchAsync(
-        TikvClient tikv, TimeSpan interval, int count,
-        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellation)
+        TikvClient tikv,
+        TimeSpan interval,
+        int count,
+        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellation
+    )
     {
         using var timer = new PeriodicTimer(interval);
         yield return await TopSnapshot.TakeAsync(tikv, interval, cancellation);
@@ -69,7 +93,11 @@ internal static class TopCommand
         }
     }
 
-    private static async Task PrintAsync(IAsyncEnumerable<TopSnapshot> snapshots, Output output, RegionPrinter.KeyFormat format)
+    private static async Task PrintAsync(
+        IAsyncEnumerable<TopSnapshot> snapshots,
+        Output output,
+        RegionPrinter.KeyFormat format
+    )
     {
         var screen = output.CreateScreen();
         await foreach (var snapshot in snapshots)
@@ -89,20 +117,26 @@ internal static class TopCommand
     }
 
     private static async Task ShowAsync(
-        IAsyncEnumerable<TopSnapshot> snapshots, IAnsiConsole screen, RegionPrinter.KeyFormat format, CancellationTokenSource ending)
+        IAsyncEnumerable<TopSnapshot> snapshots,
+        IAnsiConsole screen,
+        RegionPrinter.KeyFormat format,
+        CancellationTokenSource ending
+    )
     {
         var reading = Console.IsInputRedirected ? Task.CompletedTask : EndOnKeyAsync(ending);
         try
         {
             await using var next = snapshots.GetAsyncEnumerator();
-            for (var hasMore = await next.MoveNextAsync(); hasMore;)
+            for (var hasMore = await next.MoveNextAsync(); hasMore; )
             {
                 var width = screen.Profile.Width;
-                var display = screen.Live(Text.Empty).Overflow(VerticalOverflow.Crop).Cropping(VerticalOverflowCropping.Bottom);
+                var display = screen
+                    .Live(Text.Empty)
+                    .Overflow(VerticalOverflow.Crop)
+                    .Cropping(VerticalOverflowCropping.Bottom);
                 await display.StartAsync(async live =>
                 {
-                    do
-                        live.UpdateTarget(TopScreen.Draw(next.Current, width, format, "Press q to quit."));
+                    do live.UpdateTarget(TopScreen.Draw(next.Current, width, format, "Press q to quit."));
                     while ((hasMore = await next.MoveNextAsync()) && width == screen.Profile.Width);
                 });
                 // A display pads its lines to their greatest width so far, so a terminal of another width needs a new one.

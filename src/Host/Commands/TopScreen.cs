@@ -26,11 +26,19 @@ internal static class TopScreen
         var time = snapshot.Time.ToString("HH:mm:ss", CultureInfo.InvariantCulture);
         var blank = new Text(" ");
         List<IRenderable> rows = snapshot.Report is not { } report
-            ? [Headline(time, "no node answers", FindingPrinter.StyleOf(Severity.Critical), ""), new Text(snapshot.Error)]
+            ?
+            [
+                Headline(time, "no node answers", FindingPrinter.StyleOf(Severity.Critical), ""),
+                new Text(snapshot.Error),
+            ]
             :
             [
                 Headline(time, FindingPrinter.Health(report), FindingPrinter.StyleOf(report), Totals(snapshot, report)),
-                .. Findings(report), blank, .. Nodes(snapshot, report, width), blank, HotRegions(snapshot, width, format),
+                .. Findings(report),
+                blank,
+                .. Nodes(snapshot, report, width),
+                blank,
+                HotRegions(snapshot, width, format),
             ];
         if (footer.Length > 0)
             rows.AddRange(blank, new Text(footer, _dim));
@@ -52,8 +60,10 @@ internal static class TopScreen
     {
         foreach (var finding in report.Findings.Take(MaxFindings))
         {
-            yield return new Paragraph($"{Names.Of(finding.Severity)}: ", FindingPrinter.StyleOf(finding.Severity))
-                .Append(CommandHints.Apply(finding.Problem));
+            yield return new Paragraph(
+                $"{Names.Of(finding.Severity)}: ",
+                FindingPrinter.StyleOf(finding.Severity)
+            ).Append(CommandHints.Apply(finding.Problem));
         }
 
         if (report.Findings.Count > MaxFindings || FindingPrinter.Worst(report) > Severity.Note)
@@ -65,13 +75,36 @@ internal static class TopScreen
 
     private static IEnumerable<IRenderable> Nodes(TopSnapshot snapshot, ClusterReport report, int width)
     {
-        string[] header = ["node", "store", "read/s", "write/s", "err/s", "p99", "leads", "regions", "used", "cpu", "mem", "free"];
+        string[] header =
+        [
+            "node",
+            "store",
+            "read/s",
+            "write/s",
+            "err/s",
+            "p99",
+            "leads",
+            "regions",
+            "used",
+            "cpu",
+            "mem",
+            "free",
+        ];
         // A narrow terminal loses columns on the right, so that the nodes' addresses stay whole.
-        var shown = width >= Wide ? header.Length : width >= Usual ? header.Length - 1 : Math.Max(3, (width - 10) / 7);
+        var shown =
+            width >= Wide ? header.Length
+            : width >= Usual ? header.Length - 1
+            : Math.Max(3, (width - 10) / 7);
         yield return Table(
-            header[..shown], width, texts: 1,
-            report.Nodes.Select(n => (Cells(snapshot, n)[..shown], n.Error.Length > 0 ? new Style(Color.Red) : Style.Plain)));
-        var processes = report.Nodes.Where(n => n.Resources is not null)
+            header[..shown],
+            width,
+            texts: 1,
+            report.Nodes.Select(n =>
+                (Cells(snapshot, n)[..shown], n.Error.Length > 0 ? new Style(Color.Red) : Style.Plain)
+            )
+        );
+        var processes = report
+            .Nodes.Where(n => n.Resources is not null)
             .GroupBy(n => (n.Address[..n.Address.LastIndexOf(':')], n.Resources.ProcessId));
         if (processes.Any(nodes => nodes.Count() > 1))
             yield return new Text("Nodes in the same process show its whole cpu and mem.", _dim);
@@ -82,9 +115,17 @@ internal static class TopScreen
         var (load, resources) = (NodeLoad.Of(node, snapshot.Interval), node.Resources);
         return
         [
-            node.Address, node.StoreId == 0 ? "-" : $"{node.StoreId}", node.Error.Length > 0 ? "away" : Count(load?.Reads),
-            Count(load?.Writes), Count(load?.Errors), Latency(load?.P99Micros ?? 0), Count(load?.Leaders), Count(snapshot.RegionsOf(node)),
-            Bytes(resources?.UsedBytes), load is null ? "-" : $"{Math.Round(load.Cores * 100)}%", Bytes(resources?.MemoryBytes),
+            node.Address,
+            node.StoreId == 0 ? "-" : $"{node.StoreId}",
+            node.Error.Length > 0 ? "away" : Count(load?.Reads),
+            Count(load?.Writes),
+            Count(load?.Errors),
+            Latency(load?.P99Micros ?? 0),
+            Count(load?.Leaders),
+            Count(snapshot.RegionsOf(node)),
+            Bytes(resources?.UsedBytes),
+            load is null ? "-" : $"{Math.Round(load.Cores * 100)}%",
+            Bytes(resources?.MemoryBytes),
             Bytes(resources?.AvailableBytes),
         ];
     }
@@ -92,20 +133,32 @@ internal static class TopScreen
     private static IRenderable HotRegions(TopSnapshot snapshot, int width, RegionPrinter.KeyFormat format)
     {
         if (snapshot.HotRegions.Count == 0)
-            return new Text(snapshot.Error.Length > 0 ? "Hot regions are unknown without PD." : "No region has reported requests.", _dim);
+            return new Text(
+                snapshot.Error.Length > 0 ? "Hot regions are unknown without PD." : "No region has reported requests.",
+                _dim
+            );
         return Table(
-            ["hot keys from", "to", "region", "leader", "read/s", "write/s", "size"], width, texts: 2,
-            snapshot.HotRegions.Select(r => (Cells(r, format), Style.Plain)));
+            ["hot keys from", "to", "region", "leader", "read/s", "write/s", "size"],
+            width,
+            texts: 2,
+            snapshot.HotRegions.Select(r => (Cells(r, format), Style.Plain))
+        );
     }
 
     private static string[] Cells(RegionInfo region, RegionPrinter.KeyFormat format) =>
-    [
-        RegionPrinter.Boundary(region.StartKey, region.Keyspace is { Keys: KeyKind.Transactional } ? "first txn key" : "first", format),
-        RegionPrinter.Boundary(region.EndKey, "last", format), $"{region.Region.Id}",
-        region.Leader is { } leader ? $"store {leader.StoreId}" : "-",
-        Count(RegionPrinter.PerSecond(region, s => s.ReadRequests)), Count(RegionPrinter.PerSecond(region, s => s.WriteRequests)),
-        Bytes(region.Status?.Statistics?.ApproximateSize),
-    ];
+        [
+            RegionPrinter.Boundary(
+                region.StartKey,
+                region.Keyspace is { Keys: KeyKind.Transactional } ? "first txn key" : "first",
+                format
+            ),
+            RegionPrinter.Boundary(region.EndKey, "last", format),
+            $"{region.Region.Id}",
+            region.Leader is { } leader ? $"store {leader.StoreId}" : "-",
+            Count(RegionPrinter.PerSecond(region, s => s.ReadRequests)),
+            Count(RegionPrinter.PerSecond(region, s => s.WriteRequests)),
+            Bytes(region.Status?.Statistics?.ApproximateSize),
+        ];
 
     /// <param name="texts">The number of columns on the left that have text. They are cut short if the numbers need the room.</param>
     private static Grid Table(string[] header, int width, int texts, IEnumerable<(string[] Cells, Style Style)> body)
@@ -113,18 +166,22 @@ internal static class TopScreen
         // A width that doesn't depend on the values keeps the columns from moving at each refresh.
         const int minNumberWidth = 5;
         List<(string[] Cells, Style Style)> rows = [(header, new Style(decoration: Decoration.Bold)), .. body];
-        var widths = header.Select((_, i) => Math.Max(minNumberWidth, rows.Max(r => r.Cells[i].GetCellWidth()))).ToArray();
+        var widths = header
+            .Select((_, i) => Math.Max(minNumberWidth, rows.Max(r => r.Cells[i].GetCellWidth())))
+            .ToArray();
         var room = Math.Max(minNumberWidth, (width - widths[texts..].Sum() - (header.Length - 1)) / texts);
         var grid = new Grid();
         for (var i = 0; i < header.Length; i++)
         {
-            grid.AddColumn(new GridColumn
-            {
-                Width = i < texts ? Math.Min(widths[i], room) : widths[i],
-                NoWrap = true,
-                Alignment = i < texts ? Justify.Left : Justify.Right,
-                Padding = new Padding(0, 0, 1, 0),
-            });
+            grid.AddColumn(
+                new GridColumn
+                {
+                    Width = i < texts ? Math.Min(widths[i], room) : widths[i],
+                    NoWrap = true,
+                    Alignment = i < texts ? Justify.Left : Justify.Right,
+                    Padding = new Padding(0, 0, 1, 0),
+                }
+            );
         }
 
         foreach (var (cells, style) in rows)
@@ -132,25 +189,30 @@ internal static class TopScreen
         return grid;
     }
 
-    private static string Shorten(string text, int width) => text.GetCellWidth() <= width ? text
-        : string.Concat(text.EnumerateRunes().TakeWhile(rune => (width -= rune.ToString().GetCellWidth()) > 0)) + "…";
+    private static string Shorten(string text, int width) =>
+        text.GetCellWidth() <= width
+            ? text
+            : string.Concat(text.EnumerateRunes().TakeWhile(rune => (width -= rune.ToString().GetCellWidth()) > 0))
+                + "…";
 
-    private static string Count(double? count) => count switch
-    {
-        null => "-",
-        > 0 and < 0.95 => Format($"{count:0.0}"),
-        < 99_999.5 => Format($"{count:0}"),
-        < 9_999_500 => Format($"{count / 1e3:0}k"),
-        _ => Format($"{count / 1e6:0}M"),
-    };
+    private static string Count(double? count) =>
+        count switch
+        {
+            null => "-",
+            > 0 and < 0.95 => Format($"{count:0.0}"),
+            < 99_999.5 => Format($"{count:0}"),
+            < 9_999_500 => Format($"{count / 1e3:0}k"),
+            _ => Format($"{count / 1e6:0}M"),
+        };
 
-    private static string Latency(uint micros) => micros switch
-    {
-        0 => "-",
-        < 9_950 => Format($"{Math.Max(0.1, micros / 1e3):0.0}ms"),
-        < 999_500 => Format($"{micros / 1e3:0}ms"),
-        _ => Format($"{micros / 1e6:0.0}s"),
-    };
+    private static string Latency(uint micros) =>
+        micros switch
+        {
+            0 => "-",
+            < 9_950 => Format($"{Math.Max(0.1, micros / 1e3):0.0}ms"),
+            < 999_500 => Format($"{micros / 1e3:0}ms"),
+            _ => Format($"{micros / 1e6:0.0}s"),
+        };
 
     /// <summary>Writes a size as <c>df -h</c> does.</summary>
     private static string Bytes(ulong? bytes)

@@ -16,11 +16,18 @@ internal sealed record NodeLoad(double Reads, double Writes, double Errors, uint
         if (node.Samples is not [.., var last])
             return null;
         // The ends of samples are not exactly an interval apart.
-        var recent = node.Samples.Where(s => s == last || last.EndMillis - s.EndMillis + (s.Millis / 2) < time.TotalMilliseconds).ToList();
+        var recent = node
+            .Samples.Where(s => s == last || last.EndMillis - s.EndMillis + (s.Millis / 2) < time.TotalMilliseconds)
+            .ToList();
         var seconds = Math.Max(1, recent.Sum(s => s.Millis)) / 1000.0;
         return new NodeLoad(
-            Rate(s => s.Reads), Rate(s => s.Writes), Rate(s => s.Errors), recent.Max(s => Math.Max(s.ReadP99Micros, s.WriteP99Micros)),
-            last.Leaders, Rate(s => s.CpuMicros) / 1e6);
+            Rate(s => s.Reads),
+            Rate(s => s.Writes),
+            Rate(s => s.Errors),
+            recent.Max(s => Math.Max(s.ReadP99Micros, s.WriteP99Micros)),
+            last.Leaders,
+            Rate(s => s.CpuMicros) / 1e6
+        );
 
         double Rate(Func<NodeSample, ulong> count) => recent.Sum(s => (double)count(s)) / seconds;
     }
@@ -31,7 +38,12 @@ internal sealed record NodeLoad(double Reads, double Writes, double Errors, uint
 /// <param name="Error">Why the report or the hot regions are missing. Empty if they are there.</param>
 /// <param name="Interval">The time over which rates are averaged.</param>
 internal sealed record TopSnapshot(
-    DateTimeOffset Time, TimeSpan Interval, ClusterReport? Report, IReadOnlyList<RegionInfo> HotRegions, string Error)
+    DateTimeOffset Time,
+    TimeSpan Interval,
+    ClusterReport? Report,
+    IReadOnlyList<RegionInfo> HotRegions,
+    string Error
+)
 {
     private const int MaxHotRegions = 5;
 
@@ -43,7 +55,10 @@ internal sealed record TopSnapshot(
     /// <exception cref="TikvException">No node answers.</exception>
     public static async Task<TopSnapshot> TakeAsync(TikvClient tikv, TimeSpan interval, CancellationToken cancellation)
     {
-        var parts = new NodeReportRequest { HistorySeconds = (uint)Math.Ceiling(interval.TotalSeconds) + (2 * SampleSeconds) };
+        var parts = new NodeReportRequest
+        {
+            HistorySeconds = (uint)Math.Ceiling(interval.TotalSeconds) + (2 * SampleSeconds),
+        };
         var report = await tikv.Monitoring.GetReportAsync(parts, cancellation);
         var snapshot = new TopSnapshot(DateTimeOffset.Now, interval, report, [], report.PdError);
         if (report.PdError.Length > 0)
@@ -52,17 +67,22 @@ internal sealed record TopSnapshot(
         limit.CancelAfter(_pdTimeout);
         try
         {
-            var lists = await Task.WhenAll(new[] { RegionOrder.ByReads, RegionOrder.ByWrites }.Select(
-                order => tikv.Admin.ListRegionsAsync(new RegionFilter { Order = order, Limit = MaxHotRegions }, limit.Token)));
+            var lists = await Task.WhenAll(
+                new[] { RegionOrder.ByReads, RegionOrder.ByWrites }.Select(order =>
+                    tikv.Admin.ListRegionsAsync(new RegionFilter { Order = order, Limit = MaxHotRegions }, limit.Token)
+                )
+            );
             var busy = lists.SelectMany(list => list.Regions).DistinctBy(r => r.Region.Id).Where(r => Requests(r) > 0);
             return snapshot with { HotRegions = [.. busy.OrderByDescending(Requests).Take(MaxHotRegions)] };
         }
-        catch (Exception e) when (e is TikvException or OperationCanceledException && !cancellation.IsCancellationRequested)
+        catch (Exception e)
+            when (e is TikvException or OperationCanceledException && !cancellation.IsCancellationRequested)
         {
             return snapshot with { Error = e is TikvException ? e.Message : "PD did not list the regions in time" };
         }
 
-        static double Requests(RegionInfo region) => RegionPrinter.PerSecond(region, s => s.ReadRequests + s.WriteRequests);
+        static double Requests(RegionInfo region) =>
+            RegionPrinter.PerSecond(region, s => s.ReadRequests + s.WriteRequests);
     }
 
     /// <summary>Returns the number of regions with a replica on a node; null without a store, or while PD is away.</summary>

@@ -9,15 +9,19 @@ namespace TiKvActors.Host.Commands;
 /// <param name="format">Converts a key or value to text.</param>
 /// <param name="operations">The operations that the message about an unknown one lists.</param>
 internal sealed partial class TxnSession(
-    ITransactionClient client, Output output, Func<string, byte[]> parse, Func<byte[], string> format,
-    string operations = TxnSession.Operations)
-    : IAsyncDisposable
+    ITransactionClient client,
+    Output output,
+    Func<string, byte[]> parse,
+    Func<byte[], string> format,
+    string operations = TxnSession.Operations
+) : IAsyncDisposable
 {
     public const string Steps = "get KEY, put KEY VALUE, insert KEY VALUE, delete KEY, lock KEY, scan [START [END]]";
 
     public const string Operations = Steps + ", begin [pessimistic], commit, rollback";
 
-    private const string NotCommitted = "the transaction was not committed: it was rolled back, and none of its writes took effect";
+    private const string NotCommitted =
+        "the transaction was not committed: it was rolled back, and none of its writes took effect";
 
     /// <summary>
     /// The transaction that was begun. It is kept until commit or rollback, even if it fails before: the operations that follow must not
@@ -29,24 +33,36 @@ internal sealed partial class TxnSession(
 
     /// <exception cref="CommandException">The operation doesn't exist.</exception>
     /// <exception cref="TikvException"/>
-    public Task ExecuteAsync(IReadOnlyList<string> words, CancellationToken cancellation) => words switch
-    {
-        [] => Task.CompletedTask,
-        ["begin"] => BeginAsync(pessimistic: false, cancellation),
-        ["begin", "pessimistic"] => BeginAsync(pessimistic: true, cancellation),
-        ["commit"] => CommitAsync(cancellation),
-        ["rollback"] => RollBackAsync(),
-        ["get", var key] => InTransactionAsync(async t => Print(key, await t.GetAsync(parse(key), cancellation)), cancellation),
-        ["lock", var key] => InTransactionAsync(async t => Print(key, await t.LockAsync(parse(key), null, cancellation)), cancellation),
-        ["put", var key, var value] => PutAsync(key, parse(value), cancellation),
-        ["insert", var key, var value] => InTransactionAsync(t => t.InsertAsync(parse(key), parse(value), cancellation), cancellation),
-        ["delete", var key] => InTransactionAsync(t => t.DeleteAsync(parse(key), cancellation), cancellation),
-        ["scan"] => ScanAsync("", "", null, cancellation),
-        ["scan", var start] => ScanAsync(start, "", null, cancellation),
-        ["scan", var start, var end] => ScanAsync(start, end, null, cancellation),
-        _ => throw new CommandException(
-            ExitCode.BadUsage, $"\"{string.Join(' ', words)}\" is not a valid operation; the operations are: {operations}"),
-    };
+    public Task ExecuteAsync(IReadOnlyList<string> words, CancellationToken cancellation) =>
+        words switch
+        {
+            [] => Task.CompletedTask,
+            ["begin"] => BeginAsync(pessimistic: false, cancellation),
+            ["begin", "pessimistic"] => BeginAsync(pessimistic: true, cancellation),
+            ["commit"] => CommitAsync(cancellation),
+            ["rollback"] => RollBackAsync(),
+            ["get", var key] => InTransactionAsync(
+                async t => Print(key, await t.GetAsync(parse(key), cancellation)),
+                cancellation
+            ),
+            ["lock", var key] => InTransactionAsync(
+                async t => Print(key, await t.LockAsync(parse(key), null, cancellation)),
+                cancellation
+            ),
+            ["put", var key, var value] => PutAsync(key, parse(value), cancellation),
+            ["insert", var key, var value] => InTransactionAsync(
+                t => t.InsertAsync(parse(key), parse(value), cancellation),
+                cancellation
+            ),
+            ["delete", var key] => InTransactionAsync(t => t.DeleteAsync(parse(key), cancellation), cancellation),
+            ["scan"] => ScanAsync("", "", null, cancellation),
+            ["scan", var start] => ScanAsync(start, "", null, cancellation),
+            ["scan", var start, var end] => ScanAsync(start, end, null, cancellation),
+            _ => throw new CommandException(
+                ExitCode.BadUsage,
+                $"\"{string.Join(' ', words)}\" is not a valid operation; the operations are: {operations}"
+            ),
+        };
 
     /// <exception cref="TikvException"/>
     public Task PutAsync(string key, byte[] value, CancellationToken cancellation) =>
@@ -55,16 +71,21 @@ internal sealed partial class TxnSession(
     /// <param name="options">Null for all keys of the range, with their values.</param>
     /// <exception cref="TikvException"/>
     public Task ScanAsync(string start, string end, ScanOptions? options, CancellationToken cancellation) =>
-        InTransactionAsync(async transaction =>
-        {
-            await foreach (var (key, value) in transaction.ScanAsync(parse(start), parse(end), options, cancellation))
+        InTransactionAsync(
+            async transaction =>
             {
-                if (options is { KeysOnly: true })
-                    PrintKey(format(key));
-                else
-                    Print(format(key), value);
-            }
-        }, cancellation);
+                await foreach (
+                    var (key, value) in transaction.ScanAsync(parse(start), parse(end), options, cancellation)
+                )
+                {
+                    if (options is { KeysOnly: true })
+                        PrintKey(format(key));
+                    else
+                        Print(format(key), value);
+                }
+            },
+            cancellation
+        );
 
     /// <summary>
     /// Splits a line at blanks and tabs; other white space is part of a word. A word that begins with a quote ends at the next quote.
@@ -74,9 +95,12 @@ internal sealed partial class TxnSession(
     public static IReadOnlyList<string> Split(string line)
     {
         var words = Words().Match(line);
-        return words.Success ? [.. words.Groups["word"].Captures.Select(word => word.Value)] : throw new CommandException(
-            ExitCode.BadUsage,
-            $"{line}: a word that begins with a quote must end at the next quote; inside it, write \\x22 for \" and \\x27 for '");
+        return words.Success
+            ? [.. words.Groups["word"].Captures.Select(word => word.Value)]
+            : throw new CommandException(
+                ExitCode.BadUsage,
+                $"{line}: a word that begins with a quote must end at the next quote; inside it, write \\x22 for \" and \\x27 for '"
+            );
     }
 
     /// <summary>Rolls back the transaction that is open, if there is one.</summary>
@@ -117,10 +141,14 @@ internal sealed partial class TxnSession(
 
     private async Task CommitAsync(CancellationToken cancellation)
     {
-        var transaction = _begun ?? throw new CommandException(ExitCode.BadUsage, "no transaction is open: begin one first");
+        var transaction = _begun
+            ?? throw new CommandException(ExitCode.BadUsage, "no transaction is open: begin one first");
         _begun = null;
         if (!transaction.IsOpen)
-            throw new CommandException(ExitCode.Failed, "nothing was committed: the transaction had failed and was rolled back");
+            throw new CommandException(
+                ExitCode.Failed,
+                "nothing was committed: the transaction had failed and was rolled back"
+            );
         await transaction.CommitAsync(cancellation);
     }
 
@@ -134,7 +162,9 @@ internal sealed partial class TxnSession(
 
         if (!_begun.IsOpen)
             throw new CommandException(
-                ExitCode.Failed, "the transaction has failed and was rolled back: enter rollback, then begin a new one");
+                ExitCode.Failed,
+                "the transaction has failed and was rolled back: enter rollback, then begin a new one"
+            );
         try
         {
             await operation(_begun);

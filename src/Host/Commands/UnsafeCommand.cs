@@ -33,30 +33,57 @@ internal static class UnsafeCommand
                 + "The remaining replicas go on alone, even learners. Writes that only the destroyed stores had are lost.\n"
                 + "The command shows what it would do and asks first. It can be interrupted and repeated.\n"
                 + "It fails if it makes no progress for the time of --timeout.\n\n"
-                + "Example: ./tkv ctl unsafe recover 4 5") { ids, _yes };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                + "Example: ./tkv ctl unsafe recover 4 5"
+        )
         {
-            var recovery = new Recovery(admin, output, parsed.GetRequiredValue(ids), common.Timeout(parsed), cancellation);
-            await recovery.RunAsync(question => ConfirmAsync(parsed, output, question, cancellation), bytes => keys.Format(parsed, bytes));
-        }));
+            ids,
+            _yes,
+        };
+        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var recovery = new Recovery(
+                        admin,
+                        output,
+                        parsed.GetRequiredValue(ids),
+                        common.Timeout(parsed),
+                        cancellation
+                    );
+                    await recovery.RunAsync(
+                        question => ConfirmAsync(parsed, output, question, cancellation),
+                        bytes => keys.Format(parsed, bytes)
+                    );
+                }));
         return command;
     }
 
-    private static async Task ConfirmAsync(ParseResult parsed, Output output, string question, CancellationToken cancellation)
+    private static async Task ConfirmAsync(
+        ParseResult parsed,
+        Output output,
+        string question,
+        CancellationToken cancellation
+    )
     {
         if (parsed.GetValue(_yes))
             return;
         output.Flush();
         if (Console.IsInputRedirected)
             throw new CommandException(
-                ExitCode.BadUsage, "not confirmed: nothing was changed. Without a terminal the command cannot ask, so add --yes");
+                ExitCode.BadUsage,
+                "not confirmed: nothing was changed. Without a terminal the command cannot ask, so add --yes"
+            );
         await Console.Error.WriteAsync($"{question} Type yes to go on: ");
         if ((await Console.In.NextLineAsync(cancellation))?.Trim() != "yes")
             throw new CommandException(ExitCode.Failed, "not confirmed: this step was not begun");
     }
 
     /// <param name="patience">How long to wait for the next sign of progress.</param>
-    private sealed class Recovery(AdminApi admin, Output output, ulong[] storeIds, TimeSpan patience, CancellationToken cancellation)
+    private sealed class Recovery(
+        AdminApi admin,
+        Output output,
+        ulong[] storeIds,
+        TimeSpan patience,
+        CancellationToken cancellation
+    )
     {
         private readonly SortedDictionary<ulong, RegionInfo> _recovered = [];
 
@@ -68,16 +95,21 @@ internal static class UnsafeCommand
             if (found.Regions.Count + found.LostRanges.Count == 0)
             {
                 // Regions that have just been recovered, or lost only one replica, may still have to elect a leader.
-                await UntilAsync(isConfirmed: false, fills: false, now => now is { WaitsForStores.Count: 0, WithoutLeader: 0 });
+                await UntilAsync(isConfirmed: false, fills: false, now =>
+                    now is { WaitsForStores.Count: 0, WithoutLeader: 0 }
+                );
                 End([], format);
-                output.Message("no region lacks a majority. To give up a destroyed store, use ./tkv ctl store remove ID --force");
+                output.Message(
+                    "no region lacks a majority. To give up a destroyed store, use ./tkv ctl store remove ID --force"
+                );
                 return;
             }
 
             await confirm($"{char.ToUpperInvariant(stores[0])}{stores[1..]} can never return.");
             var told = found.LostRanges.Count;
-            found = await UntilAsync(
-                isConfirmed: true, fills: false, now => now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0 });
+            found = await UntilAsync(isConfirmed: true, fills: false, now =>
+                now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0 }
+            );
             var lost = found.LostRanges;
             if (lost.Count > 0)
             {
@@ -85,9 +117,9 @@ internal static class UnsafeCommand
                 if (lost.Count != told)
                     Show(found, format);
                 await confirm($"{Count(lost.Count, "empty region")} will be created for the keys without any replica.");
-                await UntilAsync(
-                    isConfirmed: true, fills: true,
-                    now => now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0, LostRanges.Count: 0 });
+                await UntilAsync(isConfirmed: true, fills: true, now =>
+                    now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0, LostRanges.Count: 0 }
+                );
             }
 
             End(lost, format);
@@ -110,24 +142,36 @@ internal static class UnsafeCommand
                     output.Flush();
                 }
 
-                if (progress.HasStalled(now.WaitsForStores.Count, now.Regions.Count, now.LostRanges.Count, now.WithoutLeader))
+                if (
+                    progress.HasStalled(
+                        now.WaitsForStores.Count,
+                        now.Regions.Count,
+                        now.LostRanges.Count,
+                        now.WithoutLeader
+                    )
+                )
                     throw new CommandException(
-                        ExitCode.Failed, $"no progress for {patience.TotalSeconds:0} s: {told}. Repeat the command to go on");
+                        ExitCode.Failed,
+                        $"no progress for {patience.TotalSeconds:0} s: {told}. Repeat the command to go on"
+                    );
                 await Task.Delay(_pollInterval, cancellation);
             }
         }
 
-        private static string Describe(RegionRecovery now, bool fills) => now.WaitsForStores.Count > 0
-            ? $"waiting for the regions of store {string.Join(", ", now.WaitsForStores)}"
-            : $"{Count(now.Regions.Count, "region")} without a majority, {now.WithoutLeader} more without a leader"
-                + (fills ? $", {Count(now.LostRanges.Count, "empty region")} to create" : "");
+        private static string Describe(RegionRecovery now, bool fills) =>
+            now.WaitsForStores.Count > 0
+                ? $"waiting for the regions of store {string.Join(", ", now.WaitsForStores)}"
+                : $"{Count(now.Regions.Count, "region")} without a majority, {now.WithoutLeader} more without a leader"
+                    + (fills ? $", {Count(now.LostRanges.Count, "empty region")} to create" : "");
 
         private void Show(RegionRecovery found, RegionPrinter.KeyFormat format)
         {
             if (found.Regions.Count > 0)
             {
-                output.Message($"{Count(found.Regions.Count, "region")} lost the majority of the replicas, and can go on without them. "
-                    + "The last writes may be lost:");
+                output.Message(
+                    $"{Count(found.Regions.Count, "region")} lost the majority of the replicas, and can go on without them. "
+                        + "The last writes may be lost:"
+                );
                 Show(found.Regions, format);
                 ShowLoss(found);
             }
@@ -136,19 +180,27 @@ internal static class UnsafeCommand
             {
                 output.Message(
                     $"{Count(found.LostRanges.Count, "key range")} without any replica. The data is lost. "
-                        + "The keys can't be used until they have new regions:");
+                        + "The keys can't be used until they have new regions:"
+                );
                 Show(found.LostRanges, format);
             }
         }
 
         private void ShowLoss(RegionRecovery found)
         {
-            var inherited = found.Regions.Count(r => r.Region.Peers.All(
-                p => p.Role == Protocol.Metapb.PeerRole.Learner || found.LastHeard.ContainsKey(p.StoreId)));
+            var inherited = found.Regions.Count(r =>
+                r.Region.Peers.All(p =>
+                    p.Role == Protocol.Metapb.PeerRole.Learner || found.LastHeard.ContainsKey(p.StoreId)
+                )
+            );
             if (inherited > 0)
-                output.Message($"A learner's copy takes over in {Count(inherited, "region")}, because no voter is left.");
-            output.Message("Writes are lost from about a second before the remaining replicas last heard from their leader's store, "
-                + "or from earlier if they were catching up:");
+                output.Message(
+                    $"A learner's copy takes over in {Count(inherited, "region")}, because no voter is left."
+                );
+            output.Message(
+                "Writes are lost from about a second before the remaining replicas last heard from their leader's store, "
+                    + "or from earlier if they were catching up:"
+            );
             foreach (var (store, time) in found.LastHeard.OrderBy(heard => heard.Key))
                 output.Message($"  store {store}: {time?.ToString("u", CultureInfo.InvariantCulture) ?? "unknown"}");
         }
@@ -165,31 +217,34 @@ internal static class UnsafeCommand
             if (output.Json)
                 Json(lost, format);
             else
-                output.Line($"all regions have leaders: {Count(_recovered.Count, "region")} recovered, "
-                    + $"{Count(lost.Count, "empty region")} created");
+                output.Line(
+                    $"all regions have leaders: {Count(_recovered.Count, "region")} recovered, "
+                        + $"{Count(lost.Count, "empty region")} created"
+                );
         }
 
-        private void Json(IReadOnlyList<RegionInfo> lost, RegionPrinter.KeyFormat format) => output.JsonLine(json =>
-        {
-            json.WriteStartObject();
-            foreach (var (name, regions) in new[] { ("recovered", [.. _recovered.Values]), ("emptied", lost) })
+        private void Json(IReadOnlyList<RegionInfo> lost, RegionPrinter.KeyFormat format) =>
+            output.JsonLine(json =>
             {
-                json.WriteStartArray(name);
-                foreach (var region in regions)
+                json.WriteStartObject();
+                foreach (var (name, regions) in new[] { ("recovered", [.. _recovered.Values]), ("emptied", lost) })
                 {
-                    json.WriteStartObject();
-                    if (region.Region.Id != 0)
-                        json.WriteNumber("region", region.Region.Id);
-                    json.WriteString("start", format(region.StartKey));
-                    json.WriteString("end", format(region.EndKey));
-                    json.WriteEndObject();
+                    json.WriteStartArray(name);
+                    foreach (var region in regions)
+                    {
+                        json.WriteStartObject();
+                        if (region.Region.Id != 0)
+                            json.WriteNumber("region", region.Region.Id);
+                        json.WriteString("start", format(region.StartKey));
+                        json.WriteString("end", format(region.EndKey));
+                        json.WriteEndObject();
+                    }
+
+                    json.WriteEndArray();
                 }
 
-                json.WriteEndArray();
-            }
-
-            json.WriteEndObject();
-        });
+                json.WriteEndObject();
+            });
     }
 
     private static string Count(int count, string what) =>

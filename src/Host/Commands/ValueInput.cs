@@ -18,7 +18,12 @@ internal sealed class ValueInput
     };
 
     private ValueInput(
-        Command command, KeyNotation keys, string name, Func<ParseResult, string?> typed, Func<CommandResult, SymbolResult?> find)
+        Command command,
+        KeyNotation keys,
+        string name,
+        Func<ParseResult, string?> typed,
+        Func<CommandResult, SymbolResult?> find
+    )
     {
         (_keys, _name, _typed) = (keys, name, typed);
         command.Add(_file);
@@ -35,7 +40,13 @@ internal sealed class ValueInput
     {
         var value = new Argument<string?>("VALUE") { Arity = ArgumentArity.ZeroOrOne };
         command.Add(value);
-        return new ValueInput(command, keys, "VALUE", parsed => parsed.GetValue(value), result => result.GetResult(value));
+        return new ValueInput(
+            command,
+            keys,
+            "VALUE",
+            parsed => parsed.GetValue(value),
+            result => result.GetResult(value)
+        );
     }
 
     /// <summary>Adds the options --value and --file.</summary>
@@ -43,7 +54,13 @@ internal sealed class ValueInput
     {
         var value = new Option<string?>("--value") { Description = "Value to store", HelpName = "V" };
         command.Add(value);
-        return new ValueInput(command, keys, "--value", parsed => parsed.GetValue(value), result => result.GetResult(value));
+        return new ValueInput(
+            command,
+            keys,
+            "--value",
+            parsed => parsed.GetValue(value),
+            result => result.GetResult(value)
+        );
     }
 
     /// <exception cref="CommandException">The value is malformed or too long.</exception>
@@ -64,7 +81,9 @@ internal sealed class ValueInput
             value.Write(part, 0, count);
             if (value.Length > RequestLimits.MaxEntryBytes)
                 throw new CommandException(
-                    ExitCode.BadUsage, $"--file {path}: too large; a key and its value have at most {RequestLimits.MaxEntryBytes} bytes");
+                    ExitCode.BadUsage,
+                    $"--file {path}: too large; a key and its value have at most {RequestLimits.MaxEntryBytes} bytes"
+                );
         }
 
         return value.ToArray();

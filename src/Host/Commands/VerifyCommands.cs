@@ -24,31 +24,46 @@ internal static class VerifyCommands
             "verify",
             "Compare the replicas of regions; exit status 1 unless all are equal, 3 if a region does not exist\n\n"
                 + "All replicas of a region hash their rows at the same entry of its log. The region keeps serving.\n\n"
-                + "Example: ./tkv ctl region verify 4") { ids };
-        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
+                + "Example: ./tkv ctl region verify 4"
+        )
         {
-            var named = parsed.GetValue(ids) ?? [];
-            foreach (var id in named)
-                await FindAsync(tikv.Admin, id, cancellation);
-            var all = named.Length > 0 ? null : (await tikv.Admin.ListRegionsAsync(cancellation)).Select(r => r.Region).ToList();
-            var regions = all is null ? named : [.. all.Select(r => r.Id)];
-            var verdicts = await VerifyAsync(tikv.Admin, regions, showsEqual: named.Length > 0, output, cancellation);
-            if (!output.Json)
-                output.Line(Summary(verdicts));
-            if (verdicts.Contains(Verdict.Different))
-            {
-                output.Alert("The replica that differs may be the only right one. "
-                    + "Choose which ones go: ./tkv ctl region replace-replica ID STORE (docs/operating/operations.md)");
-            }
+            ids,
+        };
+        command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
+                {
+                    var named = parsed.GetValue(ids) ?? [];
+                    foreach (var id in named)
+                        await FindAsync(tikv.Admin, id, cancellation);
+                    var all =
+                        named.Length > 0
+                            ? null
+                            : (await tikv.Admin.ListRegionsAsync(cancellation)).Select(r => r.Region).ToList();
+                    var regions = all is null ? named : [.. all.Select(r => r.Id)];
+                    var verdicts = await VerifyAsync(
+                        tikv.Admin,
+                        regions,
+                        showsEqual: named.Length > 0,
+                        output,
+                        cancellation
+                    );
+                    if (!output.Json)
+                        output.Line(Summary(verdicts));
+                    if (verdicts.Contains(Verdict.Different))
+                    {
+                        output.Alert(
+                            "The replica that differs may be the only right one. "
+                                + "Choose which ones go: ./tkv ctl region replace-replica ID STORE (docs/operating/operations.md)"
+                        );
+                    }
 
-            if (all is not null && !CoverAllKeys(all))
-            {
-                output.Alert("Some keys were not verified, because no leader has reported their regions to PD");
-                return ExitCode.Failed;
-            }
+                    if (all is not null && !CoverAllKeys(all))
+                    {
+                        output.Alert("Some keys were not verified, because no leader has reported their regions to PD");
+                        return ExitCode.Failed;
+                    }
 
-            return verdicts.TrueForAll(v => v == Verdict.Equal) ? ExitCode.Done : ExitCode.Failed;
-        }));
+                    return verdicts.TrueForAll(v => v == Verdict.Equal) ? ExitCode.Done : ExitCode.Failed;
+                }));
         return command;
     }
 
@@ -64,26 +79,43 @@ internal static class VerifyCommands
             "replace-replica",
             "Replace replicas of a region by copies of one that stays; exit status 3 if the region does not exist\n\n"
                 + "What only these replicas have is lost. Name all wrong ones at once, so that none of them is copied.\n\n"
-                + "Example: ./tkv ctl region replace-replica 4 2") { id, stores };
-        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                + "Example: ./tkv ctl region replace-replica 4 2"
+        )
         {
-            var regionId = parsed.GetRequiredValue(id);
-            await FindAsync(admin, regionId, cancellation);
-            await admin.ReplaceReplicasAsync(regionId, parsed.GetRequiredValue(stores), cancellation);
-            output.Message($"PD replaces the replicas; './tkv ctl region why {Text(regionId)}' shows the progress");
-        }));
+            id,
+            stores,
+        };
+        command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
+                {
+                    var regionId = parsed.GetRequiredValue(id);
+                    await FindAsync(admin, regionId, cancellation);
+                    await admin.ReplaceReplicasAsync(regionId, parsed.GetRequiredValue(stores), cancellation);
+                    output.Message(
+                        $"PD replaces the replicas; './tkv ctl region why {Text(regionId)}' shows the progress"
+                    );
+                }));
         return command;
     }
 
     /// <param name="regions">In the order of their keys.</param>
-    private static bool CoverAllKeys(List<Protocol.Metapb.Region> regions) => regions.Count > 0
-        && regions.Select(r => r.StartKey).Append(ByteString.Empty).SequenceEqual(regions.Select(r => r.EndKey).Prepend(ByteString.Empty));
+    private static bool CoverAllKeys(List<Protocol.Metapb.Region> regions) =>
+        regions.Count > 0
+        && regions
+            .Select(r => r.StartKey)
+            .Append(ByteString.Empty)
+            .SequenceEqual(regions.Select(r => r.EndKey).Prepend(ByteString.Empty));
 
     private static async Task FindAsync(AdminApi admin, ulong id, CancellationToken cancellation) =>
-        _ = await admin.GetRegionAsync(id, cancellation) ?? throw new CommandException(ExitCode.NotFound, $"no such region: {Text(id)}");
+        _ = await admin.GetRegionAsync(id, cancellation)
+            ?? throw new CommandException(ExitCode.NotFound, $"no such region: {Text(id)}");
 
     private static async Task<List<Verdict>> VerifyAsync(
-        AdminApi admin, ulong[] regions, bool showsEqual, Output output, CancellationToken cancellation)
+        AdminApi admin,
+        ulong[] regions,
+        bool showsEqual,
+        Output output,
+        CancellationToken cancellation
+    )
     {
         var (verdicts, toldAt) = (new List<Verdict>(), TimeProvider.System.GetTimestamp());
         foreach (var id in regions)
@@ -108,10 +140,14 @@ internal static class VerifyCommands
         return verdicts;
     }
 
-    private static async Task<RegionVerification?> VerifyIfExistsAsync(AdminApi admin, ulong id, CancellationToken cancellation) =>
-        await admin.GetRegionAsync(id, cancellation) is null ? null : await admin.VerifyRegionAsync(id, cancellation);
+    private static async Task<RegionVerification?> VerifyIfExistsAsync(
+        AdminApi admin,
+        ulong id,
+        CancellationToken cancellation
+    ) => await admin.GetRegionAsync(id, cancellation) is null ? null : await admin.VerifyRegionAsync(id, cancellation);
 
-    private static string Summary(List<Verdict> verdicts) => $"{verdicts.Count} {(verdicts.Count == 1 ? "region" : "regions")} verified: "
+    private static string Summary(List<Verdict> verdicts) =>
+        $"{verdicts.Count} {(verdicts.Count == 1 ? "region" : "regions")} verified: "
         + string.Join(", ", verdicts.CountBy(v => v).OrderBy(c => c.Key).Select(c => $"{c.Value} {Names.Of(c.Key)}"));
 
     private static void Print(Output output, RegionVerification result)
@@ -119,42 +155,49 @@ internal static class VerifyCommands
         output.Line($"region {Text(result.Region.Id)}: {Names.Of(result.Verdict)}");
         output.Table(
             ["  store", "peer", "hash", "rows", "bytes", "problem"],
-            result.Replicas.Select(r => (string[])
-            [
-                $"  {Text(r.Peer.StoreId)}", Text(r.Peer.Id),
-                .. r.Problem.Length == 0 ? new[] { Hex(r.Hash), Text(r.Rows), Text(r.Size), "-" } : ["-", "-", "-", r.Problem],
-            ]));
+            result.Replicas.Select(r =>
+                (string[])
+                    [
+                        $"  {Text(r.Peer.StoreId)}",
+                        Text(r.Peer.Id),
+                        .. r.Problem.Length == 0
+                            ? new[] { Hex(r.Hash), Text(r.Rows), Text(r.Size), "-" }
+                            : ["-", "-", "-", r.Problem],
+                    ]
+            )
+        );
     }
 
-    private static void Json(Output output, RegionVerification result) => output.JsonLine(json =>
-    {
-        json.WriteStartObject();
-        json.WriteNumber("id", result.Region.Id);
-        json.WriteString("verdict", Names.Of(result.Verdict));
-        json.WriteNumber("index", result.Index);
-        json.WriteStartArray("replicas");
-        foreach (var replica in result.Replicas)
+    private static void Json(Output output, RegionVerification result) =>
+        output.JsonLine(json =>
         {
             json.WriteStartObject();
-            json.WriteNumber("store", replica.Peer.StoreId);
-            json.WriteNumber("peer", replica.Peer.Id);
-            if (replica.Problem.Length > 0)
+            json.WriteNumber("id", result.Region.Id);
+            json.WriteString("verdict", Names.Of(result.Verdict));
+            json.WriteNumber("index", result.Index);
+            json.WriteStartArray("replicas");
+            foreach (var replica in result.Replicas)
             {
-                json.WriteString("problem", replica.Problem);
-            }
-            else
-            {
-                json.WriteString("hash", Hex(replica.Hash));
-                json.WriteNumber("rows", replica.Rows);
-                json.WriteNumber("size", replica.Size);
+                json.WriteStartObject();
+                json.WriteNumber("store", replica.Peer.StoreId);
+                json.WriteNumber("peer", replica.Peer.Id);
+                if (replica.Problem.Length > 0)
+                {
+                    json.WriteString("problem", replica.Problem);
+                }
+                else
+                {
+                    json.WriteString("hash", Hex(replica.Hash));
+                    json.WriteNumber("rows", replica.Rows);
+                    json.WriteNumber("size", replica.Size);
+                }
+
+                json.WriteEndObject();
             }
 
+            json.WriteEndArray();
             json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
-        json.WriteEndObject();
-    });
+        });
 
     private static string Hex(ulong hash) => hash.ToString("x16", CultureInfo.InvariantCulture);
 

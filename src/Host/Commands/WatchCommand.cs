@@ -12,36 +12,78 @@ internal sealed class WatchCommand
 
     private readonly CommonOptions _common = new();
     private readonly KeyNotation _keys = new();
-    private readonly Argument<string?> _key =
-        new("KEY") { Description = "Key, prefix, or start of a range (default: all keys)", Arity = ArgumentArity.ZeroOrOne };
-    private readonly Argument<string?> _end = new("END") { Description = "End of the range, exclusive", Arity = ArgumentArity.ZeroOrOne };
+    private readonly Argument<string?> _key = new("KEY")
+    {
+        Description = "Key, prefix, or start of a range (default: all keys)",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
+    private readonly Argument<string?> _end = new("END")
+    {
+        Description = "End of the range, exclusive",
+        Arity = ArgumentArity.ZeroOrOne,
+    };
     private readonly Option<bool> _prefix = new("--prefix") { Description = "Watch the keys that begin with KEY" };
     private readonly Option<bool> _raw = new("--raw") { Description = "Watch raw keys instead of transactional ones" };
-    private readonly Option<bool> _ordered = new("--ordered") { Description = "Print whole transactions in the order of their commits" };
+    private readonly Option<bool> _ordered = new("--ordered")
+    {
+        Description = "Print whole transactions in the order of their commits",
+    };
     private readonly Option<bool> _current = new("--current") { Description = "Print the current values first" };
-    private readonly Option<bool> _previous = new("--previous") { Description = "Also print the value before each change" };
+    private readonly Option<bool> _previous = new("--previous")
+    {
+        Description = "Also print the value before each change",
+    };
     private readonly Option<bool> _keysOnly = new("--keys-only") { Description = "Print no values" };
-    private readonly Option<bool> _progress = new("--progress") { Description = "Also print progress marks, with their cursors" };
-    private readonly Option<string?> _from =
-        new("--from") { Description = $"Begin after a cursor, {PastTimes.Forms}", HelpName = "CURSOR|TIME" };
-    private readonly Option<int?> _limit = new("--limit") { Description = "End after at least this many changes", HelpName = "N" };
+    private readonly Option<bool> _progress = new("--progress")
+    {
+        Description = "Also print progress marks, with their cursors",
+    };
+    private readonly Option<string?> _from = new("--from")
+    {
+        Description = $"Begin after a cursor, {PastTimes.Forms}",
+        HelpName = "CURSOR|TIME",
+    };
+    private readonly Option<int?> _limit = new("--limit")
+    {
+        Description = "End after at least this many changes",
+        HelpName = "N",
+    };
 
     public Command Create()
     {
-        var command = new Command("watch", """
+        var command = new Command(
+            "watch",
+            """
             Print the changes of a key, a prefix or a range as they happen
 
             Each line has the time of the commit, the kind of change, the key and the value, separated by tabs. Ctrl-C ends the watch,
             and prints the cursor from which it resumes.
 
             Example: ./tkv watch user: --prefix --from 5m
-            """) { _key, _end, _prefix, _raw, _ordered, _from, _current, _previous, _keysOnly, _progress, _limit };
+            """
+        )
+        {
+            _key,
+            _end,
+            _prefix,
+            _raw,
+            _ordered,
+            _from,
+            _current,
+            _previous,
+            _keysOnly,
+            _progress,
+            _limit,
+        };
         _common.AddWithKeyspaceTo(command);
         _keys.AddTo(command);
         command.Validators.Add(result =>
         {
             // The parser takes an unknown option for a key, and the watch would stay silent.
-            if (result.Tokens.FirstOrDefault(token => token.Value.StartsWith("--", StringComparison.Ordinal)) is { } unknown)
+            if (
+                result.Tokens.FirstOrDefault(token => token.Value.StartsWith("--", StringComparison.Ordinal)) is
+                { } unknown
+            )
                 result.AddError($@"unknown option {unknown.Value}; a key that begins with a hyphen is written \x2d…");
             if (result.GetResult(_limit)?.Given<int>() is < 1)
                 result.AddError("--limit must be at least 1");
@@ -63,13 +105,16 @@ internal sealed class WatchCommand
             CurrentValues = parsed.GetValue(_current),
             PreviousValues = parsed.GetValue(_previous),
             KeysOnly = parsed.GetValue(_keysOnly),
-            From = parsed.GetValue(_from) is not { } from ? null
+            From =
+                parsed.GetValue(_from) is not { } from ? null
                 : WatchCursor.TryParse(from, out var given) ? given
                 : WatchCursor.At(await PastTimes.ParseAsync(_from.Name, from, client, cancellation)),
         };
         var output = OpenOutput(parsed);
         var clock = await client.GetClockAsync(cancellation);
-        var printer = new WatchPrinter(output, clock, options, parsed.GetValue(_progress), bytes => _keys.Format(parsed, bytes.Span));
+        var printer = new WatchPrinter(output, clock, options, parsed.GetValue(_progress), bytes =>
+            _keys.Format(parsed, bytes.Span)
+        );
         var (cursor, left) = (options.From, parsed.GetValue(_limit));
         try
         {
@@ -78,7 +123,10 @@ internal sealed class WatchCommand
                 printer.Print(update);
                 (cursor, left) = (update.Cursor, left - update.Changes.Count);
                 // A script that reads page by page must get ahead.
-                if (left <= 0 && (options.From is null || options.Ordered || cursor?.Timestamp > options.From.Value.Timestamp))
+                if (
+                    left <= 0
+                    && (options.From is null || options.Ordered || cursor?.Timestamp > options.From.Value.Timestamp)
+                )
                     break;
             }
         }
@@ -112,8 +160,12 @@ internal sealed class WatchCommand
     private Output OpenOutput(ParseResult parsed)
     {
         var (io, usual) = (parsed.InvocationConfiguration, _common.Output(parsed));
-        return io.Output == Console.Out && Console.IsOutputRedirected && !OperatingSystem.IsWindows()
-            && new FileStream(new SafeFileHandle(1, ownsHandle: false), FileAccess.Write, bufferSize: 0) is { CanSeek: false } pipe
+        return
+            io.Output == Console.Out
+            && Console.IsOutputRedirected
+            && !OperatingSystem.IsWindows()
+            && new FileStream(new SafeFileHandle(1, ownsHandle: false), FileAccess.Write, bufferSize: 0)
+                is { CanSeek: false } pipe
             ? new Output(new StreamWriter(pipe), io.Error, usual.Json)
             : usual;
     }

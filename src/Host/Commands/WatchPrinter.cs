@@ -7,7 +7,12 @@ namespace TiKvActors.Host.Commands;
 /// <summary>Prints the updates of a watch: a line for each change, or a line of JSON for each update.</summary>
 /// <param name="format">Formats a key or a value.</param>
 internal sealed class WatchPrinter(
-    Output output, ClusterClock clock, WatchOptions options, bool showsProgress, Func<TikvBytes, string> format)
+    Output output,
+    ClusterClock clock,
+    WatchOptions options,
+    bool showsProgress,
+    Func<TikvBytes, string> format
+)
 {
     /// <summary>The last message about the state of the watch.</summary>
     private string? _state;
@@ -17,7 +22,9 @@ internal sealed class WatchPrinter(
         var state = update.Kind switch
         {
             UpdateKind.Waiting => $"waiting for {update.WaitingFor}",
-            UpdateKind.Progress => options.Raw ? "watching raw keys" : "watching transactional keys (for raw keys: --raw)",
+            UpdateKind.Progress => options.Raw
+                ? "watching raw keys"
+                : "watching transactional keys (for raw keys: --raw)",
             _ => _state,
         };
         if (state != _state)
@@ -34,11 +41,19 @@ internal sealed class WatchPrinter(
         output.Flush();
     }
 
-    private string LineOf(KeyChange change) => string.Join('\t', (string[])
-    [
-        TimeOf(change.CommitTimestamp), Names.Of(change.Kind), format(change.Key), format(IsOfRange(change) ? change.EndKey : change.Value),
-        format(change.PreviousValue ?? default),
-    ]).TrimEnd('\t');
+    private string LineOf(KeyChange change) =>
+        string.Join(
+                '\t',
+                (string[])
+                    [
+                        TimeOf(change.CommitTimestamp),
+                        Names.Of(change.Kind),
+                        format(change.Key),
+                        format(IsOfRange(change) ? change.EndKey : change.Value),
+                        format(change.PreviousValue ?? default),
+                    ]
+            )
+            .TrimEnd('\t');
 
     private void Write(Utf8JsonWriter json, WatchUpdate update)
     {

@@ -28,7 +28,8 @@ internal sealed class ConsoleProxy : IAsyncDisposable
     /// <summary>Null once it has been used. Other users may see it in the browser's command line.</summary>
     private string? _token = NewSecret();
 
-    private ConsoleProxy(WebApplication web, Uri target, HttpMessageInvoker client) => (_web, _target, _client) = (web, target, client);
+    private ConsoleProxy(WebApplication web, Uri target, HttpMessageInvoker client) =>
+        (_web, _target, _client) = (web, target, client);
 
     /// <summary>The address to open. It works once, and gives the browser a cookie that lasts as long as the proxy.</summary>
     public string Url { get; private set; } = "";
@@ -59,7 +60,8 @@ internal sealed class ConsoleProxy : IAsyncDisposable
     private static string NewSecret() => RandomNumberGenerator.GetHexString(32, lowercase: true);
 
     private static bool Matches(string? given, string? secret) =>
-        given is not null && secret is not null
+        given is not null
+        && secret is not null
         && CryptographicOperations.FixedTimeEquals(Encoding.UTF8.GetBytes(given), Encoding.UTF8.GetBytes(secret));
 
     private async Task HandleAsync(HttpContext http)
@@ -67,9 +69,16 @@ internal sealed class ConsoleProxy : IAsyncDisposable
         // Browsers share cookies between the ports of a host.
         var cookie = $"tkv-console-{http.Connection.LocalPort}";
         var (hasSession, token) = (Matches(http.Request.Cookies[cookie], _session), http.Request.Query[TokenParameter]);
-        if (token.Count > 0 && (hasSession || (Matches(token, _token) && Interlocked.Exchange(ref _token, null) is not null)))
+        if (
+            token.Count > 0
+            && (hasSession || (Matches(token, _token) && Interlocked.Exchange(ref _token, null) is not null))
+        )
         {
-            http.Response.Cookies.Append(cookie, _session, new CookieOptions { HttpOnly = true, SameSite = SameSiteMode.Lax });
+            http.Response.Cookies.Append(
+                cookie,
+                _session,
+                new CookieOptions { HttpOnly = true, SameSite = SameSiteMode.Lax }
+            );
             http.Response.Redirect("/");
         }
         else if (hasSession)
@@ -78,9 +87,12 @@ internal sealed class ConsoleProxy : IAsyncDisposable
         }
         else
         {
-            await Results.Text(
-                "open the address that ./tkv console has printed; it works once, so run the command again for another browser\n",
-                statusCode: StatusCodes.Status403Forbidden).ExecuteAsync(http);
+            await Results
+                .Text(
+                    "open the address that ./tkv console has printed; it works once, so run the command again for another browser\n",
+                    statusCode: StatusCodes.Status403Forbidden
+                )
+                .ExecuteAsync(http);
         }
     }
 
@@ -89,8 +101,12 @@ internal sealed class ConsoleProxy : IAsyncDisposable
         // The origin has been checked, and would be foreign to the node.
         http.Request.Headers.Remove("Origin");
         http.Request.Headers.Remove("Cookie");
-        var error = await http.RequestServices.GetRequiredService<IHttpForwarder>().SendAsync(http, $"{_target}", _client, _http1);
+        var error = await http
+            .RequestServices.GetRequiredService<IHttpForwarder>()
+            .SendAsync(http, $"{_target}", _client, _http1);
         if (error != ForwarderError.None && !http.Response.HasStarted)
-            await Results.Text($"{_target.Authority} does not answer.\n", statusCode: StatusCodes.Status502BadGateway).ExecuteAsync(http);
+            await Results
+                .Text($"{_target.Authority} does not answer.\n", statusCode: StatusCodes.Status502BadGateway)
+                .ExecuteAsync(http);
     }
 }

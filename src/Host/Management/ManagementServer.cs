@@ -29,12 +29,17 @@ internal sealed class ManagementServer : IAsyncDisposable
     /// <param name="reword">Replaces the calls that the cluster's messages recommend by commands.</param>
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
     /// <exception cref="IOException">The port cannot be used.</exception>
-    public static async Task<ManagementServer> StartAsync(TikvHost host, ManagementSettings settings, Func<string, string>? reword = null)
+    public static async Task<ManagementServer> StartAsync(
+        TikvHost host,
+        ManagementSettings settings,
+        Func<string, string>? reword = null
+    )
     {
         var builder = NewBuilder();
         builder.Services.AddRoutingCore();
         var configure = settings.Tls is { } tls
-            ? WebServer.WithTls(tls, host.Access, (what, _) => host.System.Log.Error("Management port: {Reason}", what)) : _ => { };
+            ? WebServer.WithTls(tls, host.Access, (what, _) => host.System.Log.Error("Management port: {Reason}", what))
+            : _ => { };
         builder.Listen(settings.Host, settings.Port, "tikv.management.host", "tikv.management.port", configure);
         var web = builder.Build();
         web.Use(BrowserGuard.Of(host.System.Settings.Config).CheckUnlessProbeAsync);
@@ -93,44 +98,65 @@ internal sealed class ManagementServer : IAsyncDisposable
         var strict = web.MapGroup("").WithMetadata(new KnownParameters());
         strict.MapMethods("/safe-to-stop", getOrHead, () => SafeToStopAsync(host));
         strict.MapGet("/config", () => Results.Text(ConfigJson.Text(host.System) + "\n", Json));
-        strict.MapGet(
-            "/cluster/members", () => Results.Text(ClusterJson.Text(ClusterAdministration.State(Cluster.Get(host.System))) + "\n", Json));
-        strict.MapDelete(MemberPath, (HttpContext http, string address) => Change(host, settings, http, address, "leave"));
-        strict.MapPut(MemberPath, (HttpContext http, string address, string? operation) => Change(host, settings, http, address, operation))
+        strict.MapGet("/cluster/members", () =>
+            Results.Text(ClusterJson.Text(ClusterAdministration.State(Cluster.Get(host.System))) + "\n", Json)
+        );
+        strict.MapDelete(MemberPath, (HttpContext http, string address) =>
+            Change(host, settings, http, address, "leave")
+        );
+        strict
+            .MapPut(MemberPath, (HttpContext http, string address, string? operation) =>
+                Change(host, settings, http, address, operation)
+            )
             .WithMetadata(new KnownParameters("operation"));
     }
 
     private static async Task<IResult> ReadyAsync(TikvHost host, Func<string, string> reword)
     {
         var now = await NodeReadiness.OfAsync(host);
-        var text = JsonSerializer.Serialize(new
-        {
-            ready = now.IsReady,
-            storageOpen = now.StorageOpen,
-            memberUp = now.MemberUp,
-            pdKnown = now.PdKnown,
-            accepted = now.Accepted,
-            missing = reword(now.Missing),
-            warnings = now.Warnings.Select(reword),
-        });
-        return Results.Text(text + "\n", Json, statusCode: now.IsReady ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable);
+        var text = JsonSerializer.Serialize(
+            new
+            {
+                ready = now.IsReady,
+                storageOpen = now.StorageOpen,
+                memberUp = now.MemberUp,
+                pdKnown = now.PdKnown,
+                accepted = now.Accepted,
+                missing = reword(now.Missing),
+                warnings = now.Warnings.Select(reword),
+            }
+        );
+        return Results.Text(
+            text + "\n",
+            Json,
+            statusCode: now.IsReady ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable
+        );
     }
 
     private static async Task<IResult> SafeToStopAsync(TikvHost host)
     {
         var reasons = await Tikv.Get(host.System).WhyUnsafeToStopAsync();
         return Results.Text(
-            ClusterJson.Text(json => ClusterJson.WriteSafeToStop(json, reasons)) + "\n", Json,
-            statusCode: reasons.Count == 0 ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable);
+            ClusterJson.Text(json => ClusterJson.WriteSafeToStop(json, reasons)) + "\n",
+            Json,
+            statusCode: reasons.Count == 0 ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable
+        );
     }
 
-    private static IResult Change(TikvHost host, ManagementSettings settings, HttpContext http, string address, string? operation)
+    private static IResult Change(
+        TikvHost host,
+        ManagementSettings settings,
+        HttpContext http,
+        string address,
+        string? operation
+    )
     {
         if (!settings.AllowsChanges)
         {
             return Results.Text(
                 "changes are off: set tikv.management.allow-changes = on, or use ./tkv ctl cluster\n",
-                statusCode: StatusCodes.Status403Forbidden);
+                statusCode: StatusCodes.Status403Forbidden
+            );
         }
 
         var change = operation?.ToLowerInvariant() switch
@@ -141,10 +167,14 @@ internal sealed class ManagementServer : IAsyncDisposable
         };
         if (change == ClusterChangeRequest.Types.Change.None)
             return Results.Text("operation must be leave or down\n", statusCode: StatusCodes.Status400BadRequest);
-        var why = ClusterAdministration.Change(Cluster.Get(host.System), new ClusterChangeRequest { Change = change, Address = address });
+        var why = ClusterAdministration.Change(
+            Cluster.Get(host.System),
+            new ClusterChangeRequest { Change = change, Address = address }
+        );
         if (why.Length > 0)
             return Results.Text(why + "\n", statusCode: StatusCodes.Status404NotFound);
-        var action = change == ClusterChangeRequest.Types.Change.Leave ? $"Make {address} leave" : $"Mark {address} as down";
+        var action =
+            change == ClusterChangeRequest.Types.Change.Leave ? $"Make {address} leave" : $"Mark {address} as down";
         host.Access.RecordChange(http, action, "begun over HTTP");
         return Results.Text($"{address}: {operation} has begun\n", statusCode: StatusCodes.Status202Accepted);
     }
@@ -159,7 +189,8 @@ internal sealed class ManagementServer : IAsyncDisposable
             if (request.Query.Keys.Except(names).FirstOrDefault() is { } unknown)
                 return $"the parameter {unknown} is unknown: this request takes {known}";
             return request is { ContentLength: > 0 } or { Headers.TransferEncoding.Count: > 0 }
-                ? $"this request takes no body, and {known}" : null;
+                ? $"this request takes no body, and {known}"
+                : null;
         }
     }
 }

@@ -30,15 +30,21 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
 
     /// <summary>Returns a node's configuration with the port that is really used, so that the node shows the settings in force.</summary>
     public Config AddTo(Config node) =>
-        ConfigurationFactory.ParseString(string.Create(CultureInfo.InvariantCulture, $"tikv.management.port = {Port}"))
-            .WithFallback(node).WithFallback(Reference());
+        ConfigurationFactory
+            .ParseString(string.Create(CultureInfo.InvariantCulture, $"tikv.management.port = {Port}"))
+            .WithFallback(node)
+            .WithFallback(Reference());
 
     /// <exception cref="ConfigurationException">The port has no TLS although its host requires it, or a value is unknown.</exception>
     public static ManagementSettings From(Config system)
     {
         var config = system.WithFallback(Reference()).GetConfig("tikv.management");
         var settings = new ManagementSettings(
-            config.ReadBoolean("enabled"), config.GetString("host"), config.ReadInt("port"), config.ReadBoolean("allow-changes"))
+            config.ReadBoolean("enabled"),
+            config.GetString("host"),
+            config.ReadInt("port"),
+            config.ReadBoolean("allow-changes")
+        )
         {
             Tls = TlsSettings.From(system),
             Data = config.GetString("data") switch
@@ -46,7 +52,9 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
                 "off" => DataAccess.Off,
                 "read" => DataAccess.Read,
                 "write" => DataAccess.Write,
-                var other => throw new ConfigurationException($"tikv.management.data = {other} is not allowed: use off, read or write"),
+                var other => throw new ConfigurationException(
+                    $"tikv.management.data = {other} is not allowed: use off, read or write"
+                ),
             },
         };
         if (settings is { Enabled: true, Tls: null })

@@ -9,18 +9,25 @@ namespace TiKvActors.Host.Management;
 internal static class MetricsPage
 {
     /// <summary>One provider for the whole process: its nodes share the meters, and each measurement names its node.</summary>
-    private static readonly Lazy<MeterProvider> _provider = new(() => Sdk.CreateMeterProviderBuilder()
-        .AddMeter("TiKvActors", "System.Runtime")
-        .AddPrometheusExporter(options =>
-        {
-            // Take new measurements for each scrape, and add no labels to those of the instruments.
-            options.ScrapeResponseCacheDurationMilliseconds = 0;
-            options.ScopeInfoEnabled = false;
-            options.TargetInfoEnabled = false;
-        })
-        .Build());
+    private static readonly Lazy<MeterProvider> _provider = new(() =>
+        Sdk.CreateMeterProviderBuilder()
+            .AddMeter("TiKvActors", "System.Runtime")
+            .AddPrometheusExporter(options =>
+            {
+                // Take new measurements for each scrape, and add no labels to those of the instruments.
+                options.ScrapeResponseCacheDurationMilliseconds = 0;
+                options.ScopeInfoEnabled = false;
+                options.TargetInfoEnabled = false;
+            })
+            .Build()
+    );
 
     /// <summary>Adds <c>/metrics</c> to a port's pages.</summary>
     public static void Map(IEndpointRouteBuilder routes) =>
-        routes.MapPrometheusScrapingEndpoint("/metrics", _provider.Value, configureBranchedPipeline: null, optionsName: null);
+        routes.MapPrometheusScrapingEndpoint(
+            "/metrics",
+            _provider.Value,
+            configureBranchedPipeline: null,
+            optionsName: null
+        );
 }

@@ -13,21 +13,28 @@ namespace TiKvActors.Host.Management;
 /// </summary>
 internal static class NodeConsole
 {
-    public static RequestDelegate Create(TikvHost host, ManagementSettings settings, Func<string, string> reword) => new ConsoleSite(new()
-    {
-        // A certificate has the name by which others know the node, which may not be that of the listening address.
-        Client = () => host.Clients is not { } ports ? null : new TikvClientOptions
-        {
-            Endpoints = settings.Tls is null ? ports.PdAddress : ports.Advertised.Pd,
-            Tls = settings.Tls.ForClients(),
-        },
-        RecordAction = host.Access.RecordChange,
-        IsAdmin = host.Access.IsAdmin,
-        UserOf = NodeAccess.UserOf,
-        ReportBug = bug => Logging.GetLogger(host.System, "console").Error(bug, "A page of the console has failed"),
-        Reword = reword,
-        AllowsChanges = settings.AllowsChanges,
-        ReadsData = settings.Data != DataAccess.Off,
-        WritesData = settings.Data == DataAccess.Write,
-    }).HandleAsync;
+    public static RequestDelegate Create(TikvHost host, ManagementSettings settings, Func<string, string> reword) =>
+        new ConsoleSite(
+            new()
+            {
+                // A certificate has the name by which others know the node, which may not be that of the listening address.
+                Client = () =>
+                    host.Clients is not { } ports
+                        ? null
+                        : new TikvClientOptions
+                        {
+                            Endpoints = settings.Tls is null ? ports.PdAddress : ports.Advertised.Pd,
+                            Tls = settings.Tls.ForClients(),
+                        },
+                RecordAction = host.Access.RecordChange,
+                IsAdmin = host.Access.IsAdmin,
+                UserOf = NodeAccess.UserOf,
+                ReportBug = bug =>
+                    Logging.GetLogger(host.System, "console").Error(bug, "A page of the console has failed"),
+                Reword = reword,
+                AllowsChanges = settings.AllowsChanges,
+                ReadsData = settings.Data != DataAccess.Off,
+                WritesData = settings.Data == DataAccess.Write,
+            }
+        ).HandleAsync;
 }

@@ -39,12 +39,15 @@ internal sealed class ProbeServer : IAsyncDisposable
         await _web.DisposeAsync();
     }
 
-    private async Task AnswerAsync(HttpContext http) => http.Response.StatusCode = http.Request.Path.Value switch
-    {
-        "/alive" => StatusCodes.Status200OK,
-        "/ready" => (await ReadinessAsync()).IsReady ? StatusCodes.Status200OK : StatusCodes.Status503ServiceUnavailable,
-        _ => StatusCodes.Status404NotFound,
-    };
+    private async Task AnswerAsync(HttpContext http) =>
+        http.Response.StatusCode = http.Request.Path.Value switch
+        {
+            "/alive" => StatusCodes.Status200OK,
+            "/ready" => (await ReadinessAsync()).IsReady
+                ? StatusCodes.Status200OK
+                : StatusCodes.Status503ServiceUnavailable,
+            _ => StatusCodes.Status404NotFound,
+        };
 
     /// <summary>Concurrent requests share one check, so that strangers can't flood PD through this port.</summary>
     private Task<NodeReadiness> ReadinessAsync()

@@ -9,15 +9,24 @@ internal static class ChildProcess
     /// <param name="assembly">The assembly with the program's entry point.</param>
     /// <param name="environment">Variables in addition to those of this process.</param>
     public static Process Start(
-        Assembly assembly, IEnumerable<string> arguments, IEnumerable<KeyValuePair<string, string>>? environment = null)
+        Assembly assembly,
+        IEnumerable<string> arguments,
+        IEnumerable<KeyValuePair<string, string>>? environment = null
+    )
     {
         var program = assembly.Location;
-        var info = Environment.ProcessPath is { } path
+        var info =
+            Environment.ProcessPath is { } path
             && Path.GetFileNameWithoutExtension(path) == Path.GetFileNameWithoutExtension(program)
-            ? new ProcessStartInfo(path)
-            : new ProcessStartInfo(Environment.ProcessPath is { } host
-                && Path.GetFileNameWithoutExtension(host) == "dotnet" ? host : "dotnet")
-            { ArgumentList = { program } };
+                ? new ProcessStartInfo(path)
+                : new ProcessStartInfo(
+                    Environment.ProcessPath is { } host && Path.GetFileNameWithoutExtension(host) == "dotnet"
+                        ? host
+                        : "dotnet"
+                )
+                {
+                    ArgumentList = { program },
+                };
         info.RedirectStandardInput = true;
         info.RedirectStandardOutput = true;
         info.RedirectStandardError = true;

@@ -11,12 +11,19 @@ internal sealed class DelayLine
 {
     private const int MaxPieces = 4096;
 
-    private readonly Channel<(byte[] Data, TimeSpan Due)> _pieces = Channel.CreateBounded<(byte[], TimeSpan)>(MaxPieces);
+    private readonly Channel<(byte[] Data, TimeSpan Due)> _pieces = Channel.CreateBounded<(byte[], TimeSpan)>(
+        MaxPieces
+    );
     private readonly Stopwatch _clock = Stopwatch.StartNew();
     private readonly Task _sending;
 
     public DelayLine(Socket to) =>
-        _sending = Task.Factory.StartNew(() => Send(to), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        _sending = Task.Factory.StartNew(
+            () => Send(to),
+            CancellationToken.None,
+            TaskCreationOptions.LongRunning,
+            TaskScheduler.Default
+        );
 
     /// <summary>Waits only while the line is full.</summary>
     /// <exception cref="ChannelClosedException">The socket has failed.</exception>

@@ -39,28 +39,37 @@ internal sealed class DemoLoad(ITikvClient client, Action<string> messages)
     private int _failingLoads;
 
     /// <summary>The settings with which a few keys make many regions, and PD reacts within seconds.</summary>
-    public static Config Settings { get; } = ConfigurationFactory.ParseString("""
-        tikv {
-          region.split-keys = 500
-          store.pd-heartbeat-interval = 2s
-          store.region-heartbeat-interval = 2s
-          pd.store-disconnect-time = 6s
-          pd.max-store-down-time = 30s
-          pd.low-space-ratio = 0.99
-          gc.life-time = 2m
-          gc.run-interval = 1m
-        }
-        """);
+    public static Config Settings { get; } =
+        ConfigurationFactory.ParseString(
+            """
+            tikv {
+              region.split-keys = 500
+              store.pd-heartbeat-interval = 2s
+              store.region-heartbeat-interval = 2s
+              pd.store-disconnect-time = 6s
+              pd.max-store-down-time = 30s
+              pd.low-space-ratio = 0.99
+              gc.life-time = 2m
+              gc.run-interval = 1m
+            }
+            """
+        );
 
     public static string AccountKey(int number) => string.Create(CultureInfo.InvariantCulture, $"account:{number:D3}");
 
     /// <summary>Runs until it is cancelled. Requests that fail don't end it.</summary>
-    public Task RunAsync(CancellationToken cancellation) => Task.WhenAll(
-        RepeatAsync(_burstInterval, VisitUsersAsync, cancellation),
-        RepeatAsync(_transferInterval, c => TransferAsync(Random.Shared.Next(Accounts), c), cancellation),
-        RepeatAsync(_blockInterval, BlockAsync, cancellation));
+    public Task RunAsync(CancellationToken cancellation) =>
+        Task.WhenAll(
+            RepeatAsync(_burstInterval, VisitUsersAsync, cancellation),
+            RepeatAsync(_transferInterval, c => TransferAsync(Random.Shared.Next(Accounts), c), cancellation),
+            RepeatAsync(_blockInterval, BlockAsync, cancellation)
+        );
 
-    private async Task RepeatAsync(TimeSpan interval, Func<CancellationToken, Task> step, CancellationToken cancellation)
+    private async Task RepeatAsync(
+        TimeSpan interval,
+        Func<CancellationToken, Task> step,
+        CancellationToken cancellation
+    )
     {
         using var timer = new PeriodicTimer(interval);
         var isFailing = false;
@@ -83,7 +92,8 @@ internal sealed class DemoLoad(ITikvClient client, Action<string> messages)
                 }
             }
         }
-        catch (Exception e) when (e is OperationCanceledException or TikvException && cancellation.IsCancellationRequested)
+        catch (Exception e)
+            when (e is OperationCanceledException or TikvException && cancellation.IsCancellationRequested)
         {
             // The playground ends.
         }
@@ -94,15 +104,20 @@ internal sealed class DemoLoad(ITikvClient client, Action<string> messages)
         if (!_hasFirstUsers)
         {
             var first = Enumerable.Range(0, Users / FirstUsersStep).Select(i => i * FirstUsersStep);
-            await client.Raw.BatchPutAsync([.. first.Select(n => new RawKeyValue(UserKey(n), Profile(n)))], null, cancellation);
+            await client.Raw.BatchPutAsync(
+                [.. first.Select(n => new RawKeyValue(UserKey(n), Profile(n)))],
+                null,
+                cancellation
+            );
             _hasFirstUsers = true;
         }
 
         var start = (long)(_watch.Elapsed.TotalSeconds * HotUsersPerSecond);
         int HotUser() => (int)((start + Random.Shared.Next(HotUsers)) % Users);
-        await Task.WhenAll(
-        [
-            .. Enumerable.Range(0, WritesPerBurst).Select(_ => HotUser())
+        await Task.WhenAll([
+            .. Enumerable
+                .Range(0, WritesPerBurst)
+                .Select(_ => HotUser())
                 .Select(n => client.Raw.PutAsync(UserKey(n), Profile(n), null, cancellation)),
             .. Enumerable.Range(0, ReadsPerBurst).Select(_ => client.Raw.GetAsync(UserKey(HotUser()), cancellation)),
         ]);
@@ -110,25 +125,40 @@ internal sealed class DemoLoad(ITikvClient client, Action<string> messages)
 
     private static string UserKey(int number) => string.Create(CultureInfo.InvariantCulture, $"user:{number:D5}");
 
-    private static string Profile(int number) => string.Create(
-        CultureInfo.InvariantCulture,
-        $$"""{"name":"User {{number}}","email":"user{{number}}@example.com","seen":"{{DateTime.UtcNow:s}}Z"}""");
+    private static string Profile(int number) =>
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $$"""{"name":"User {{number}}","email":"user{{number}}@example.com","seen":"{{DateTime.UtcNow:s}}Z"}"""
+        );
 
     /// <summary>An account that doesn't exist yet has the first balance, and so has one that the user has filled with text.</summary>
     private static long BalanceOf(byte[]? value) =>
-        value is not null && long.TryParse(value, CultureInfo.InvariantCulture, out var balance) ? balance : FirstBalance;
+        value is not null && long.TryParse(value, CultureInfo.InvariantCulture, out var balance)
+            ? balance
+            : FirstBalance;
 
     /// <summary>Moves some money from an account to a random other one.</summary>
-    private Task TransferAsync(int from, CancellationToken cancellation) => client.Transactions.RunAsync(
-        async transaction =>
-        {
-            TikvBytes[] keys = [AccountKey(from), AccountKey((from + Random.Shared.Next(1, Accounts)) % Accounts)];
-            var balances = (await transaction.LockAsync(keys, null, cancellation)).Select(BalanceOf).ToList();
-            var amount = Math.Min(balances[0], Random.Shared.Next(1, 100));
-            await transaction.PutAsync(keys[0], (balances[0] - amount).ToString(CultureInfo.InvariantCulture), cancellation);
-            await transaction.PutAsync(keys[1], (balances[1] + amount).ToString(CultureInfo.InvariantCulture), cancellation);
-        },
-        _pessimistic, cancellation);
+    private Task TransferAsync(int from, CancellationToken cancellation) =>
+        client.Transactions.RunAsync(
+            async transaction =>
+            {
+                TikvBytes[] keys = [AccountKey(from), AccountKey((from + Random.Shared.Next(1, Accounts)) % Accounts)];
+                var balances = (await transaction.LockAsync(keys, null, cancellation)).Select(BalanceOf).ToList();
+                var amount = Math.Min(balances[0], Random.Shared.Next(1, 100));
+                await transaction.PutAsync(
+                    keys[0],
+                    (balances[0] - amount).ToString(CultureInfo.InvariantCulture),
+                    cancellation
+                );
+                await transaction.PutAsync(
+                    keys[1],
+                    (balances[1] + amount).ToString(CultureInfo.InvariantCulture),
+                    cancellation
+                );
+            },
+            _pessimistic,
+            cancellation
+        );
 
     /// <summary>Holds the lock of an account for a while, as a slow application would, while a transfer waits for it.</summary>
     private async Task BlockAsync(CancellationToken cancellation)

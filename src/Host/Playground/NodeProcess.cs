@@ -13,7 +13,8 @@ namespace TiKvActors.Host.Playground;
 /// Receives the output of the process except for answers, and a message if it ends unexpectedly. Called on any thread.
 /// </param>
 internal sealed class NodeProcess(int number, string root, PlaygroundOptions options, Action<string> messages)
-    : IPlaygroundNode, IDisposable
+    : IPlaygroundNode,
+        IDisposable
 {
     /// <summary>
     /// How long an orderly stop may take before the process is killed. The store may wait for transactions (tikv.txn.drain-timeout).
@@ -53,7 +54,11 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             if (IsRunning)
                 return;
             var before = _child;
-            _child = new Child(number, ChildProcess.Start(typeof(NodeProcess).Assembly, Arguments(), Environment), messages);
+            _child = new Child(
+                number,
+                ChildProcess.Start(typeof(NodeProcess).Assembly, Arguments(), Environment),
+                messages
+            );
             before?.Dispose();
             await _child.AnswerAsync();
         }
@@ -82,9 +87,12 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         }
         catch (TimeoutException)
         {
-            messages(string.Create(
-                CultureInfo.InvariantCulture,
-                $"node {number} did not stop within {_stopTimeout.TotalSeconds:0} s: killing process {child.Process.Id}"));
+            messages(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"node {number} did not stop within {_stopTimeout.TotalSeconds:0} s: killing process {child.Process.Id}"
+                )
+            );
             await KillAsync();
         }
     }
@@ -266,7 +274,8 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             _inputLock.Dispose();
         }
 
-        private static TaskCompletionSource<string> NewAnswer() => new(TaskCreationOptions.RunContinuationsAsynchronously);
+        private static TaskCompletionSource<string> NewAnswer() =>
+            new(TaskCreationOptions.RunContinuationsAsynchronously);
 
         private void OnOutput(string? line)
         {
@@ -275,7 +284,9 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
             if (line.StartsWith(NodeRunner.Answer, StringComparison.Ordinal))
                 CompleteAnswer(a => a.TrySetResult(line[NodeRunner.Answer.Length..]));
             else if (line.StartsWith(NodeRunner.Refusal, StringComparison.Ordinal))
-                CompleteAnswer(a => a.TrySetException(new CommandException(ExitCode.Failed, line[NodeRunner.Refusal.Length..])));
+                CompleteAnswer(a =>
+                    a.TrySetException(new CommandException(ExitCode.Failed, line[NodeRunner.Refusal.Length..]))
+                );
             else
                 _messages($"node {_number}: {line}");
         }
@@ -316,12 +327,19 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
                 var words = string.Join('\n', _errors);
                 if (words.StartsWith("tkv: ", StringComparison.Ordinal))
                     words = words["tkv: ".Length..];
-                var text = _isServing || words.Length == 0
-                    ? $"node {_number} (process {Process.Id}) ended with exit status {Process.ExitCode}"
-                    : words;
+                var text =
+                    _isServing || words.Length == 0
+                        ? $"node {_number} (process {Process.Id}) ended with exit status {Process.ExitCode}"
+                        : words;
                 var wasServing = _isServing;
-                if (!_answer.TrySetException(new CommandException(
-                    Process.ExitCode == ExitCode.Done ? ExitCode.Failed : Process.ExitCode, text)) || (wasServing && !IsEndExpected))
+                if (
+                    !_answer.TrySetException(
+                        new CommandException(
+                            Process.ExitCode == ExitCode.Done ? ExitCode.Failed : Process.ExitCode,
+                            text
+                        )
+                    ) || (wasServing && !IsEndExpected)
+                )
                 {
                     // No caller waits for an answer, so the message is the only report.
                     if (!IsEndExpected)

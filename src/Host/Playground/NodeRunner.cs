@@ -55,7 +55,10 @@ internal sealed class NodeRunner
         var ended = await Task.WhenAny(executing, _node.Ended);
         End? end = ended == executing ? await executing : null;
         var stopping = _node.StopAsync(handsOver: end == End.Stop);
-        if (end == End.Orphan && await Task.WhenAny(stopping, Task.Delay(_orphanTimeout, CancellationToken.None)) != stopping)
+        if (
+            end == End.Orphan
+            && await Task.WhenAny(stopping, Task.Delay(_orphanTimeout, CancellationToken.None)) != stopping
+        )
             Environment.Exit(ExitCode.Failed);
         await stopping;
         await ended;
@@ -86,14 +89,25 @@ internal sealed class NodeRunner
     {
         try
         {
-            WriteLine(Answer + (words switch
-            {
-                [ClientsServed] => await ClientsServedAsync(),
-                [Missing] => await _node.MissingAsync(),
-                ["checksums"] => _node.Checksums(),
-                ["transfer", var region, var store] => await _node.TransferLeaderAsync(Number(region), Number(store)),
-                _ => throw new CommandException(ExitCode.BadUsage, $"no such command: {string.Join(' ', words)}"),
-            }));
+            WriteLine(
+                Answer
+                    + (
+                        words switch
+                        {
+                            [ClientsServed] => await ClientsServedAsync(),
+                            [Missing] => await _node.MissingAsync(),
+                            ["checksums"] => _node.Checksums(),
+                            ["transfer", var region, var store] => await _node.TransferLeaderAsync(
+                                Number(region),
+                                Number(store)
+                            ),
+                            _ => throw new CommandException(
+                                ExitCode.BadUsage,
+                                $"no such command: {string.Join(' ', words)}"
+                            ),
+                        }
+                    )
+            );
         }
         catch (Exception e)
         {
@@ -109,7 +123,8 @@ internal sealed class NodeRunner
 
     private static ulong Number(string text) =>
         ulong.TryParse(text, System.Globalization.CultureInfo.InvariantCulture, out var number)
-            ? number : throw new CommandException(ExitCode.BadUsage, $"\"{text}\" is not an id");
+            ? number
+            : throw new CommandException(ExitCode.BadUsage, $"\"{text}\" is not an id");
 
     private void WriteLine(string line)
     {

@@ -10,7 +10,9 @@ internal static class PlaygroundAddress
 {
     public const string Host = "127.0.0.1";
     private const int FirstPort = 2551;
-    private static readonly Config _host = ConfigurationFactory.ParseString($"akka.remote.dot-netty.tcp.hostname = {Host}");
+    private static readonly Config _host = ConfigurationFactory.ParseString(
+        $"akka.remote.dot-netty.tcp.hostname = {Host}"
+    );
 
     public static int PortOf(int store, int portOffset) => FirstPort + portOffset + store - 1;
 
@@ -29,13 +31,19 @@ internal static class PlaygroundAddress
     public static ManagementSettings ManagementOf(int store, PlaygroundOptions options)
     {
         var settings = ManagementSettings.From(options.ReadSettings());
-        return settings with { Enabled = settings.Enabled && options.HasManagement, Port = settings.Port + options.PortOffset + store - 1 };
+        return settings with
+        {
+            Enabled = settings.Enabled && options.HasManagement,
+            Port = settings.Port + options.PortOffset + store - 1,
+        };
     }
 
     /// <inheritdoc cref="ManagementOf"/>
     public static GrpcNodeSettings GrpcOf(int store, PlaygroundOptions options)
     {
-        var settings = GrpcNodeSettings.From(_host.WithFallback(options.ReadSettings())).Shifted(options.PortOffset + store - 1);
+        var settings = GrpcNodeSettings
+            .From(_host.WithFallback(options.ReadSettings()))
+            .Shifted(options.PortOffset + store - 1);
         return settings with { Enabled = settings.Enabled && options.HasGrpc };
     }
 

@@ -51,9 +51,9 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         await ServingAsync(running, cancellation);
         if (_tidb is not null)
         {
-            await WaitAsync(
-                _tidb.StartAsync(Welcome.Endpoints(_options), cancellation),
-                () => Task.FromResult($"TiDB is starting, which takes longest the first time; its log is {_tidb.LogFile}"));
+            await WaitAsync(_tidb.StartAsync(Welcome.Endpoints(_options), cancellation), () =>
+                Task.FromResult($"TiDB is starting, which takes longest the first time; its log is {_tidb.LogFile}")
+            );
         }
 
         _output.Line(Welcome.Addresses(_options, [.. running.Select(n => n.Number)], Root, watch.Elapsed, _tidb));
@@ -77,7 +77,8 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         {
             if (_tidb is not null)
                 _output.Alert(
-                    $"{await _tidb.EndedAsync(cancellation)}. Its log is {_tidb.LogFile}. Restart the playground to get SQL back");
+                    $"{await _tidb.EndedAsync(cancellation)}. Its log is {_tidb.LogFile}. Restart the playground to get SQL back"
+                );
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
         {
@@ -89,7 +90,9 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     {
         var pds = Enumerable.Range(1, _options.Pds).Select(n => PlaygroundAddress.GrpcOf(n, _options)).ToList();
         await using var client = new TikvClient(
-            string.Join(',', pds.Select(p => p.PdAddress)), new TikvClientOptions { Tls = pds[0].Common.Tls.ForClients() });
+            string.Join(',', pds.Select(p => p.PdAddress)),
+            new TikvClientOptions { Tls = pds[0].Common.Tls.ForClients() }
+        );
         await new DemoLoad(client, Say).RunAsync(cancellation);
     }
 
@@ -129,12 +132,25 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     private async Task StartAsync()
     {
         // Check this first: a store that fails late has already created its directory.
-        var empty = _nodes.Select(n => n.Number).Where(n => !StoreEngines.Exist(PlaygroundNode.DirectoryOf(Root, n))).ToHashSet();
+        var empty = _nodes
+            .Select(n => n.Number)
+            .Where(n => !StoreEngines.Exist(PlaygroundNode.DirectoryOf(Root, n)))
+            .ToHashSet();
         var starting = _nodes.Select(TryStartAsync).ToList();
-        var starts = await WaitAsync(Task.WhenAll(starting), () => Task.FromResult(string.Join(
-            "; ",
-            _nodes.Where((_, i) => !starting[i].IsCompleted).Select(n => $"node {n.Number} is still opening its directory and ports"))));
-        var down = _nodes.Zip(starts, (node, failure) => (node.Number, Failure: failure)).Where(s => s.Failure is not null).ToList();
+        var starts = await WaitAsync(Task.WhenAll(starting), () =>
+            Task.FromResult(
+                string.Join(
+                    "; ",
+                    _nodes
+                        .Where((_, i) => !starting[i].IsCompleted)
+                        .Select(n => $"node {n.Number} is still opening its directory and ports")
+                )
+            )
+        );
+        var down = _nodes
+            .Zip(starts, (node, failure) => (node.Number, Failure: failure))
+            .Where(s => s.Failure is not null)
+            .ToList();
         if (down.Count == 0)
             return;
         var obstacle = true switch
@@ -185,29 +201,46 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         {
             throw new CommandException(
                 ExitCode.Failed,
-                $"the stores were not ready within {_startTimeout.TotalSeconds:0} s: PD needs a majority of the stores that can run it");
+                $"the stores were not ready within {_startTimeout.TotalSeconds:0} s: PD needs a majority of the stores that can run it"
+            );
         }
 
-        var pds = running.Where(n => n.Number <= _options.Pds).Select(n => PlaygroundAddress.GrpcOf(n.Number, _options))
-            .Where(g => g.Enabled).ToList();
+        var pds = running
+            .Where(n => n.Number <= _options.Pds)
+            .Select(n => PlaygroundAddress.GrpcOf(n.Number, _options))
+            .Where(g => g.Enabled)
+            .ToList();
         if (pds.Count == 0)
             return;
-        var options =
-            new TikvClientOptions { ConnectTimeout = _startTimeout, CallTimeout = _startTimeout, Tls = pds[0].Common.Tls.ForClients() };
+        var options = new TikvClientOptions
+        {
+            ConnectTimeout = _startTimeout,
+            CallTimeout = _startTimeout,
+            Tls = pds[0].Common.Tls.ForClients(),
+        };
         await using var client = await WaitAsync(
             TikvClient.ConnectAsync(string.Join(',', pds.Select(p => p.PdAddress)), options, cancellation),
-            () => MissingAsync("no connection to PD", running));
+            () => MissingAsync("no connection to PD", running)
+        );
         var key = "tkv"u8.ToArray();
         await WaitAsync(
             client.Admin.KeyKind == KeyKind.Transactional
-                ? client.Transactions.ReadCommitted().GetAsync(key, cancellation) : client.Raw.GetAsync(key, cancellation),
-            () => MissingAsync("no region's leader has answered a read", running));
-        if (_options.Sites is { Plan: { } plan } && running.Count == _nodes.Count && await client.Admin.Sites.ListAsync(cancellation) is [])
+                ? client.Transactions.ReadCommitted().GetAsync(key, cancellation)
+                : client.Raw.GetAsync(key, cancellation),
+            () => MissingAsync("no region's leader has answered a read", running)
+        );
+        if (
+            _options.Sites is { Plan: { } plan }
+            && running.Count == _nodes.Count
+            && await client.Admin.Sites.ListAsync(cancellation) is []
+        )
         {
             await client.Admin.Sites.SetAsync(plan, cancellation);
             var left = "";
             await WaitAsync(
-                SiteProgress.WaitAsync(client.Admin, plan, _startTimeout, now => left = now, cancellation), () => Task.FromResult(left));
+                SiteProgress.WaitAsync(client.Admin, plan, _startTimeout, now => left = now, cancellation),
+                () => Task.FromResult(left)
+            );
         }
     }
 
@@ -230,7 +263,10 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
     private static async Task<string> MissingAsync(string ofCluster, IEnumerable<IPlaygroundNode> running)
     {
         var stores = await Task.WhenAll(
-            running.Select(async n => await n.MissingAsync() is { Length: > 0 } what ? $"; node {n.Number}: {what}" : ""));
+            running.Select(async n =>
+                await n.MissingAsync() is { Length: > 0 } what ? $"; node {n.Number}: {what}" : ""
+            )
+        );
         return ofCluster + string.Concat(stores);
     }
 }

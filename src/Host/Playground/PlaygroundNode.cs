@@ -15,7 +15,8 @@ namespace TiKvActors.Host.Playground;
 
 /// <summary>Runs one store of a playground as an actor system in this process.</summary>
 /// <param name="messages">Receives the reason when the actor system restarts or the store is down. Called on any thread.</param>
-internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions options, Action<string> messages) : IPlaygroundNode
+internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions options, Action<string> messages)
+    : IPlaygroundNode
 {
     private static readonly TimeSpan _transferTimeout = TimeSpan.FromSeconds(5);
 
@@ -52,7 +53,8 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             IReadOnlyList<SettingSource> sources = [.. options.ReadSources(), new(SettingOrigins.Default, Defaults())];
             _host = await TikvHost.StartAsync(
                 PlaygroundAddress.ManagementOf(number, options).AddTo(Node(UserSettings.Combine(sources)).ToConfig()),
-                [UserSettings.OriginsOf(sources), new StatusPagesSetup(MetricsPage.Map)]);
+                [UserSettings.OriginsOf(sources), new StatusPagesSetup(MetricsPage.Map)]
+            );
         }
         catch (Exception e) when (PortInUse.Describe(e, PlaygroundAddress.Host, Port) is { } problem)
         {
@@ -76,7 +78,8 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
 
     public Task ClientsServedAsync() => _host?.Clients?.Serving ?? Task.CompletedTask;
 
-    public async Task<string> MissingAsync() => _host is { } host ? (await NodeReadiness.OfAsync(host)).Missing : "it is not running";
+    public async Task<string> MissingAsync() =>
+        _host is { } host ? (await NodeReadiness.OfAsync(host)).Missing : "it is not running";
 
     public async Task StopAsync(bool handsOver = true)
     {
@@ -119,8 +122,12 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             if (snapshot.ReadRegionState(id) is not { State: PeerState.Normal } now)
                 continue;
             var sum = RangeChecksum.OfRegion(snapshot, now.Region.StartKey.Span, now.Region.EndKey.Span);
-            sums.Add(string.Create(
-                CultureInfo.InvariantCulture, $"{id}@{snapshot.ReadApplyState(id)!.AppliedIndex}={sum.Crc64Xor:x16}/{sum.TotalKvs}"));
+            sums.Add(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"{id}@{snapshot.ReadApplyState(id)!.AppliedIndex}={sum.Crc64Xor:x16}/{sum.TotalKvs}"
+                )
+            );
         }
 
         return string.Join(' ', sums);
@@ -128,7 +135,8 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
 
     /// <exception cref="CommandException">The transfer could not be started.</exception>
     public async Task<string> TransferLeaderAsync(ulong regionId, ulong toStoreId) =>
-        _host is { } host && await Tikv.Get(host.System).TransferLeaderAsync(regionId, toStoreId, _transferTimeout) is { } refusal
+        _host is { } host
+        && await Tikv.Get(host.System).TransferLeaderAsync(regionId, toStoreId, _transferTimeout) is { } refusal
             ? throw new CommandException(ExitCode.Failed, refusal)
             : "begun";
 
@@ -144,28 +152,40 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         }
     }
 
-    private TikvNodeOptions Node(Config settings) => new()
-    {
-        Roles = number <= options.Pds ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
-        DataDirectory = DirectoryOf(root, number),
-        Host = PlaygroundAddress.Host,
-        Port = Port,
-        PublicPort = PlaygroundAddress.PublicPortOf(number, options),
-        Members = [.. Enumerable.Range(1, options.Pds).Select(
-            n => string.Create(CultureInfo.InvariantCulture, $"{n}@{PlaygroundAddress.Of(n, options)}"))],
-        ApiMode = options.ApiMode,
-        Site = options.Sites?.SiteOf(number),
-        InitialStores = PlaygroundOptions.ReplicasOf(options.Stores),
-        ServesClients = options.HasGrpc ? null : false,
-        ClientPortOffset = options.PortOffset + number - 1,
-        Config = settings,
-    };
+    private TikvNodeOptions Node(Config settings) =>
+        new()
+        {
+            Roles = number <= options.Pds ? [TikvRoles.Pd, TikvRoles.Store] : [TikvRoles.Store],
+            DataDirectory = DirectoryOf(root, number),
+            Host = PlaygroundAddress.Host,
+            Port = Port,
+            PublicPort = PlaygroundAddress.PublicPortOf(number, options),
+            Members =
+            [
+                .. Enumerable
+                    .Range(1, options.Pds)
+                    .Select(n =>
+                        string.Create(CultureInfo.InvariantCulture, $"{n}@{PlaygroundAddress.Of(n, options)}")
+                    ),
+            ],
+            ApiMode = options.ApiMode,
+            Site = options.Sites?.SiteOf(number),
+            InitialStores = PlaygroundOptions.ReplicasOf(options.Stores),
+            ServesClients = options.HasGrpc ? null : false,
+            ClientPortOffset = options.PortOffset + number - 1,
+            Config = settings,
+        };
 
-    private Config Defaults() => _overrides.WithFallback(ConfigurationFactory.ParseString(
-        string.Create(CultureInfo.InvariantCulture, $"tikv.resources.share = {1.0 / options.Stores}")));
+    private Config Defaults() =>
+        _overrides.WithFallback(
+            ConfigurationFactory.ParseString(
+                string.Create(CultureInfo.InvariantCulture, $"tikv.resources.share = {1.0 / options.Stores}")
+            )
+        );
 
     // Log only what needs attention, because the user works in this terminal.
-    private static readonly Config _overrides = ConfigurationFactory.ParseString("""
+    private static readonly Config _overrides = ConfigurationFactory.ParseString(
+        """
         akka {
           loglevel = WARNING
           cluster {
@@ -173,5 +193,6 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             periodic-tasks-initial-delay = 100ms
           }
         }
-        """);
+        """
+    );
 }

@@ -55,11 +55,11 @@ internal sealed record PlaygroundOptions
 
     /// <inheritdoc cref="ReadSettings"/>
     internal IReadOnlyList<SettingSource> ReadSources() =>
-    [
-        .. UserSettings.Sources(Settings, ConfigFile is null ? [] : [ConfigFile]),
-        new(SettingOrigins.CommandLine, IsDemo ? DemoLoad.Settings : Config.Empty),
-        new(SettingOrigins.Default, ConfigurationFactory.ParseString("tikv.management.allow-changes = on")),
-    ];
+        [
+            .. UserSettings.Sources(Settings, ConfigFile is null ? [] : [ConfigFile]),
+            new(SettingOrigins.CommandLine, IsDemo ? DemoLoad.Settings : Config.Empty),
+            new(SettingOrigins.Default, ConfigurationFactory.ParseString("tikv.management.allow-changes = on")),
+        ];
 
     /// <summary>Whether each node has a management port, as a server has, unless its settings turn that off.</summary>
     public bool HasManagement { get; init; } = true;

@@ -5,7 +5,12 @@ namespace TiKvActors.Host.Playground;
 
 /// <summary>Executes the lines on a playground's standard input, which stop and start nodes and sites, and cut sites off.</summary>
 /// <param name="links">Null if the playground has no sites.</param>
-internal sealed class PlaygroundPrompt(IReadOnlyList<IPlaygroundNode> nodes, SiteLinks? links, PlaygroundOptions options, Output output)
+internal sealed class PlaygroundPrompt(
+    IReadOnlyList<IPlaygroundNode> nodes,
+    SiteLinks? links,
+    PlaygroundOptions options,
+    Output output
+)
 {
     /// <summary>
     /// Executes commands until it is cancelled. Without a terminal standard input may be closed at once, which doesn't end the cluster.
@@ -49,8 +54,14 @@ internal sealed class PlaygroundPrompt(IReadOnlyList<IPlaygroundNode> nodes, Sit
                 output.Message($"site {site} is connected again");
                 break;
             case [_, ..]:
-                output.Message($"tkv: '{string.Join(' ', words)}': enter 'stop N' or 'start N', with N from 1 to {nodes.Count}"
-                    + (options.Sites is { } sites ? $"; or stop, start, cut or heal a site: {string.Join(", ", sites.Names)}" : ""));
+                output.Message(
+                    $"tkv: '{string.Join(' ', words)}': enter 'stop N' or 'start N', with N from 1 to {nodes.Count}"
+                        + (
+                            options.Sites is { } sites
+                                ? $"; or stop, start, cut or heal a site: {string.Join(", ", sites.Names)}"
+                                : ""
+                        )
+                );
                 break;
         }
     }
@@ -59,7 +70,11 @@ internal sealed class PlaygroundPrompt(IReadOnlyList<IPlaygroundNode> nodes, Sit
 
     /// <summary>Returns the node with this number, or the nodes of the site with this name.</summary>
     private List<IPlaygroundNode> Find(string name) =>
-        [.. nodes.Where(n => name == n.Number.ToString(CultureInfo.InvariantCulture) || name == options.Sites?.SiteOf(n.Number))];
+        [
+            .. nodes.Where(n =>
+                name == n.Number.ToString(CultureInfo.InvariantCulture) || name == options.Sites?.SiteOf(n.Number)
+            ),
+        ];
 
     private async Task StartAsync(IPlaygroundNode node)
     {
@@ -86,12 +101,17 @@ internal sealed class PlaygroundPrompt(IReadOnlyList<IPlaygroundNode> nodes, Sit
         {
             var process = node is { IsRunning: true, ProcessId: { } id } ? $" (process {id})" : "";
             // Name the address, by which the store is found in the lists of the cluster. Its id may differ from its number.
-            output.Message($"node {node.Number} is {(node.IsRunning ? "running" : "stopped")}{process}: {node.Endpoint}");
+            output.Message(
+                $"node {node.Number} is {(node.IsRunning ? "running" : "stopped")}{process}: {node.Endpoint}"
+            );
         }
 
         // The user has probably opened the console of the first store.
-        if (nodes.FirstOrDefault(n => n.IsRunning) is { } next && next.Number > named[0].Number
-            && PlaygroundAddress.ManagementOf(next.Number, options) is { Enabled: true } console)
+        if (
+            nodes.FirstOrDefault(n => n.IsRunning) is { } next
+            && next.Number > named[0].Number
+            && PlaygroundAddress.ManagementOf(next.Number, options) is { Enabled: true } console
+        )
         {
             output.Message($"the console is now at {console.Url}");
         }

@@ -27,11 +27,11 @@ internal sealed class PlaygroundTls
 
     /// <summary>The settings of every node, as <c>key=value</c>.</summary>
     public IEnumerable<string> Settings =>
-    [
-        $"tikv.tls.certificate-file={JsonSerializer.Serialize(_folder.CertificateFile(Node))}",
-        $"tikv.tls.key-file={JsonSerializer.Serialize(_folder.KeyFile(Node))}",
-        $"tikv.tls.authority-file={JsonSerializer.Serialize(_folder.CertificateFile(CertificateFolder.Authority))}",
-    ];
+        [
+            $"tikv.tls.certificate-file={JsonSerializer.Serialize(_folder.CertificateFile(Node))}",
+            $"tikv.tls.key-file={JsonSerializer.Serialize(_folder.KeyFile(Node))}",
+            $"tikv.tls.authority-file={JsonSerializer.Serialize(_folder.CertificateFile(CertificateFolder.Authority))}",
+        ];
 
     public string Hint =>
         $"Commands need a certificate, and browsers ./tkv console. For the user {User}:\n"

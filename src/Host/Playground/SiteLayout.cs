@@ -20,24 +20,44 @@ internal sealed partial class SiteLayout
     /// <exception cref="CommandException">A text is not valid.</exception>
     public SiteLayout(string sites, string? delays = null, string? jitter = null)
     {
-        var sizes = sites.Split(',').Select(site => Read(SitePattern(), "--sites", site, "a name and a number of nodes, as in a=2"))
-            .Select(parts => (Name: parts[1].Value, Nodes: Number(parts[2]))).ToList();
+        var sizes = sites
+            .Split(',')
+            .Select(site => Read(SitePattern(), "--sites", site, "a name and a number of nodes, as in a=2"))
+            .Select(parts => (Name: parts[1].Value, Nodes: Number(parts[2])))
+            .ToList();
         (Text, Names) = (sites, [.. sizes.Select(site => site.Name).Distinct()]);
         if (Names.Count < sizes.Count || sizes.Sum(site => site.Nodes) > MaxStores)
-            throw new CommandException(ExitCode.BadUsage, $"--sites {sites}: name each site once, and at most {MaxStores} nodes in all");
+            throw new CommandException(
+                ExitCode.BadUsage,
+                $"--sites {sites}: name each site once, and at most {MaxStores} nodes in all"
+            );
         // The sites take turns, because PD runs on the first nodes.
         _nodes =
-            [.. Enumerable.Range(1, MaxStores).SelectMany(round => sizes.Where(site => site.Nodes >= round).Select(site => site.Name))];
+        [
+            .. Enumerable
+                .Range(1, MaxStores)
+                .SelectMany(round => sizes.Where(site => site.Nodes >= round).Select(site => site.Name)),
+        ];
         foreach (var delay in delays?.Split(',') ?? [])
         {
-            var parts = Read(DelayPattern(), "--delay", delay, "two sites and their round trip of up to 999 ms, as in a-b=30ms");
+            var parts = Read(
+                DelayPattern(),
+                "--delay",
+                delay,
+                "two sites and their round trip of up to 999 ms, as in a-b=30ms"
+            );
             var (one, other) = (parts[1].Value, parts[2].Value);
             if (one == other || !Names.Contains(one) || !Names.Contains(other))
-                throw new CommandException(ExitCode.BadUsage, $"--delay {delay}: must name two of the sites {string.Join(", ", Names)}");
+                throw new CommandException(
+                    ExitCode.BadUsage,
+                    $"--delay {delay}: must name two of the sites {string.Join(", ", Names)}"
+                );
             _roundTrips[(one, other)] = _roundTrips[(other, one)] = TimeSpan.FromMilliseconds(Number(parts[3]));
         }
 
-        _jitter = TimeSpan.FromMilliseconds(Number(Read(TimePattern(), "--jitter", jitter ?? "0ms", "up to 999 ms, as in 20ms")[1]));
+        _jitter = TimeSpan.FromMilliseconds(
+            Number(Read(TimePattern(), "--jitter", jitter ?? "0ms", "up to 999 ms, as in 20ms")[1])
+        );
     }
 
     /// <summary>The value of <c>--sites</c>.</summary>
@@ -50,28 +70,34 @@ internal sealed partial class SiteLayout
     /// <summary>The safest plan that the nodes allow, with the first site as the primary one; null if they allow none.</summary>
     public SitePlan? Plan =>
         new (SurvivalGoal Goal, int Voters)[] { (SurvivalGoal.Site, 5), (SurvivalGoal.Site, 3), (SurvivalGoal.Node, 3) }
-        .Select(choice => new SitePlan(Names, Names[0], choice.Goal, choice.Voters))
-        .FirstOrDefault(plan => Names.Sum(site => Math.Min(plan.VotersIn(site), NodesIn(site).Count)) == plan.Voters);
+            .Select(choice => new SitePlan(Names, Names[0], choice.Goal, choice.Voters))
+            .FirstOrDefault(plan =>
+                Names.Sum(site => Math.Min(plan.VotersIn(site), NodesIn(site).Count)) == plan.Voters
+            );
 
     /// <summary>The number of nodes that may run PD.</summary>
     public int Pds => Plan?.Voters ?? PlaygroundOptions.PdsOf(Stores);
 
     /// <summary>Returns the numbers of a site's nodes.</summary>
-    public IReadOnlyList<int> NodesIn(string site) => [.. Enumerable.Range(1, Stores).Where(number => SiteOf(number) == site)];
+    public IReadOnlyList<int> NodesIn(string site) =>
+        [.. Enumerable.Range(1, Stores).Where(number => SiteOf(number) == site)];
 
     public string SiteOf(int node) => _nodes[node - 1];
 
     public TimeSpan RoundTrip(string one, string other) => _roundTrips.GetValueOrDefault((one, other));
 
-    internal string SiteOf(Party party) => party.IsStore ? SiteOf(party.Number) : Names[(party.Number - 1) % Names.Count];
+    internal string SiteOf(Party party) =>
+        party.IsStore ? SiteOf(party.Number) : Names[(party.Number - 1) % Names.Count];
 
     /// <summary>Returns how long the next piece of data takes one way; null within a site.</summary>
-    internal TimeSpan? NextDelay(Party from, Party to) => SiteOf(from) == SiteOf(to)
-        ? null
-        : (RoundTrip(SiteOf(from), SiteOf(to)) + _jitter * (2 * Random.Shared.NextDouble() - 1)) / 2;
+    internal TimeSpan? NextDelay(Party from, Party to) =>
+        SiteOf(from) == SiteOf(to)
+            ? null
+            : (RoundTrip(SiteOf(from), SiteOf(to)) + _jitter * (2 * Random.Shared.NextDouble() - 1)) / 2;
 
     /// <summary>Returns a cut between the site and all others.</summary>
-    internal NetworkCut Isolate(string site) => new((from, to) => (SiteOf(from) == site) != (SiteOf(to) == site), Resets: false);
+    internal NetworkCut Isolate(string site) =>
+        new((from, to) => (SiteOf(from) == site) != (SiteOf(to) == site), Resets: false);
 
     private static GroupCollection Read(Regex pattern, string option, string text, string expected) =>
         pattern.Match(text) is { Success: true } match

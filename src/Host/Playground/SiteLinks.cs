@@ -19,7 +19,7 @@ internal sealed class SiteLinks(SiteLayout sites, int portOffset) : IAsyncDispos
     private readonly Dictionary<string, NetworkCut> _cuts = [];
 
     public IReadOnlyList<int> Ports { get; } =
-        [.. Enumerable.Range(1, sites.Stores).Select(node => PlaygroundAddress.PortOf(node, portOffset) + PortDistance)];
+    [.. Enumerable.Range(1, sites.Stores).Select(node => PlaygroundAddress.PortOf(node, portOffset) + PortDistance)];
 
     /// <exception cref="CommandException">A port is in use.</exception>
     public void Start()
@@ -61,8 +61,11 @@ internal sealed class SiteLinks(SiteLayout sites, int portOffset) : IAsyncDispos
     {
         var handshake = new byte[1024];
         var length = await connection.ReceiveAsync(handshake, SocketFlags.Peek);
-        return Ports.Index().Where(port => handshake.AsSpan(0, length).IndexOf(Encode(port.Item)) >= 0)
-            .Select(port => (Party?)Party.Store(port.Index + 1)).FirstOrDefault();
+        return Ports
+            .Index()
+            .Where(port => handshake.AsSpan(0, length).IndexOf(Encode(port.Item)) >= 0)
+            .Select(port => (Party?)Party.Store(port.Index + 1))
+            .FirstOrDefault();
     }
 
     /// <summary>Returns the end of an address in protobuf: the host, and then the port as field 3.</summary>

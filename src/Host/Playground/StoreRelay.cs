@@ -73,8 +73,10 @@ internal sealed class StoreRelay : IAsyncDisposable
             while (true)
                 _ = ServeAsync(await _listener.AcceptSocketAsync(_stopped));
         }
-        catch (Exception e) when (_stopped.IsCancellationRequested
-            && e is OperationCanceledException or SocketException or InvalidOperationException)
+        catch (Exception e)
+            when (_stopped.IsCancellationRequested
+                && e is OperationCanceledException or SocketException or InvalidOperationException
+            )
         {
             // The relay is being disposed, and the listener has stopped.
         }
@@ -94,7 +96,8 @@ internal sealed class StoreRelay : IAsyncDisposable
             await connection.Upstream.ConnectAsync(_target, _stopped);
             await Task.WhenAll(
                 PumpAsync(connection.Downstream, connection.Upstream, client, _store),
-                PumpAsync(connection.Upstream, connection.Downstream, _store, client));
+                PumpAsync(connection.Upstream, connection.Downstream, _store, client)
+            );
         }
         catch (Exception e) when (e is SocketException or ObjectDisposedException or OperationCanceledException)
         {
@@ -130,7 +133,7 @@ internal sealed class StoreRelay : IAsyncDisposable
                     continue;
                 }
 
-                for (var sent = 0; sent < count;)
+                for (var sent = 0; sent < count; )
                     sent += await to.SendAsync(buffer.AsMemory(sent, count - sent));
             }
         }
@@ -159,7 +162,8 @@ internal sealed class StoreRelay : IAsyncDisposable
     {
         public Socket Downstream { get; } = Prepare(downstream);
 
-        public Socket Upstream { get; } = Prepare(new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp));
+        public Socket Upstream { get; } =
+            Prepare(new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp));
 
         public Party? Client { get; set; }
 

@@ -36,7 +36,10 @@ internal sealed class TidbProcess(string program, string directory, int portOffs
             }
             catch (Exception e) when (e is SocketException or ArgumentOutOfRangeException)
             {
-                throw new CommandException(ExitCode.Failed, $"TiDB cannot use port {port}: stop what uses it, or choose a --port-offset");
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"TiDB cannot use port {port}: stop what uses it, or choose a --port-offset"
+                );
             }
         }
     }
@@ -47,21 +50,27 @@ internal sealed class TidbProcess(string program, string directory, int portOffs
     {
         Directory.CreateDirectory(directory);
         await File.WriteAllTextAsync(Path.Combine(directory, "init.sql"), TidbSetup.Script(), cancellation);
-        var arguments = $"-store tikv -path {endpoints} -host {PlaygroundAddress.Host} -P {Port} -status-host {PlaygroundAddress.Host} "
+        var arguments =
+            $"-store tikv -path {endpoints} -host {PlaygroundAddress.Host} -P {Port} -status-host {PlaygroundAddress.Host} "
             + $"-status {StatusPort} -socket= -temp-dir temp -log-file tidb.log -initialize-sql-file init.sql";
         try
         {
-            _process = Process.Start(new ProcessStartInfo(program, arguments)
-            {
-                WorkingDirectory = directory,
-                RedirectStandardInput = true,
-                RedirectStandardOutput = true,
-                RedirectStandardError = true,
-            })!;
+            _process = Process.Start(
+                new ProcessStartInfo(program, arguments)
+                {
+                    WorkingDirectory = directory,
+                    RedirectStandardInput = true,
+                    RedirectStandardOutput = true,
+                    RedirectStandardError = true,
+                }
+            )!;
         }
         catch (Win32Exception e)
         {
-            throw new CommandException(ExitCode.Failed, $"{program} cannot be started: {new Win32Exception(e.NativeErrorCode).Message}");
+            throw new CommandException(
+                ExitCode.Failed,
+                $"{program} cannot be started: {new Win32Exception(e.NativeErrorCode).Message}"
+            );
         }
 
         _process.BeginOutputReadLine();
@@ -78,8 +87,11 @@ internal sealed class TidbProcess(string program, string directory, int portOffs
     public async Task<string> EndedAsync(CancellationToken cancellation)
     {
         await _process!.WaitForExitAsync(cancellation);
-        var reason = (await _output!).Split('\n')[0] is { Length: > 0 } printed ? printed
-            : File.Exists(LogFile) ? File.ReadLines(LogFile).LastOrDefault(line => line.Contains("[FATAL]"))?.Split(" [stack=")[0] : null;
+        var reason =
+            (await _output!).Split('\n')[0] is { Length: > 0 } printed ? printed
+            : File.Exists(LogFile)
+                ? File.ReadLines(LogFile).LastOrDefault(line => line.Contains("[FATAL]"))?.Split(" [stack=")[0]
+            : null;
         return $"TiDB has ended with exit code {_process.ExitCode}{(reason is null ? "" : $": {reason}")}";
     }
 

@@ -8,11 +8,24 @@ internal static class Welcome
     /// <summary>Returns the line for which scripts wait, and the addresses, beginning with the console's.</summary>
     /// <param name="running">The numbers of the stores that have started.</param>
     public static string Addresses(
-        PlaygroundOptions options, IReadOnlyList<int> running, string root, TimeSpan startTime, TidbProcess? tidb = null)
+        PlaygroundOptions options,
+        IReadOnlyList<int> running,
+        string root,
+        TimeSpan startTime,
+        TidbProcess? tidb = null
+    )
     {
         var rows = new List<(string Name, string Text)>();
-        if (running.Select(n => PlaygroundAddress.ManagementOf(n, options)).Where(m => m.Enabled).ToList() is [var first, .. var others])
-            rows.Add(("Console", first.Url + (others.Count == 0 ? "" : $"   (also on {Ports([.. others.Select(m => m.Port)])})")));
+        if (
+            running.Select(n => PlaygroundAddress.ManagementOf(n, options)).Where(m => m.Enabled).ToList()
+            is [var first, .. var others]
+        )
+            rows.Add(
+                (
+                    "Console",
+                    first.Url + (others.Count == 0 ? "" : $"   (also on {Ports([.. others.Select(m => m.Port)])})")
+                )
+            );
         if (Endpoints(options) is { Length: > 0 } endpoints)
             rows.Add(("Clients", endpoints));
         if (tidb is not null)
@@ -25,15 +38,16 @@ internal static class Welcome
         var stores = running.Count == options.Stores ? $"{running.Count}" : $"{running.Count} of {options.Stores}";
         return string.Create(CultureInfo.InvariantCulture, $"ready in {startTime.TotalSeconds:0.0} s: {stores} ")
             + $"{(options.Stores == 1 ? "store" : "stores")}{(options.IsDemo ? " under a demo load" : "")}\n\n"
-            + string.Concat(rows.Select(row => $"  {row.Name,-8} {row.Text}\n"));
+            + string.Concat(rows.Select(row => $"  {row.Name, -8} {row.Text}\n"));
     }
 
     /// <summary>Returns what to try first.</summary>
     public static string Hints(PlaygroundOptions options)
     {
         var endpoint = options.PortOffset == 0 ? "" : $" --endpoint {PlaygroundAddress.GrpcOf(1, options).PdAddress}";
-        var commands = options.IsDemo
-            ? $"Watch regions split and spread: open the console, or run in a second terminal\n  ./tkv ctl top{endpoint}\n"
+        var commands =
+            options.IsDemo
+                ? $"Watch regions split and spread: open the console, or run in a second terminal\n  ./tkv ctl top{endpoint}\n"
             : options.TidbProgram is not null ? "Try it in a second terminal, with the mysql command above.\n"
             : Endpoints(options).Length > 0 ? $"Try it in a second terminal:\n  ./tkv raw put hello world{endpoint}\n"
             : "";
@@ -48,18 +62,29 @@ internal static class Welcome
     }
 
     /// <summary>Returns PD's addresses as clients take them; empty if the playground serves no clients.</summary>
-    public static string Endpoints(PlaygroundOptions options) => string.Join(
-        ',',
-        Enumerable.Range(1, options.Pds).Select(n => PlaygroundAddress.GrpcOf(n, options)).Where(g => g.Enabled).Select(g => g.PdAddress));
+    public static string Endpoints(PlaygroundOptions options) =>
+        string.Join(
+            ',',
+            Enumerable
+                .Range(1, options.Pds)
+                .Select(n => PlaygroundAddress.GrpcOf(n, options))
+                .Where(g => g.Enabled)
+                .Select(g => g.PdAddress)
+        );
 
     private static string Describe(string site, SiteLayout sites) =>
-        $"node{(sites.NodesIn(site).Count == 1 ? "" : "s")} {string.Join(", ", sites.NodesIn(site))}" + string.Concat(
-            sites.Names.Except([site]).Select(other => $"; {(int)sites.RoundTrip(site, other).TotalMilliseconds} ms to {other}"));
+        $"node{(sites.NodesIn(site).Count == 1 ? "" : "s")} {string.Join(", ", sites.NodesIn(site))}"
+        + string.Concat(
+            sites
+                .Names.Except([site])
+                .Select(other => $"; {(int)sites.RoundTrip(site, other).TotalMilliseconds} ms to {other}")
+        );
 
-    private static string Ports(IReadOnlyList<int> ports) => ports switch
-    {
-        [var only] => $"port {only}",
-        [var first, _, .., var last] when last - first == ports.Count - 1 => $"ports {first} to {last}",
-        _ => $"ports {string.Join(", ", ports)}",
-    };
+    private static string Ports(IReadOnlyList<int> ports) =>
+        ports switch
+        {
+            [var only] => $"port {only}",
+            [var first, _, .., var last] when last - first == ports.Count - 1 => $"ports {first} to {last}",
+            _ => $"ports {string.Join(", ", ports)}",
+        };
 }

@@ -20,17 +20,27 @@ internal static partial class SeedList
     /// <param name="host">The node's own host. If it is a name of the loopback address, seeds on loopback get the same name.</param>
     /// <param name="founders">The first members of the meta group, if the node's directory belongs to one: they keep their ids.</param>
     /// <exception cref="CommandException">A seed is malformed, or only some of the seeds have an id.</exception>
-    public static IReadOnlyList<string> Number(IEnumerable<string> seeds, string host, IReadOnlyCollection<MetaMember> founders) =>
-        [.. Members(seeds, host, founders).Select(Text)];
+    public static IReadOnlyList<string> Number(
+        IEnumerable<string> seeds,
+        string host,
+        IReadOnlyCollection<MetaMember> founders
+    ) => [.. Members(seeds, host, founders).Select(Text)];
 
     /// <inheritdoc cref="Number"/>
-    public static IReadOnlyList<MetaMember> Members(IEnumerable<string> seeds, string host, IReadOnlyCollection<MetaMember> founders)
+    public static IReadOnlyList<MetaMember> Members(
+        IEnumerable<string> seeds,
+        string host,
+        IReadOnlyCollection<MetaMember> founders
+    )
     {
         var members = seeds.Select(seed => Parse(seed, host)).ToList();
         if (members.All(m => m.Id != 0))
             return members;
         if (members.Find(m => m.Id != 0) is { } numbered)
-            throw new CommandException(ExitCode.BadUsage, $"--seed {Text(numbered)}: either all seeds have an id, or none has");
+            throw new CommandException(
+                ExitCode.BadUsage,
+                $"--seed {Text(numbered)}: either all seeds have an id, or none has"
+            );
         // Earlier versions numbered the seeds in the order in which they were given.
         var founded = founders.OrderBy(f => f.Id).Select(f => SortKey(f.Address)).ToList();
         var areSorted = founded.SequenceEqual(founded.Order(StringComparer.Ordinal));
@@ -39,7 +49,11 @@ internal static partial class SeedList
         var moved = new Queue<ulong>(founders.Select(f => f.Id).Except(members.Select(m => m.Id)).Order());
         var next = founders.Select(f => f.Id).DefaultIfEmpty().Max();
         var unknown = members.Where(m => m.Id == 0);
-        foreach (var member in (areSorted ? unknown.OrderBy(m => SortKey(m.Address), StringComparer.Ordinal) : unknown).ToList())
+        foreach (
+            var member in (
+                areSorted ? unknown.OrderBy(m => SortKey(m.Address), StringComparer.Ordinal) : unknown
+            ).ToList()
+        )
             member.Id = moved.TryDequeue(out var id) ? id : ++next;
         return [.. members.OrderBy(m => m.Id)];
     }
@@ -48,13 +62,22 @@ internal static partial class SeedList
     {
         var at = seed.LastIndexOf('@');
         ulong id = 0;
-        if (NetworkAddress.Split(seed[(at + 1)..].TrimEnd('/')) is not var (name, port)
-            || (at >= 0 && !seed.Contains("://", StringComparison.Ordinal)
-                && (!ulong.TryParse(seed.AsSpan(0, at), NumberStyles.None, CultureInfo.InvariantCulture, out id) || id == 0)))
+        if (
+            NetworkAddress.Split(seed[(at + 1)..].TrimEnd('/')) is not var (name, port)
+            || (
+                at >= 0
+                && !seed.Contains("://", StringComparison.Ordinal)
+                && (
+                    !ulong.TryParse(seed.AsSpan(0, at), NumberStyles.None, CultureInfo.InvariantCulture, out id)
+                    || id == 0
+                )
+            )
+        )
         {
             throw new CommandException(
                 ExitCode.BadUsage,
-                $"--seed {seed}: it must be host:port, id@host:port or akka.tcp://{TikvMembership.SystemName}@host:port");
+                $"--seed {seed}: it must be host:port, id@host:port or akka.tcp://{TikvMembership.SystemName}@host:port"
+            );
         }
 
         var isLoopback = name is Localhost or Loopback && host is Localhost or Loopback;
@@ -70,7 +93,8 @@ internal static partial class SeedList
         return Digits().Replace(key, number => number.Value.PadLeft(20, '0'));
     }
 
-    private static string Text(MetaMember member) => string.Create(CultureInfo.InvariantCulture, $"{member.Id}@{member.Address}");
+    private static string Text(MetaMember member) =>
+        string.Create(CultureInfo.InvariantCulture, $"{member.Id}@{member.Address}");
 
     [GeneratedRegex("[0-9]+")]
     private static partial Regex Digits();

@@ -26,8 +26,10 @@ internal sealed record ServerOptions
     private const string DirectoryKey = "tikv.data-directory";
 
     // The process runs nothing but this node.
-    private static readonly SettingSource _defaults =
-        new(SettingOrigins.Default, ConfigurationFactory.ParseString("tikv.resources.share = 1"));
+    private static readonly SettingSource _defaults = new(
+        SettingOrigins.Default,
+        ConfigurationFactory.ParseString("tikv.resources.share = 1")
+    );
 
     /// <summary>The configuration files. An earlier file wins over a later one.</summary>
     public IReadOnlyList<string> ConfigFiles { get; init; } = [];
@@ -75,17 +77,27 @@ internal sealed record ServerOptions
     /// <exception cref="CorruptionException">The data directory is damaged.</exception>
     public TikvNodeOptions ToNode()
     {
-        IReadOnlyList<SettingSource> sources = [.. UserSettings.Sources(FlagsAsSettings().Concat(Settings), ConfigFiles), _defaults];
+        IReadOnlyList<SettingSource> sources =
+        [
+            .. UserSettings.Sources(FlagsAsSettings().Concat(Settings), ConfigFiles),
+            _defaults,
+        ];
         var config = UserSettings.Combine(sources);
         var given = Port ?? (config.HasPath(PortKey) ? config.ReadInt(PortKey) : DefaultPort);
         var host = Host ?? (config.HasPath(HostKey) ? config.GetString(HostKey) : new TikvNodeOptions().Host);
         int? publicPort = config.HasPath(PublicPortKey) ? config.ReadInt(PublicPortKey) + PortOffset : null;
-        var roles = Roles == AutoRoles
-            ? RolesBySeeds(config.GetString(PublicHostKey, "") is { Length: > 0 } name ? name : host, publicPort ?? (given + PortOffset))
-            : RolesIn(config);
+        var roles =
+            Roles == AutoRoles
+                ? RolesBySeeds(
+                    config.GetString(PublicHostKey, "") is { Length: > 0 } name ? name : host,
+                    publicPort ?? (given + PortOffset)
+                )
+                : RolesIn(config);
         var directory = roles.Contains(TikvRoles.Client)
             ? null
-            : Path.GetFullPath(DataDirectory ?? (config.HasPath(DirectoryKey) ? config.GetString(DirectoryKey) : "data"));
+            : Path.GetFullPath(
+                DataDirectory ?? (config.HasPath(DirectoryKey) ? config.GetString(DirectoryKey) : "data")
+            );
         return new TikvNodeOptions
         {
             Roles = roles,
@@ -131,7 +143,9 @@ internal sealed record ServerOptions
     {
         if (Roles is not null)
             return Roles.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
-        return config.HasPath("akka.cluster.roles") ? [.. config.GetStringList("akka.cluster.roles")] : new TikvNodeOptions().Roles;
+        return config.HasPath("akka.cluster.roles")
+            ? [.. config.GetStringList("akka.cluster.roles")]
+            : new TikvNodeOptions().Roles;
     }
 
     private static IReadOnlyCollection<MetaMember> FoundersIn(string? directory) =>

@@ -34,7 +34,9 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         var management = options.Management(node);
         using var traces = TraceExport.Start(node.Config ?? Config.Empty);
         await using var host = await StartAsync(node, management);
-        await using var web = management.Enabled ? await ManagementServer.StartAsync(host, management, CommandHints.Apply) : null;
+        await using var web = management.Enabled
+            ? await ManagementServer.StartAsync(host, management, CommandHints.Apply)
+            : null;
         await using var probes = options.Probes is var (probeHost, probePort)
             ? await ProbeServer.StartAsync(host, probeHost, probePort + options.PortOffset)
             : null;
@@ -46,7 +48,9 @@ internal sealed class ServerRun(ServerOptions options, Output output)
                 if (host.Clients is { } clients)
                     await clients.Serving.WaitAsync(cancellation);
                 // A program that reads a log in JSON expects nothing else on standard output.
-                Action<string> print = JsonLogger.IsChosenIn(host.System.Settings.Config) ? output.Message : output.Line;
+                Action<string> print = JsonLogger.IsChosenIn(host.System.Settings.Config)
+                    ? output.Message
+                    : output.Line;
                 print(Describe(watch.Elapsed, host, node, management) + Describe(host.Clients));
                 output.Flush();
             }
@@ -95,7 +99,10 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         try
         {
             await NodeNames.WaitAsync(
-                [node.Host, given.GetString("tikv.grpc.host", ""), given.GetString("tikv.management.host", "")], Report, cancellation);
+                [node.Host, given.GetString("tikv.grpc.host", ""), given.GetString("tikv.management.host", "")],
+                Report,
+                cancellation
+            );
             return true;
         }
         catch (OperationCanceledException) when (cancellation.IsCancellationRequested)
@@ -110,16 +117,20 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         output.Flush();
     }
 
-    private static string Describe(GrpcNode? clients) => clients is null
-        ? ""
-        : $"; for clients PD {clients.Advertised.Pd}{(clients.StoreAddress is null ? "" : $", store {clients.Advertised.Store}")}";
+    private static string Describe(GrpcNode? clients) =>
+        clients is null
+            ? ""
+            : $"; for clients PD {clients.Advertised.Pd}{(clients.StoreAddress is null ? "" : $", store {clients.Advertised.Store}")}";
 
     private static string Describe(TimeSpan after, TikvHost host, TikvNodeOptions node, ManagementSettings management)
     {
         var data = node.DataDirectory is null ? "" : $"; data in {node.DataDirectory}";
         var console = management.Enabled ? $"console {management.Url}; " : "";
         var protocol = $"actor protocol {Tikv.Get(host.System).Address}; roles {string.Join(", ", node.Roles)}";
-        return string.Create(CultureInfo.InvariantCulture, $"ready in {after.TotalSeconds:0.0} s: {console}{protocol}{data}");
+        return string.Create(
+            CultureInfo.InvariantCulture,
+            $"ready in {after.TotalSeconds:0.0} s: {console}{protocol}{data}"
+        );
     }
 
     /// <summary>
@@ -130,14 +141,19 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     {
         var self = NetworkAddress.Join(node.Host, node.PublicPort ?? node.Port);
         var seeds = node.Members.Select(m => m[(m.IndexOf('@', StringComparison.Ordinal) + 1)..]).ToList();
-        if (!node.Roles.Contains(TikvRoles.Pd) || seeds.Contains(self) || node.Config?.GetString(PublicHostKey, "") is { Length: > 0 })
+        if (
+            !node.Roles.Contains(TikvRoles.Pd)
+            || seeds.Contains(self)
+            || node.Config?.GetString(PublicHostKey, "") is { Length: > 0 }
+        )
             return;
         if (await HostNames.FindAsync(self, seeds, cancellation) is { } other)
         {
             throw new CommandException(
                 ExitCode.BadUsage,
                 $"--seed {other} is this node, which calls itself {self}: "
-                    + $"start it with --host {other[..other.LastIndexOf(':')]}, or name it {self} on every node");
+                    + $"start it with --host {other[..other.LastIndexOf(':')]}, or name it {self} on every node"
+            );
         }
     }
 
@@ -145,7 +161,10 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     {
         try
         {
-            return await TikvHost.StartAsync(management.AddTo(node.ToConfig()), [.. node.Setups, new StatusPagesSetup(MetricsPage.Map)]);
+            return await TikvHost.StartAsync(
+                management.AddTo(node.ToConfig()),
+                [.. node.Setups, new StatusPagesSetup(MetricsPage.Map)]
+            );
         }
         catch (ArgumentException e)
         {

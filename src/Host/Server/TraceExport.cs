@@ -22,9 +22,7 @@ internal sealed class TraceExport : IDisposable
     private static readonly HashSet<TraceExport> _users = [];
     private static IDisposable? _provider;
 
-    private TraceExport()
-    {
-    }
+    private TraceExport() { }
 
     /// <returns>Null if neither the settings nor the environment name a collector.</returns>
     /// <exception cref="CommandException">The collector's address is no HTTP URL.</exception>
@@ -63,17 +61,19 @@ internal sealed class TraceExport : IDisposable
     /// <param name="endpoint">Null if the exporter has to read the environment.</param>
     // Not inlined, so that a process without a collector doesn't load the exporter's assembly.
     [MethodImpl(MethodImplOptions.NoInlining)]
-    private static IDisposable NewProvider(Uri? endpoint) => Sdk.CreateTracerProviderBuilder()
-        .AddSource("TiKvActors")
-        // The environment comes last, so that OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES win.
-        .ConfigureResource(resource => resource.AddService("tikv").AddEnvironmentVariableDetector())
-        .AddOtlpExporter(options =>
-        {
-            if (endpoint is null)
-                return;
-            options.Endpoint = endpoint;
-            options.Protocol = endpoint.AbsolutePath.EndsWith(HttpPath, StringComparison.Ordinal)
-                ? OtlpExportProtocol.HttpProtobuf : OtlpExportProtocol.Grpc;
-        })
-        .Build();
+    private static IDisposable NewProvider(Uri? endpoint) =>
+        Sdk.CreateTracerProviderBuilder()
+            .AddSource("TiKvActors")
+            // The environment comes last, so that OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES win.
+            .ConfigureResource(resource => resource.AddService("tikv").AddEnvironmentVariableDetector())
+            .AddOtlpExporter(options =>
+            {
+                if (endpoint is null)
+                    return;
+                options.Endpoint = endpoint;
+                options.Protocol = endpoint.AbsolutePath.EndsWith(HttpPath, StringComparison.Ordinal)
+                    ? OtlpExportProtocol.HttpProtobuf
+                    : OtlpExportProtocol.Grpc;
+            })
+            .Build();
 }

@@ -25,7 +25,10 @@ internal static class CommandHints
         (@"AdminApi\.ReplaceReplicasAsync\((\d+), \[STORE\]\)", "./tkv ctl region replace-replica $1 STORE"),
         (@"AdminApi\.SetReplicasAsync\((\d+)\)", "./tkv ctl region replicate $1"),
         (@"AdminApi\.RecoverRegionsAsync\(\[(\d+)\], isConfirmed: true\)", "./tkv ctl unsafe recover $1"),
-        (@"BackupScheduleApi\.AddAsync\(SCHEDULE\)", "./tkv backup schedule add nightly s3://BUCKET/PREFIX --cron @daily --keep 7"),
+        (
+            @"BackupScheduleApi\.AddAsync\(SCHEDULE\)",
+            "./tkv backup schedule add nightly s3://BUCKET/PREFIX --cron @daily --keep 7"
+        ),
         (@"BackupScheduleApi\.ListAsync\(\)", "./tkv backup schedule list"),
         (@"BackupScheduleApi\.RunAsync\(""([^""]+)""\)", "./tkv backup schedule run $1"),
         (@"BackupScheduleApi\.ResumeAsync\(""([^""]+)""\)", "./tkv backup schedule resume $1"),

@@ -9,7 +9,11 @@ internal static class HostNames
 {
     /// <summary>Finds the only address, <c>host:port</c>, that leads to the same machine and port as the given one.</summary>
     /// <returns>Null if there is none, or more than one.</returns>
-    public static async Task<string?> FindAsync(string given, IEnumerable<string> addresses, CancellationToken cancellation)
+    public static async Task<string?> FindAsync(
+        string given,
+        IEnumerable<string> addresses,
+        CancellationToken cancellation
+    )
     {
         var (host, port) = Split(given);
         var machines = await ResolveAsync(host, cancellation);

@@ -9,8 +9,10 @@ namespace TiKvActors.Host.Terminal;
 /// </summary>
 internal sealed class Output(TextWriter results, TextWriter messages, bool json)
 {
-    private static readonly JsonWriterOptions _jsonOptions =
-        new() { Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
+    private static readonly JsonWriterOptions _jsonOptions = new()
+    {
+        Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+    };
 
     public bool Json { get; } = json;
 
@@ -42,7 +44,9 @@ internal sealed class Output(TextWriter results, TextWriter messages, bool json)
 
     public void Table(string[] columns, IEnumerable<string[]> rows)
     {
-        var table = new Table().Border(TableBorder.None).AddColumns(columns.Select(c => new TableColumn(new Text(c)).NoWrap()).ToArray());
+        var table = new Table()
+            .Border(TableBorder.None)
+            .AddColumns(columns.Select(c => new TableColumn(new Text(c)).NoWrap()).ToArray());
         foreach (var row in rows)
             table.AddRow(row.Select(cell => new Text(cell)));
         var console = AnsiConsole.Create(new AnsiConsoleSettings { Out = new WideOutput(results) });
@@ -52,13 +56,15 @@ internal sealed class Output(TextWriter results, TextWriter messages, bool json)
     /// <summary>Returns a console that prints results in the terminal's width and colours, or else plainly in 80 columns.</summary>
     internal IAnsiConsole CreateScreen()
     {
-        var screen = AnsiConsole.Create(new AnsiConsoleSettings
-        {
-            Out = new AnsiConsoleOutput(results),
-            Ansi = IsTerminal ? AnsiSupport.Detect : AnsiSupport.No,
-            ColorSystem = IsTerminal ? ColorSystemSupport.Detect : ColorSystemSupport.NoColors,
-            Enrichment = new ProfileEnrichment { UseDefaultEnrichers = false },
-        });
+        var screen = AnsiConsole.Create(
+            new AnsiConsoleSettings
+            {
+                Out = new AnsiConsoleOutput(results),
+                Ansi = IsTerminal ? AnsiSupport.Detect : AnsiSupport.No,
+                ColorSystem = IsTerminal ? ColorSystemSupport.Detect : ColorSystemSupport.NoColors,
+                Enrichment = new ProfileEnrichment { UseDefaultEnrichers = false },
+            }
+        );
         if (!IsTerminal)
             screen.Profile.Width = 80;
         return screen;
@@ -84,8 +90,6 @@ internal sealed class Output(TextWriter results, TextWriter messages, bool json)
 
         public int Height => 24;
 
-        public void SetEncoding(System.Text.Encoding encoding)
-        {
-        }
+        public void SetEncoding(System.Text.Encoding encoding) { }
     }
 }

@@ -44,7 +44,9 @@ internal sealed class ProgressLine(TextWriter messages, string what, long? total
     {
         var seconds = Math.Max(_watch.Elapsed.TotalSeconds, 0.001);
         var rate = string.Create(
-            CultureInfo.InvariantCulture, $"{what}: {items:N0} keys, {items / seconds:N0}/s, {bytes / 1048576.0:N1} MiB");
+            CultureInfo.InvariantCulture,
+            $"{what}: {items:N0} keys, {items / seconds:N0}/s, {bytes / 1048576.0:N1} MiB"
+        );
         if (totalBytes is not > 0)
             return rate;
         var share = Math.Min(1, (double)bytes / totalBytes.Value);

@@ -23,13 +23,21 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
     {
         var nodes = await admin.GetNodesAsync(cancellation);
         var check = await admin.CheckRegionsAsync(cancellation);
-        var replicas = Worst(RegionProblem.MissingPeer, RegionProblem.ExtraPeer, RegionProblem.MisplacedPeer, RegionProblem.LearnerPeer);
+        var replicas = Worst(
+            RegionProblem.MissingPeer,
+            RegionProblem.ExtraPeer,
+            RegionProblem.MisplacedPeer,
+            RegionProblem.LearnerPeer
+        );
         var leaders = Worst(RegionProblem.MisplacedLeader, RegionProblem.NoLeader);
         var pdSite = Sites.OfRoles(nodes.Members.Where(m => m.Address == nodes.Pd).SelectMany(m => m.Roles));
         return new SiteProgress(
-            (long)replicas.Regions, (long)leaders.Regions, pdSite,
+            (long)replicas.Regions,
+            (long)leaders.Regions,
+            pdSite,
             pdSite != primary && nodes.Members.Any(m => Sites.OfRoles(m.Roles) == primary),
-            replicas.SampleRegionIds.Concat(leaders.SampleRegionIds).FirstOrDefault());
+            replicas.SampleRegionIds.Concat(leaders.SampleRegionIds).FirstOrDefault()
+        );
 
         RegionProblemCount Worst(params RegionProblem[] kinds) =>
             check.Problems.Where(p => kinds.Contains(p.Problem)).MaxBy(p => p.Regions) ?? new();
@@ -40,17 +48,30 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
     /// <param name="tell">Gets each change.</param>
     /// <exception cref="CommandException">Nothing has moved for too long.</exception>
     public static async Task WaitAsync(
-        AdminApi admin, SitePlan plan, TimeSpan patience, Action<string>? tell, CancellationToken cancellation)
+        AdminApi admin,
+        SitePlan plan,
+        TimeSpan patience,
+        Action<string>? tell,
+        CancellationToken cancellation
+    )
     {
-        var (told, watch) = ("", new StallWatch(patience > _leastPatience ? patience : _leastPatience, TimeProvider.System));
-        while (await ReadAsync(admin, plan.Keyspace is null ? plan.Primary : null, cancellation) is { IsDone: false } now)
+        var (told, watch) = (
+            "",
+            new StallWatch(patience > _leastPatience ? patience : _leastPatience, TimeProvider.System)
+        );
+        while (
+            await ReadAsync(admin, plan.Keyspace is null ? plan.Primary : null, cancellation) is { IsDone: false } now
+        )
         {
             if (now.ToString() != told)
                 tell?.Invoke(told = now.ToString());
             if (watch.HasStalled(now.Replicas, now.Leaders, now.MovesPd ? 1 : 0))
             {
-                throw new CommandException(ExitCode.Failed, $"the plan is stored, and PD continues in the background; {now}. See ./tkv ctl "
-                    + (now.Example == 0 ? "diagnose" : $"region why {now.Example}"));
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"the plan is stored, and PD continues in the background; {now}. See ./tkv ctl "
+                        + (now.Example == 0 ? "diagnose" : $"region why {now.Example}")
+                );
             }
 
             await Task.Delay(_pollInterval, cancellation);
@@ -59,9 +80,15 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
 
     public override string ToString()
     {
-        string?[] parts = [Of("replicas", Replicas), Of(Leaders == 1 ? "leader" : "leaders", Leaders), MovesPd ? "PD" : null];
+        string?[] parts =
+        [
+            Of("replicas", Replicas),
+            Of(Leaders == 1 ? "leader" : "leaders", Leaders),
+            MovesPd ? "PD" : null,
+        ];
         return $"still to move: {string.Join(", ", parts.OfType<string>())}";
 
-        static string? Of(string what, long regions) => regions == 0 ? null : $"the {what} of {regions} region{(regions == 1 ? "" : "s")}";
+        static string? Of(string what, long regions) =>
+            regions == 0 ? null : $"the {what} of {regions} region{(regions == 1 ? "" : "s")}";
     }
 }

@@ -37,7 +37,9 @@ internal static class SystemText
         var original = value.Contains(Replacement)
             ? Read("/proc/self/environ").Find(e => e.AsSpan().StartsWith(prefix))?[prefix.Length..]
             : null;
-        return FindEncodingError(name, value, original) is { } error ? throw new CommandException(ExitCode.BadUsage, error) : value;
+        return FindEncodingError(name, value, original) is { } error
+            ? throw new CommandException(ExitCode.BadUsage, error)
+            : value;
     }
 
     /// <param name="original">The original bytes. Null if the system doesn't provide them: then any U+FFFD is refused.</param>

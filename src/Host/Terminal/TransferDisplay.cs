@@ -4,7 +4,9 @@ namespace TiKvActors.Host.Terminal;
 
 /// <summary>Shows the steps and notices of a backup, restore or bulk load on standard error. Thread-safe.</summary>
 /// <param name="expectedBytes">The size of a step that doesn't know its own.</param>
-internal sealed class TransferDisplay(TextWriter messages, long? expectedBytes = null) : IProgress<TransferProgress>, IDisposable
+internal sealed class TransferDisplay(TextWriter messages, long? expectedBytes = null)
+    : IProgress<TransferProgress>,
+        IDisposable
 {
     private readonly Lock _gate = new();
     private (string Step, ProgressLine Line)? _current;

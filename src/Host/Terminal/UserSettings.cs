@@ -12,21 +12,24 @@ namespace TiKvActors.Host.Terminal;
 /// <summary>Reads the settings that the user gives, in HOCON.</summary>
 internal static class UserSettings
 {
-    private static readonly Config _known = ManagementSettings.Reference()
+    private static readonly Config _known = ManagementSettings
+        .Reference()
         .WithFallback(new TikvNodeOptions().ToConfig());
 
     /// <summary>Returns the settings of --set and --config. Single settings win over files, and an earlier file over a later one.</summary>
     /// <param name="settings">Each of the form <c>key=value</c>.</param>
     /// <exception cref="CommandException">A setting or file is invalid, or has an unknown name under <c>tikv</c>.</exception>
     public static IReadOnlyList<SettingSource> Sources(IEnumerable<string> settings, IEnumerable<string> files) =>
-    [
-        .. settings.Select(setting => new SettingSource(SettingOrigins.CommandLine, ParseSetting(setting))),
-        .. files.Select(file => new SettingSource(Path.GetFileName(file), Read(file))),
-    ];
+        [
+            .. settings.Select(setting => new SettingSource(SettingOrigins.CommandLine, ParseSetting(setting))),
+            .. files.Select(file => new SettingSource(Path.GetFileName(file), Read(file))),
+        ];
 
     /// <summary>Returns the settings of all sources. An earlier source wins over a later one.</summary>
     public static Config Combine(IEnumerable<SettingSource> sources) =>
-        sources.Where(source => !source.Config.IsEmpty).Aggregate(Config.Empty, (all, next) => all.WithFallback(next.Config));
+        sources
+            .Where(source => !source.Config.IsEmpty)
+            .Aggregate(Config.Empty, (all, next) => all.WithFallback(next.Config));
 
     /// <summary>Returns the setup that tells a node of this program where its settings come from.</summary>
     public static SettingOrigins OriginsOf(IReadOnlyList<SettingSource> sources) =>
@@ -68,7 +71,9 @@ internal static class UserSettings
         var bytes = File.ReadAllBytes(file);
         if (!Utf8.IsValid(bytes))
             throw new FormatException("the file is not UTF-8");
-        return StrictHocon.Parse(Encoding.UTF8.GetString(bytes).TrimStart('\uFEFF'), name => Include(name, including.Add(file)));
+        return StrictHocon.Parse(Encoding.UTF8.GetString(bytes).TrimStart('\uFEFF'), name =>
+            Include(name, including.Add(file))
+        );
     }
 
     /// <summary>Reads a file whose name is relative to the folder of the one that includes it.</summary>

@@ -15,12 +15,19 @@ internal sealed class Utf8Lines(Stream stream, bool typed = false) : TextReader
     private const char LoneSurrogate = '\uDC00';
 
     /// <summary>Latin-1 has one character for each byte, so nothing is lost before <see cref="Decode"/>.</summary>
-    private readonly StreamReader _bytes = new(stream, Encoding.Latin1, detectEncodingFromByteOrderMarks: false, bufferSize: 64 << 10);
+    private readonly StreamReader _bytes = new(
+        stream,
+        Encoding.Latin1,
+        detectEncodingFromByteOrderMarks: false,
+        bufferSize: 64 << 10
+    );
     private bool _hasBegun;
 
     /// <param name="path">A file, or - for standard input.</param>
     public static Utf8Lines Open(string path) =>
-        path == "-" ? new Utf8Lines(Console.OpenStandardInput(), typed: !Console.IsInputRedirected) : new Utf8Lines(File.OpenRead(path));
+        path == "-"
+            ? new Utf8Lines(Console.OpenStandardInput(), typed: !Console.IsInputRedirected)
+            : new Utf8Lines(File.OpenRead(path));
 
     /// <summary>The length of the whole file in bytes; null for a stream whose length isn't known.</summary>
     public long? Length => _bytes.BaseStream.CanSeek ? _bytes.BaseStream.Length : null;
@@ -62,7 +69,7 @@ internal sealed class Utf8Lines(Stream stream, bool typed = false) : TextReader
         }
 
         var mixed = new StringBuilder(line.Length);
-        for (ReadOnlySpan<byte> rest = line; !rest.IsEmpty;)
+        for (ReadOnlySpan<byte> rest = line; !rest.IsEmpty; )
         {
             if (Rune.DecodeFromUtf8(rest, out var rune, out var length) == System.Buffers.OperationStatus.Done)
                 mixed.Append(rune);

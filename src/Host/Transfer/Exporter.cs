@@ -16,7 +16,10 @@ internal static class Exporter
     /// <param name="ask">Returns null for a key that no longer exists.</param>
     /// <returns>The pairs in their order, without those whose keys have expired or were deleted in the meantime.</returns>
     public static async IAsyncEnumerable<TransferLine> WithTimesToLiveAsync(
-        IAsyncEnumerable<Pair> pairs, Func<byte[], Task<RawTtl?>> ask, [EnumeratorCancellation] CancellationToken cancellation)
+        IAsyncEnumerable<Pair> pairs,
+        Func<byte[], Task<RawTtl?>> ask,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
     {
         var asked = new Queue<(Pair Pair, Task<RawTtl?> Ttl)>(RequestsInFlight);
         var bytes = 0;

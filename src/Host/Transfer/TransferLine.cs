@@ -43,8 +43,10 @@ internal readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan?
         try
         {
             var line = Parse(text, hex);
-            return RequestLimits.CheckEntry(line.Key, line.Value.Length) is { } invalid ? throw new FormatException(invalid)
-                : line.Ttl is not null && !allowsTtl ? throw new FormatException("transactional keys have no time to live")
+            return RequestLimits.CheckEntry(line.Key, line.Value.Length) is { } invalid
+                    ? throw new FormatException(invalid)
+                : line.Ttl is not null && !allowsTtl
+                    ? throw new FormatException("transactional keys have no time to live")
                 : line;
         }
         catch (FormatException e)
@@ -55,7 +57,9 @@ internal readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan?
 
     public string Format(bool hex = false)
     {
-        var ttl = Ttl is { } time ? string.Create(CultureInfo.InvariantCulture, $"\t{TtlField}{Math.Ceiling(time.TotalSeconds)}") : "";
+        var ttl = Ttl is { } time
+            ? string.Create(CultureInfo.InvariantCulture, $"\t{TtlField}{Math.Ceiling(time.TotalSeconds)}")
+            : "";
         return hex
             ? $"{Convert.ToHexStringLower(Key)}\t{Convert.ToHexStringLower(Value)}{ttl}"
             : $"{KeyText.Escape(Key)}\t{KeyText.Escape(Value)}{ttl}";
@@ -67,6 +71,8 @@ internal readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan?
             throw new FormatException("more than one tab; write a tab inside a key or value as \\x09");
         if (!long.TryParse(field[TtlField.Length..], NumberStyles.None, CultureInfo.InvariantCulture, out var seconds))
             throw new FormatException($"{field}: a time to live must be ttl= and a whole number of seconds");
-        return RequestLimits.CheckTtl(seconds) is { } complaint ? throw new FormatException(complaint) : TimeSpan.FromSeconds(seconds);
+        return RequestLimits.CheckTtl(seconds) is { } complaint
+            ? throw new FormatException(complaint)
+            : TimeSpan.FromSeconds(seconds);
     }
 }

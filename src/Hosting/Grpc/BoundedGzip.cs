@@ -17,7 +17,8 @@ internal sealed class BoundedGzip(int maxBytes) : ICompressionProvider
     public Stream CreateCompressionStream(Stream stream, CompressionLevel? compressionLevel) =>
         _gzip.CreateCompressionStream(stream, compressionLevel);
 
-    public Stream CreateDecompressionStream(Stream stream) => new Inflated(_gzip.CreateDecompressionStream(stream), maxBytes);
+    public Stream CreateDecompressionStream(Stream stream) =>
+        new Inflated(_gzip.CreateDecompressionStream(stream), maxBytes);
 
     private sealed class Inflated(Stream inner, int maxBytes) : Stream
     {
@@ -49,7 +50,9 @@ internal sealed class BoundedGzip(int maxBytes) : ICompressionProvider
                 return _read <= maxBytes
                     ? read
                     : throw RpcErrors.Of(
-                        StatusCode.ResourceExhausted, $"received message larger than {maxBytes} bytes after decompression");
+                        StatusCode.ResourceExhausted,
+                        $"received message larger than {maxBytes} bytes after decompression"
+                    );
             }
             catch (InvalidDataException e)
             {
@@ -57,9 +60,7 @@ internal sealed class BoundedGzip(int maxBytes) : ICompressionProvider
             }
         }
 
-        public override void Flush()
-        {
-        }
+        public override void Flush() { }
 
         public override long Seek(long offset, SeekOrigin origin) => throw new NotSupportedException();
 

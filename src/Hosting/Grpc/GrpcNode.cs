@@ -58,7 +58,12 @@ internal sealed class GrpcNode : IAsyncDisposable
     private Task? _closed;
 
     private GrpcNode(Func<ActorSystem> system, GrpcNodeSettings settings, NodeAccess access) =>
-        (_system, _settings, _access, _rules) = (system, settings, access, new StoreCallRules(settings.MaxResponseBytes, _redirections));
+        (_system, _settings, _access, _rules) = (
+            system,
+            settings,
+            access,
+            new StoreCallRules(settings.MaxResponseBytes, _redirections)
+        );
 
     /// <summary>Completes when TiKV's clients are served. It never fails.</summary>
     public Task Serving { get; private set; } = Task.CompletedTask;
@@ -79,7 +84,11 @@ internal sealed class GrpcNode : IAsyncDisposable
     /// <returns>The node, once its ports are open.</returns>
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
     /// <exception cref="IOException">A port or the certificates cannot be used.</exception>
-    public static async Task<GrpcNode> StartAsync(Func<ActorSystem> system, GrpcNodeSettings settings, NodeAccess access)
+    public static async Task<GrpcNode> StartAsync(
+        Func<ActorSystem> system,
+        GrpcNodeSettings settings,
+        NodeAccess access
+    )
     {
         var node = new GrpcNode(system, settings, access);
         try
@@ -112,14 +121,23 @@ internal sealed class GrpcNode : IAsyncDisposable
     {
         var actors = new NodeActors(_system);
         // A certificate names the host that clients use, which may not be the one on which the port listens.
-        string[] own = !actors.Node.KeepsData ? [] : _settings.Common.Tls is null ? [PdAddress] : [Advertised.Pd, PdAddress];
+        string[] own =
+            !actors.Node.KeepsData ? []
+            : _settings.Common.Tls is null ? [PdAddress]
+            : [Advertised.Pd, PdAddress];
         var waiting = Stopwatch.StartNew();
         while (true)
         {
             try
             {
-                var response = await new PdMembers(actors).AskAsync(new CallTime(_attemptTimeout, cancellation)).ConfigureAwait(false);
-                return [.. own.Concat(response.Members.SelectMany(m => m.ClientUrls).Select(url => url.Split("://")[1])).Distinct()];
+                var response = await new PdMembers(actors)
+                    .AskAsync(new CallTime(_attemptTimeout, cancellation))
+                    .ConfigureAwait(false);
+                return
+                [
+                    .. own.Concat(response.Members.SelectMany(m => m.ClientUrls).Select(url => url.Split("://")[1]))
+                        .Distinct(),
+                ];
             }
             catch (RpcException) when (own.Length > 0 || waiting.Elapsed > timeout)
             {
@@ -139,13 +157,25 @@ internal sealed class GrpcNode : IAsyncDisposable
         if (hasStore)
         {
             _store = await ListenAsync(
-                _settings.StorePort, "tikv.grpc.port", StoreServices(actors, _access),
-                _ => Task.FromResult(actors is { WhyClosed: null, Node.Health: not null }), pages: null).ConfigureAwait(false);
+                    _settings.StorePort,
+                    "tikv.grpc.port",
+                    StoreServices(actors, _access),
+                    _ => Task.FromResult(actors is { WhyClosed: null, Node.Health: not null }),
+                    pages: null
+                )
+                .ConfigureAwait(false);
             StoreAddress = AddressOf(_store);
             LocalStore = new LocalStore(actors, _rules, _access, Advertised.Store, _settings.Common.MaxReceiveBytes);
-            _otherServers.Add(await ListenAsync(
-                _settings.StatusPort, "tikv.grpc.status-port", [], _ => Task.FromResult(true),
-                pages => StatusPages.Map(pages, actors)).ConfigureAwait(false));
+            _otherServers.Add(
+                await ListenAsync(
+                        _settings.StatusPort,
+                        "tikv.grpc.status-port",
+                        [],
+                        _ => Task.FromResult(true),
+                        pages => StatusPages.Map(pages, actors)
+                    )
+                    .ConfigureAwait(false)
+            );
         }
 
         var (members, administration) = (new PdMembers(actors), new AdministrationService(actors));
@@ -155,8 +185,13 @@ internal sealed class GrpcNode : IAsyncDisposable
             .. isServer ? PdServices(actors) : [],
         ];
         var pd = await ListenAsync(
-            _settings.PdPort, "tikv.grpc.pd-port", services, members.AreServedAsync,
-            isServer ? pages => PdPages.Map(pages, actors) : null).ConfigureAwait(false);
+                _settings.PdPort,
+                "tikv.grpc.pd-port",
+                services,
+                members.AreServedAsync,
+                isServer ? pages => PdPages.Map(pages, actors) : null
+            )
+            .ConfigureAwait(false);
         _otherServers.Add(pd);
         PdAddress = AddressOf(pd);
         _registration = isServer ? RegisterAsync() : Task.CompletedTask;
@@ -169,15 +204,23 @@ internal sealed class GrpcNode : IAsyncDisposable
         return
         [
             new GrpcService(TikvRpc.Descriptor, binder => TikvRpc.BindService(binder, service)),
-            new GrpcService(Protocol.Bulk.Descriptor, binder => Protocol.Bulk.BindService(binder, new BulkService(service))),
-            new GrpcService(ChangeData.Descriptor, binder => ChangeData.BindService(binder, new ChangeDataService(actors))),
+            new GrpcService(Protocol.Bulk.Descriptor, binder =>
+                Protocol.Bulk.BindService(binder, new BulkService(service))
+            ),
+            new GrpcService(ChangeData.Descriptor, binder =>
+                ChangeData.BindService(binder, new ChangeDataService(actors))
+            ),
         ];
     }
 
     private static GrpcService[] PdServices(NodeActors actors)
     {
         var members = new PdMembers(actors);
-        var (pd, keyspaces, storage) = (new PdService(actors, members), new KeyspaceService(actors), new MetaStorageService(members));
+        var (pd, keyspaces, storage) = (
+            new PdService(actors, members),
+            new KeyspaceService(actors),
+            new MetaStorageService(members)
+        );
         var etcd = new EtcdCalls(actors);
         var (cluster, kv) = (new EtcdClusterService(members), new EtcdKvService(etcd, new SafePointKey(actors)));
         return
@@ -187,9 +230,15 @@ internal sealed class GrpcNode : IAsyncDisposable
             new(MetaStorage.Descriptor, binder => MetaStorage.BindService(binder, storage)),
             new(Etcdserverpb.Cluster.Descriptor, binder => Etcdserverpb.Cluster.BindService(binder, cluster)),
             new(Etcdserverpb.KV.Descriptor, binder => Etcdserverpb.KV.BindService(binder, kv)),
-            new(Etcdserverpb.Lease.Descriptor, binder => Etcdserverpb.Lease.BindService(binder, new EtcdLeaseService(etcd))),
-            new(Etcdserverpb.Watch.Descriptor, binder => Etcdserverpb.Watch.BindService(binder, new EtcdWatchService(etcd))),
-            new(ResourceManager.Descriptor, binder => ResourceManager.BindService(binder, new ResourceManagerService())),
+            new(Etcdserverpb.Lease.Descriptor, binder =>
+                Etcdserverpb.Lease.BindService(binder, new EtcdLeaseService(etcd))
+            ),
+            new(Etcdserverpb.Watch.Descriptor, binder =>
+                Etcdserverpb.Watch.BindService(binder, new EtcdWatchService(etcd))
+            ),
+            new(ResourceManager.Descriptor, binder =>
+                ResourceManager.BindService(binder, new ResourceManagerService())
+            ),
         ];
     }
 
@@ -213,8 +262,10 @@ internal sealed class GrpcNode : IAsyncDisposable
         {
             await _registration.WaitAsync(_closing.Token).ConfigureAwait(false);
             var mode = own.Node.Engines?.Ident?.ApiVersion ?? APIVersion.V2;
-            await WarmUp.OnceAsync([.. hasStore ? StoreServices(own, access: null) : [], .. PdServices(own)], mode, Report)
-                .WaitAsync(_closing.Token).ConfigureAwait(false);
+            await WarmUp
+                .OnceAsync([.. hasStore ? StoreServices(own, access: null) : [], .. PdServices(own)], mode, Report)
+                .WaitAsync(_closing.Token)
+                .ConfigureAwait(false);
         }
         catch (Exception e)
         {
@@ -242,7 +293,8 @@ internal sealed class GrpcNode : IAsyncDisposable
     private async Task CloseAsync()
     {
         await _closing.CancelAsync().ConfigureAwait(false);
-        await Task.WhenAll(_otherServers.Select(s => s.DisposeAsync().AsTask()).Append(CloseStoreAsync())).ConfigureAwait(false);
+        await Task.WhenAll(_otherServers.Select(s => s.DisposeAsync().AsTask()).Append(CloseStoreAsync()))
+            .ConfigureAwait(false);
         await Task.WhenAll(_registration, Serving).ConfigureAwait(false);
     }
 
@@ -257,16 +309,33 @@ internal sealed class GrpcNode : IAsyncDisposable
     }
 
     private Task<GrpcServer> ListenAsync(
-        int port, string portKey, IReadOnlyCollection<GrpcService> services, Func<CancellationToken, Task<bool>> isServing,
-        Action<IEndpointRouteBuilder>? pages) =>
+        int port,
+        string portKey,
+        IReadOnlyCollection<GrpcService> services,
+        Func<CancellationToken, Task<bool>> isServing,
+        Action<IEndpointRouteBuilder>? pages
+    ) =>
         GrpcServer.StartAsync(
-            _settings.Common with { Port = port, Access = _access }, services, isServing, pages, Report, "tikv.grpc.host", portKey);
+            _settings.Common with
+            {
+                Port = port,
+                Access = _access,
+            },
+            services,
+            isServing,
+            pages,
+            Report,
+            "tikv.grpc.host",
+            portKey
+        );
 
     private void Report(string what, Exception? cause) => Logging.GetLogger(_system(), "grpc").PortFailed(what, cause);
 
     private string AddressOf(GrpcServer server)
     {
-        var host = WebServer.IsAnyAddress(_settings.Common.Host) ? IPAddress.Loopback.ToString() : _settings.Common.Host;
+        var host = WebServer.IsAnyAddress(_settings.Common.Host)
+            ? IPAddress.Loopback.ToString()
+            : _settings.Common.Host;
         return NetworkAddress.Join(host, server.Port);
     }
 }

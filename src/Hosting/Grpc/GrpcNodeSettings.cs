@@ -10,7 +10,14 @@ namespace TiKvActors.Hosting.Grpc;
 
 /// <summary>The settings under <c>tikv.grpc</c>; reference.conf explains each.</summary>
 /// <param name="Common">The settings that all ports share.</param>
-internal sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort, int StatusPort, uint MaxResponseBytes, GrpcSettings Common)
+internal sealed record GrpcNodeSettings(
+    bool Enabled,
+    int PdPort,
+    int StorePort,
+    int StatusPort,
+    uint MaxResponseBytes,
+    GrpcSettings Common
+)
 {
     private const string Tcp = "akka.remote.dot-netty.tcp";
 
@@ -28,10 +35,13 @@ internal sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort,
     public string StoreAddress => NetworkAddress.Join(Common.Host, StorePort);
 
     /// <summary>The addresses at which clients reach the ports.</summary>
-    public ClientAddresses Advertised => new(
-        NetworkAddress.Join(AdvertisedHost, AdvertisedPdPort ?? PdPort),
-        NetworkAddress.Join(AdvertisedHost, AdvertisedStorePort ?? StorePort),
-        NetworkAddress.Join(AdvertisedHost, AdvertisedStatusPort ?? StatusPort), Common.Tls is not null);
+    public ClientAddresses Advertised =>
+        new(
+            NetworkAddress.Join(AdvertisedHost, AdvertisedPdPort ?? PdPort),
+            NetworkAddress.Join(AdvertisedHost, AdvertisedStorePort ?? StorePort),
+            NetworkAddress.Join(AdvertisedHost, AdvertisedStatusPort ?? StatusPort),
+            Common.Tls is not null
+        );
 
     /// <summary>The value of <c>tikv.access.max-staleness</c>.</summary>
     public TimeSpan MaxGrantStaleness { get; private init; }
@@ -50,8 +60,12 @@ internal sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort,
     {
         var config = system.WithFallback(Reference).GetConfig("tikv.grpc");
         // Read the host names as Akka.Remote does.
-        var actorHost = system.GetString($"{Tcp}.hostname", "") is { Length: > 0 } name ? name : IPAddress.Any.ToString();
-        var publicHost = system.GetString($"{Tcp}.public-hostname", "") is { Length: > 0 } publicName ? publicName : actorHost;
+        var actorHost = system.GetString($"{Tcp}.hostname", "") is { Length: > 0 } name
+            ? name
+            : IPAddress.Any.ToString();
+        var publicHost = system.GetString($"{Tcp}.public-hostname", "") is { Length: > 0 } publicName
+            ? publicName
+            : actorHost;
         var host = config.GetString("host");
         var receiving = config.IsAuto("max-receiving-size")
             ? ResourceBudget.From(system).ReceivingBytes
@@ -69,17 +83,23 @@ internal sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort,
             {
                 MaxReceiveBytes = (int)Math.Min(Bytes("max-receive-size"), receiving),
                 ReceiveMemory = new MemoryQuota(receiving),
-                MaxStreamsPerConnection = (int)Positive("max-streams-per-connection", config.ReadInt("max-streams-per-connection")),
+                MaxStreamsPerConnection = (int)Positive(
+                    "max-streams-per-connection",
+                    config.ReadInt("max-streams-per-connection")
+                ),
                 CompressesResponses = config.ReadBoolean("compress-responses"),
                 KeepAliveTime = Time("keep-alive-time"),
                 KeepAliveTimeout = Time("keep-alive-timeout"),
                 IdleTimeout = Time("idle-timeout"),
                 Tls = TlsSettings.From(system),
                 Browsers = BrowserGuard.Of(system),
-            })
+            }
+        )
         {
-            AdvertisedHost = config.GetString("advertised-host") is { Length: > 0 } advertised ? advertised
-                : host.Length == 0 || WebServer.IsAnyAddress(host) || Path.IsPathRooted(host) ? publicHost : host,
+            AdvertisedHost =
+                config.GetString("advertised-host") is { Length: > 0 } advertised ? advertised
+                : host.Length == 0 || WebServer.IsAnyAddress(host) || Path.IsPathRooted(host) ? publicHost
+                : host,
             MaxGrantStaleness = staleness,
             AdvertisedPdPort = Port("advertised-pd-port"),
             AdvertisedStorePort = Port("advertised-port"),
@@ -90,20 +110,28 @@ internal sealed record GrpcNodeSettings(bool Enabled, int PdPort, int StorePort,
 
         long Positive(string key, long value) => value > 0 ? value : throw NotAllowed(key, "positive");
 
-        int? Port(string key) => config.ReadInt(key) switch
-        {
-            0 => null,
-            > 0 and <= IPEndPoint.MaxPort and var port => port,
-            _ => throw NotAllowed(key, "a port, or 0"),
-        };
+        int? Port(string key) =>
+            config.ReadInt(key) switch
+            {
+                0 => null,
+                > 0 and <= IPEndPoint.MaxPort and var port => port,
+                _ => throw NotAllowed(key, "a port, or 0"),
+            };
 
-        TimeSpan Time(string key) => config.ReadTimeSpan(key) is var time && time == Timeout.InfiniteTimeSpan
-            ? TimeSpan.MaxValue : time >= _minTime ? time : throw NotAllowed(key, "at least 1s");
+        TimeSpan Time(string key) =>
+            config.ReadTimeSpan(key) is var time && time == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue
+            : time >= _minTime ? time
+            : throw NotAllowed(key, "at least 1s");
 
         ConfigurationException NotAllowed(string key, string range) =>
             new($"tikv.grpc.{key} = {config.GetString(key)} is not allowed, it must be {range}");
     }
 
     public GrpcNodeSettings Shifted(int by) =>
-        this with { PdPort = PdPort + by, StorePort = StorePort + by, StatusPort = StatusPort + by };
+        this with
+        {
+            PdPort = PdPort + by,
+            StorePort = StorePort + by,
+            StatusPort = StatusPort + by,
+        };
 }

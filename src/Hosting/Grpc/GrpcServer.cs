@@ -46,10 +46,13 @@ internal sealed class GrpcServer : IAsyncDisposable
         Action<IEndpointRouteBuilder>? pages,
         Action<string, Exception?> report,
         string hostKey,
-        string portKey)
+        string portKey
+    )
     {
         var builder = WebServer.NewBuilder(ConnectionKind.Client);
-        builder.Logging.AddProvider(new ErrorLog(report)).SetMinimumLevel(LogLevel.Error)
+        builder
+            .Logging.AddProvider(new ErrorLog(report))
+            .SetMinimumLevel(LogLevel.Error)
             // A health check that fails only says that the node doesn't serve yet: that is no error.
             .AddFilter("Microsoft.Extensions.Diagnostics.HealthChecks", LogLevel.None);
         builder.WebHost.ConfigureKestrel(kestrel => Limit(kestrel.Limits, settings));
@@ -78,7 +81,8 @@ internal sealed class GrpcServer : IAsyncDisposable
         var guard = new PageGuard(access);
         web.UseWhen(
             http => http.GetEndpoint()?.Metadata.GetMetadata<PageGuard>() is not null,
-            pages => pages.Use(settings.Browsers.CheckUnlessProbeAsync).Use(guard.CheckAsync).Use(guard.RecordAsync));
+            pages => pages.Use(settings.Browsers.CheckUnlessProbeAsync).Use(guard.CheckAsync).Use(guard.RecordAsync)
+        );
         return web.MapGroup("").WithMetadata(guard);
     }
 
@@ -103,8 +107,11 @@ internal sealed class GrpcServer : IAsyncDisposable
     }
 
     private static void Add(
-        IServiceCollection container, GrpcSettings settings, IReadOnlyCollection<GrpcService> services,
-        Func<CancellationToken, Task<bool>> isServing)
+        IServiceCollection container,
+        GrpcSettings settings,
+        IReadOnlyCollection<GrpcService> services,
+        Func<CancellationToken, Task<bool>> isServing
+    )
     {
         container.AddGrpc(options =>
         {
@@ -115,14 +122,20 @@ internal sealed class GrpcServer : IAsyncDisposable
             options.EnableDetailedErrors = true;
             options.ResponseCompressionAlgorithm = settings.CompressesResponses ? "gzip" : null;
         });
-        container.AddGrpcHealthChecks(options =>
-        {
-            foreach (var service in services)
-                options.Services.Map(service.Descriptor.FullName, _ => true);
-        }).AddAsyncCheck("node", async end => await isServing(end) ? HealthCheckResult.Healthy() : HealthCheckResult.Unhealthy());
+        container
+            .AddGrpcHealthChecks(options =>
+            {
+                foreach (var service in services)
+                    options.Services.Map(service.Descriptor.FullName, _ => true);
+            })
+            .AddAsyncCheck("node", async end =>
+                await isServing(end) ? HealthCheckResult.Healthy() : HealthCheckResult.Unhealthy()
+            );
 
         // The gRPC package finds only the descriptions of services that it has bound itself.
-        var described = services.Select(s => s.Descriptor).Append(global::Grpc.Health.V1.Health.Descriptor)
+        var described = services
+            .Select(s => s.Descriptor)
+            .Append(global::Grpc.Health.V1.Health.Descriptor)
             .Append(global::Grpc.Reflection.V1.ServerReflection.Descriptor)
             .Append(global::Grpc.Reflection.V1Alpha.ServerReflection.Descriptor)
             .ToList();
@@ -148,7 +161,9 @@ internal sealed class GrpcServer : IAsyncDisposable
     {
         var protocols = new CleartextProtocols(_firstBytesTimeout);
         builder.Services.AddSingleton<IConnectionListenerFactory>(protocols);
-        builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(protocols.EndPoint, http1 => http1.Protocols = HttpProtocols.Http1));
+        builder.WebHost.ConfigureKestrel(kestrel =>
+            kestrel.Listen(protocols.EndPoint, http1 => http1.Protocols = HttpProtocols.Http1)
+        );
         return options =>
         {
             options.Protocols = HttpProtocols.Http2;

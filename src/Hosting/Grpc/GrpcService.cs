@@ -22,32 +22,46 @@ internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceB
     /// Replaces the generated parsing of requests. That trusts the lengths in nested messages, so a hostile message can make it
     /// allocate gigabytes.
     /// </summary>
-    private sealed class Binder(ServerServiceDefinition.Builder definition, CallGuard? guard, StreamEnds ends) : ServiceBinderBase
+    private sealed class Binder(ServerServiceDefinition.Builder definition, CallGuard? guard, StreamEnds ends)
+        : ServiceBinderBase
     {
         public override void AddMethod<TRequest, TResponse>(
-            Method<TRequest, TResponse> method, UnaryServerMethod<TRequest, TResponse>? handler) =>
-            definition.AddMethod(WithCheckedRequests(method), guard?.Wrap(method.FullName, handler!) ?? handler!);
+            Method<TRequest, TResponse> method,
+            UnaryServerMethod<TRequest, TResponse>? handler
+        ) => definition.AddMethod(WithCheckedRequests(method), guard?.Wrap(method.FullName, handler!) ?? handler!);
 
         public override void AddMethod<TRequest, TResponse>(
-            Method<TRequest, TResponse> method, ClientStreamingServerMethod<TRequest, TResponse>? handler) =>
-            definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
+            Method<TRequest, TResponse> method,
+            ClientStreamingServerMethod<TRequest, TResponse>? handler
+        ) => definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
 
         public override void AddMethod<TRequest, TResponse>(
-            Method<TRequest, TResponse> method, ServerStreamingServerMethod<TRequest, TResponse>? handler) =>
-            definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
+            Method<TRequest, TResponse> method,
+            ServerStreamingServerMethod<TRequest, TResponse>? handler
+        ) => definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
 
         public override void AddMethod<TRequest, TResponse>(
-            Method<TRequest, TResponse> method, DuplexStreamingServerMethod<TRequest, TResponse>? handler) =>
-            definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
+            Method<TRequest, TResponse> method,
+            DuplexStreamingServerMethod<TRequest, TResponse>? handler
+        ) => definition.AddMethod(WithCheckedRequests(method), ends.Wrap(handler!));
 
-        private static Method<TRequest, TResponse> WithCheckedRequests<TRequest, TResponse>(Method<TRequest, TResponse> method)
+        private static Method<TRequest, TResponse> WithCheckedRequests<TRequest, TResponse>(
+            Method<TRequest, TResponse> method
+        )
             where TRequest : class
             where TResponse : class
         {
             var message = ((IMessage)Activator.CreateInstance<TRequest>()).Descriptor;
-            var marshaller = Marshallers.Create(
-                method.RequestMarshaller.ContextualSerializer, context => (TRequest)Parse(message, context));
-            return new Method<TRequest, TResponse>(method.Type, method.ServiceName, method.Name, marshaller, method.ResponseMarshaller);
+            var marshaller = Marshallers.Create(method.RequestMarshaller.ContextualSerializer, context =>
+                (TRequest)Parse(message, context)
+            );
+            return new Method<TRequest, TResponse>(
+                method.Type,
+                method.ServiceName,
+                method.Name,
+                marshaller,
+                method.ResponseMarshaller
+            );
         }
 
         private static IMessage Parse(MessageDescriptor message, DeserializationContext context)
@@ -59,7 +73,11 @@ internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceB
             catch (InvalidDataException e)
             {
                 throw new RpcException(
-                    new Status(StatusCode.Internal, $"a message of {context.PayloadLength} bytes cannot be parsed: {e.Message}"));
+                    new Status(
+                        StatusCode.Internal,
+                        $"a message of {context.PayloadLength} bytes cannot be parsed: {e.Message}"
+                    )
+                );
             }
         }
     }

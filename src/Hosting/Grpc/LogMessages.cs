@@ -6,5 +6,9 @@ namespace TiKvActors.Hosting.Grpc;
 internal static class LogMessages
 {
     public static void PortFailed(this ILoggingAdapter log, string problem, Exception? cause) =>
-        log.Error(cause, "TKA901 Error at a port for clients: {Reason}", cause is null ? problem : $"{problem}: {cause.Message}");
+        log.Error(
+            cause,
+            "TKA901 Error at a port for clients: {Reason}",
+            cause is null ? problem : $"{problem}: {cause.Message}"
+        );
 }

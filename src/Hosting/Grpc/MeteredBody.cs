@@ -29,7 +29,9 @@ internal sealed class MeteredBody(PipeReader inner, MemoryAccount memory) : Pipe
     public static async Task ServeAsync(HttpContext context, RequestDelegate serve, MemoryQuota quota)
     {
         using var account = new MemoryAccount(quota);
-        if (context.GetEndpoint()?.Metadata.GetMetadata<global::Grpc.AspNetCore.Server.GrpcMethodMetadata>() is not null)
+        if (
+            context.GetEndpoint()?.Metadata.GetMetadata<global::Grpc.AspNetCore.Server.GrpcMethodMetadata>() is not null
+        )
             context.Features.Set<IRequestBodyPipeFeature>(new MeteredBody(context.Request.BodyReader, account));
         else if (context.Features.Get<IHttpMaxRequestBodySizeFeature>() is { IsReadOnly: false } limit)
             limit.MaxRequestBodySize = MaxPageBodyBytes;
@@ -76,7 +78,9 @@ internal sealed class MeteredBody(PipeReader inner, MemoryAccount memory) : Pipe
         {
             AdvanceTo(_buffer.End);
             throw RpcErrors.Of(
-                StatusCode.ResourceExhausted, "this node has no memory for more large requests (tikv.grpc.max-receiving-size): retry");
+                StatusCode.ResourceExhausted,
+                "this node has no memory for more large requests (tikv.grpc.max-receiving-size): retry"
+            );
         }
 
         _reserved += more;

@@ -13,19 +13,21 @@ namespace TiKvActors.Hosting.Grpc;
 internal sealed class StreamEnds(CallGuard? guard, CancellationToken stopping)
 {
     public ServerStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(
-        ServerStreamingServerMethod<TRequest, TResponse> handler)
+        ServerStreamingServerMethod<TRequest, TResponse> handler
+    )
         where TRequest : class
         where TResponse : class =>
         (request, responses, context) => RunAsync(context, call => WithoutResult(handler(request, responses, call)));
 
     public ClientStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(
-        ClientStreamingServerMethod<TRequest, TResponse> handler)
+        ClientStreamingServerMethod<TRequest, TResponse> handler
+    )
         where TRequest : class
-        where TResponse : class =>
-        (requests, context) => RunAsync(context, call => handler(requests, call));
+        where TResponse : class => (requests, context) => RunAsync(context, call => handler(requests, call));
 
     public DuplexStreamingServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(
-        DuplexStreamingServerMethod<TRequest, TResponse> handler)
+        DuplexStreamingServerMethod<TRequest, TResponse> handler
+    )
         where TRequest : class
         where TResponse : class =>
         (requests, responses, context) => RunAsync(context, call => WithoutResult(handler(requests, responses, call)));
@@ -39,14 +41,19 @@ internal sealed class StreamEnds(CallGuard? guard, CancellationToken stopping)
     private async Task<T> RunAsync<T>(ServerCallContext context, Func<ServerCallContext, Task<T>> handler)
     {
         using var permit = guard is null ? null : await guard.AdmitAsync(context);
-        using var end = CancellationTokenSource.CreateLinkedTokenSource(context.CancellationToken, stopping, permit?.Revoked ?? default);
+        using var end = CancellationTokenSource.CreateLinkedTokenSource(
+            context.CancellationToken,
+            stopping,
+            permit?.Revoked ?? default
+        );
         // GetHttpContext looks under this key if the call is not the package's own.
         context.UserState["__HttpContext"] = context.GetHttpContext();
         try
         {
             return await handler(new Call(context, end.Token));
         }
-        catch (OperationCanceledException) when (!context.CancellationToken.IsCancellationRequested && end.IsCancellationRequested)
+        catch (OperationCanceledException)
+            when (!context.CancellationToken.IsCancellationRequested && end.IsCancellationRequested)
         {
             throw permit?.Failure ?? RpcErrors.Unavailable("the server is stopping");
         }
@@ -93,6 +100,7 @@ internal sealed class StreamEnds(CallGuard? guard, CancellationToken stopping)
         protected override ContextPropagationToken CreatePropagationTokenCore(ContextPropagationOptions? options) =>
             inner.CreatePropagationToken(options);
 
-        protected override Task WriteResponseHeadersAsyncCore(Metadata responseHeaders) => inner.WriteResponseHeadersAsync(responseHeaders);
+        protected override Task WriteResponseHeadersAsyncCore(Metadata responseHeaders) =>
+            inner.WriteResponseHeadersAsync(responseHeaders);
     }
 }

@@ -41,7 +41,11 @@ internal sealed class Session : UntypedActor, IWithTimers
     private sealed record PendingRequest(ITxnSessionRequest Request, IActorRef Caller);
 
     /// <param name="Transaction">The new transaction, after a successful Begin.</param>
-    private sealed record RequestCompleted(PendingRequest Pending, ITxnSessionResponse Response, SessionTransaction? Transaction = null);
+    private sealed record RequestCompleted(
+        PendingRequest Pending,
+        ITxnSessionResponse Response,
+        SessionTransaction? Transaction = null
+    );
 
     private const uint MaxForwards = 8;
 
@@ -86,7 +90,9 @@ internal sealed class Session : UntypedActor, IWithTimers
                 break;
             case ITxnSessionRequest request:
                 // An unknown session has nothing to roll back, so a rollback succeeds.
-                Sender.Tell(Fill(request.NewResponse(), request is TxnRollbackRequest ? null : SessionErrors.Unknown(request)));
+                Sender.Tell(
+                    Fill(request.NewResponse(), request is TxnRollbackRequest ? null : SessionErrors.Unknown(request))
+                );
                 End(failure: null);
                 break;
             case Stop:
@@ -102,7 +108,10 @@ internal sealed class Session : UntypedActor, IWithTimers
     {
         if (_host.IsLeaving || !_host.TryEnter(Self))
         {
-            var refusal = SessionErrors.Of(Kind.ServerIsBusy, "this node accepts no new transactions at the moment: try again later");
+            var refusal = SessionErrors.Of(
+                Kind.ServerIsBusy,
+                "this node accepts no new transactions at the moment: try again later"
+            );
             pending.Caller.Tell(Fill(new TxnBeginResponse(), refusal));
             End(failure: null);
             return;
@@ -115,10 +124,20 @@ internal sealed class Session : UntypedActor, IWithTimers
         _idleTimeout = isWatched ? _host.Settings.IdleTimeout : _host.Settings.OwnerLease;
         RestartIdleTimer();
         _current = begin;
-        _host.BeginAsync(begin).PipeTo(
-            Self,
-            success: transaction => new RequestCompleted(pending, transaction.Fill(new TxnBeginResponse()), transaction),
-            failure: e => new RequestCompleted(pending, new TxnBeginResponse { Session = begin.Session, Error = SessionErrors.Of(e) }));
+        _host
+            .BeginAsync(begin)
+            .PipeTo(
+                Self,
+                success: transaction => new RequestCompleted(
+                    pending,
+                    transaction.Fill(new TxnBeginResponse()),
+                    transaction
+                ),
+                failure: e => new RequestCompleted(
+                    pending,
+                    new TxnBeginResponse { Session = begin.Session, Error = SessionErrors.Of(e) }
+                )
+            );
     }
 
     private void Open(object message)
@@ -180,18 +199,21 @@ internal sealed class Session : UntypedActor, IWithTimers
         if (_waiting.Count >= _host.Settings.MaxWaiting)
             return SessionErrors.Of(
                 Kind.ServerIsBusy,
-                $"{_waiting.Count} requests of this session are already waiting: wait for responses before you send more");
+                $"{_waiting.Count} requests of this session are already waiting: wait for responses before you send more"
+            );
         if (request is not (TxnPutRequest or TxnDeleteRequest or TxnLockRequest))
             return null;
         var bytes = request.CalculateSize();
         if (_bytes + bytes > _host.Settings.MaxSessionBytes)
             return SessionErrors.Of(
                 Kind.TooLarge,
-                $"the session would have {_bytes + bytes} bytes, the limit is {_host.Settings.MaxSessionBytes}: use several transactions");
+                $"the session would have {_bytes + bytes} bytes, the limit is {_host.Settings.MaxSessionBytes}: use several transactions"
+            );
         if (!_host.TryReserve(bytes))
             return SessionErrors.Of(
                 Kind.ServerIsBusy,
-                "the sessions of this node have reached their memory limit (tikv.txn.max-sessions-size): begin again later");
+                "the sessions of this node have reached their memory limit (tikv.txn.max-sessions-size): begin again later"
+            );
         _bytes += bytes;
         return null;
     }
@@ -201,10 +223,13 @@ internal sealed class Session : UntypedActor, IWithTimers
         if (!_waiting.TryDequeue(out var pending))
             return;
         _current = pending.Request;
-        _transaction!.ExecuteAsync(pending.Request).PipeTo(
-            Self,
-            success: response => new RequestCompleted(pending, response),
-            failure: e => new RequestCompleted(pending, Unexpected(pending.Request, e)));
+        _transaction!
+            .ExecuteAsync(pending.Request)
+            .PipeTo(
+                Self,
+                success: response => new RequestCompleted(pending, response),
+                failure: e => new RequestCompleted(pending, Unexpected(pending.Request, e))
+            );
     }
 
     /// <summary>Creates the response to a request that failed unexpectedly. Thread-safe.</summary>
@@ -218,8 +243,13 @@ internal sealed class Session : UntypedActor, IWithTimers
     {
         pending.Caller.Tell(response);
         // End the session: its transaction is aborted, or lacks the write that failed.
-        if (response.Error is { } error
-            && (error.Kind == Kind.Aborted || pending.Request is TxnBeginRequest or TxnPutRequest or TxnDeleteRequest or TxnCommitRequest))
+        if (
+            response.Error is { } error
+            && (
+                error.Kind == Kind.Aborted
+                || pending.Request is TxnBeginRequest or TxnPutRequest or TxnDeleteRequest or TxnCommitRequest
+            )
+        )
             End(error);
         else if (_transaction is { IsOpen: false })
             End(failure: null);
@@ -261,7 +291,9 @@ internal sealed class Session : UntypedActor, IWithTimers
                 _current = null;
                 // The transaction began only after the session had ended, so it has written nothing.
                 completed.Transaction?.End();
-                completed.Pending.Caller.Tell(completed.Transaction is null ? completed.Response : Fill(completed.Response, _failure));
+                completed.Pending.Caller.Tell(
+                    completed.Transaction is null ? completed.Response : Fill(completed.Response, _failure)
+                );
                 _host.Leave(Self, _bytes);
                 if (_hasToStop)
                     Context.Stop(Self);
@@ -284,7 +316,12 @@ internal sealed class Session : UntypedActor, IWithTimers
     }
 
     private void Refuse(ITxnSessionRequest request, IActorRef caller) =>
-        caller.Tell(Fill(request.NewResponse(), request is TxnRollbackRequest ? null : _failure ?? SessionErrors.Unknown(request)));
+        caller.Tell(
+            Fill(
+                request.NewResponse(),
+                request is TxnRollbackRequest ? null : _failure ?? SessionErrors.Unknown(request)
+            )
+        );
 
     /// <summary>Passes the request on to another shard, which is probably on another node.</summary>
     private void ForwardToAnotherShard(TxnBeginRequest begin)
@@ -303,7 +340,8 @@ internal sealed class Session : UntypedActor, IWithTimers
         return _transaction?.Fill(response) ?? response;
     }
 
-    private void RestartIdleTimer() => Timers.StartSingleTimer(IdleTimeout.Instance, IdleTimeout.Instance, _idleTimeout);
+    private void RestartIdleTimer() =>
+        Timers.StartSingleTimer(IdleTimeout.Instance, IdleTimeout.Instance, _idleTimeout);
 
     /// <summary>
     /// Returns whether the session can watch the caller: it must be an actor on a member of the cluster. The temporary actors of Ask don't
@@ -312,7 +350,11 @@ internal sealed class Session : UntypedActor, IWithTimers
     private static bool IsOnClusterMember(IActorRef caller)
     {
         var path = caller.Path;
-        return !caller.Equals(Context.System.DeadLetters) && path.Elements is not ["temp", ..]
-            && (path.Address.HasLocalScope || Cluster.Get(Context.System).State.Members.Any(m => m.Address.Equals(path.Address)));
+        return !caller.Equals(Context.System.DeadLetters)
+            && path.Elements is not ["temp", ..]
+            && (
+                path.Address.HasLocalScope
+                || Cluster.Get(Context.System).State.Members.Any(m => m.Address.Equals(path.Address))
+            );
     }
 }

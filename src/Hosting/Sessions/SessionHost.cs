@@ -37,7 +37,10 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
         };
         var response = begin.MaxResponseBytes == 0 ? DefaultResponseBytes : begin.MaxResponseBytes;
         return new SessionTransaction(
-            await client.BeginAsync(options).ConfigureAwait(false), begin.Session, Math.Min(response, settings.MaxResponseBytes));
+            await client.BeginAsync(options).ConfigureAwait(false),
+            begin.Session,
+            Math.Min(response, settings.MaxResponseBytes)
+        );
     }
 
     /// <summary>Creates the sessions' client. Null until the node serves gRPC clients.</summary>
@@ -49,8 +52,10 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
     {
         lock (_gate)
         {
-            _client ??= CreateClient?.Invoke() ?? throw new ConnectionFailedException(
-                "transaction sessions need the node's ports for gRPC clients, which are not open (tikv.grpc.enabled)");
+            _client ??= CreateClient?.Invoke()
+                ?? throw new ConnectionFailedException(
+                    "transaction sessions need the node's ports for gRPC clients, which are not open (tikv.grpc.enabled)"
+                );
             return _client.Transactions;
         }
     }

@@ -42,9 +42,18 @@ internal static class SessionIds
     {
         if (!session.StartsWith(Anywhere, StringComparison.Ordinal))
             return _ranges.ShardIdOf(session);
-        return session.Length > AnywhereLength && session[AnywhereLength] == '-'
-            && uint.TryParse(session.AsSpan(Anywhere.Length, 2), NumberStyles.None, CultureInfo.InvariantCulture, out var shard)
-            && shard < AnywhereShards ? session[..AnywhereLength] : null;
+        return
+            session.Length > AnywhereLength
+            && session[AnywhereLength] == '-'
+            && uint.TryParse(
+                session.AsSpan(Anywhere.Length, 2),
+                NumberStyles.None,
+                CultureInfo.InvariantCulture,
+                out var shard
+            )
+            && shard < AnywhereShards
+            ? session[..AnywhereLength]
+            : null;
     }
 
     /// <summary>Finds the shard and the session of a request.</summary>

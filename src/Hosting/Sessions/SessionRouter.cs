@@ -18,7 +18,8 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
 
     private int _questions;
 
-    public static Props Props(SessionHost host, IActorRef region) => Akka.Actor.Props.Create(() => new SessionRouter(host, region));
+    public static Props Props(SessionHost host, IActorRef region) =>
+        Akka.Actor.Props.Create(() => new SessionRouter(host, region));
 
     protected override void OnReceive(object message)
     {
@@ -28,7 +29,10 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
                 Begin(begin.Clone());
                 break;
             case ITxnSessionRequest request when SessionIds.ShardOf(request.Session) is null:
-                Refuse(request, $"\"{request.Session}\" is not the name of a session: use the name in the response to TxnBeginRequest");
+                Refuse(
+                    request,
+                    $"\"{request.Session}\" is not the name of a session: use the name in the response to TxnBeginRequest"
+                );
                 break;
             case ITxnSessionRequest:
                 region.Forward(message);
@@ -55,7 +59,10 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
     }
 
     private static TxnSessionError Busy =>
-        SessionErrors.Of(Kind.ServerIsBusy, "this node is already looking up too many transactions and keys: try again later");
+        SessionErrors.Of(
+            Kind.ServerIsBusy,
+            "this node is already looking up too many transactions and keys: try again later"
+        );
 
     private void Begin(TxnBeginRequest begin)
     {
@@ -63,7 +70,10 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
             begin.Id = Guid.NewGuid().ToString("n");
         begin.PassedOn = 0;
         if (begin.Id.Length > SessionIds.MaxIdLength)
-            Refuse(begin, $"the id of the session has {begin.Id.Length} characters, the limit is {SessionIds.MaxIdLength}");
+            Refuse(
+                begin,
+                $"the id of the session has {begin.Id.Length} characters, the limit is {SessionIds.MaxIdLength}"
+            );
         else if (begin.PlacementKey.IsEmpty || host.IsLeaving)
         {
             begin.Session = SessionIds.OnAnyNode(begin.Id);
@@ -75,10 +85,12 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
         {
             _questions++;
             var caller = Sender;
-            PlaceAsync(begin).PipeTo(
-                Self,
-                success: placed => new Placed(caller, placed),
-                failure: e => new Answered(caller, new TxnBeginResponse { Error = SessionErrors.Of(e) }));
+            PlaceAsync(begin)
+                .PipeTo(
+                    Self,
+                    success: placed => new Placed(caller, placed),
+                    failure: e => new Answered(caller, new TxnBeginResponse { Error = SessionErrors.Of(e) })
+                );
         }
     }
 
@@ -92,10 +104,12 @@ internal sealed class SessionRouter(SessionHost host, IActorRef region) : Untype
 
     private void FindOutcome(TxnOutcomeRequest asked, IActorRef caller)
     {
-        FindAsync().PipeTo(
-            Self,
-            success: committed => new Answered(caller, new TxnOutcomeResponse { CommitTimestamp = committed ?? 0 }),
-            failure: e => new Answered(caller, new TxnOutcomeResponse { Error = SessionErrors.Of(e) }));
+        FindAsync()
+            .PipeTo(
+                Self,
+                success: committed => new Answered(caller, new TxnOutcomeResponse { CommitTimestamp = committed ?? 0 }),
+                failure: e => new Answered(caller, new TxnOutcomeResponse { Error = SessionErrors.Of(e) })
+            );
 
         async Task<ulong?> FindAsync()
         {

@@ -47,14 +47,18 @@ internal sealed record SessionSettings
             MaxQuestions = (int)Positive("max-questions", txn.ReadInt("max-questions")),
         };
 
-        TimeSpan Time(string key, bool zero) => txn.ReadTimeSpan(key) is var time && (time > TimeSpan.Zero || zero && time == TimeSpan.Zero)
-            ? time
-            : throw new ArgumentException(
-                $"tikv.txn.{key} = {txn.GetString(key)} is not allowed, it must be positive{(zero ? " or 0" : "")}");
+        TimeSpan Time(string key, bool zero) =>
+            txn.ReadTimeSpan(key) is var time && (time > TimeSpan.Zero || zero && time == TimeSpan.Zero)
+                ? time
+                : throw new ArgumentException(
+                    $"tikv.txn.{key} = {txn.GetString(key)} is not allowed, it must be positive{(zero ? " or 0" : "")}"
+                );
 
         long Positive(string key, long? value) =>
             value > 0
                 ? value.Value
-                : throw new ArgumentException($"tikv.txn.{key} = {txn.GetString(key)} is not allowed, it must be positive");
+                : throw new ArgumentException(
+                    $"tikv.txn.{key} = {txn.GetString(key)} is not allowed, it must be positive"
+                );
     }
 }

@@ -56,13 +56,18 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
         {
             await ExecuteAsync(request, response).ConfigureAwait(false);
             // Other requests can't be split into smaller ones, and a commit that has succeeded must be reported as such.
-            if (request is TxnGetRequest or TxnScanRequest or TxnLockRequest && response.CalculateSize() is var size
-                && size > maxResponseBytes)
+            if (
+                request is TxnGetRequest or TxnScanRequest or TxnLockRequest
+                && response.CalculateSize() is var size
+                && size > maxResponseBytes
+            )
             {
                 response = request.NewResponse();
-                response.Error = SessionErrors.Of(Kind.Invalid,
+                response.Error = SessionErrors.Of(
+                    Kind.Invalid,
                     $"the response has {size} bytes, the caller accepts {maxResponseBytes}: "
-                        + "request fewer keys, or set max_response_bytes in TxnBeginRequest");
+                        + "request fewer keys, or set max_response_bytes in TxnBeginRequest"
+                );
             }
             else if (request is TxnPutRequest or TxnDeleteRequest or TxnLockRequest)
             {
@@ -95,7 +100,11 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
     /// <summary>Sets the fields that all responses have in common. Thread-safe.</summary>
     public ITxnSessionResponse Fill(ITxnSessionResponse response)
     {
-        (response.Session, response.StartTimestamp, response.PrimaryKey) = (name, transaction.StartTimestamp, _primaryKey);
+        (response.Session, response.StartTimestamp, response.PrimaryKey) = (
+            name,
+            transaction.StartTimestamp,
+            _primaryKey
+        );
         return response;
     }
 
@@ -106,14 +115,25 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
             case (TxnBeginRequest, _):
                 break;
             case (TxnGetRequest get, TxnGetResponse found):
-                Fill(found.Values, get.Keys, await transaction.BatchGetAsync(KeysOf(get.Keys), _end.Token).ConfigureAwait(false));
+                Fill(
+                    found.Values,
+                    get.Keys,
+                    await transaction.BatchGetAsync(KeysOf(get.Keys), _end.Token).ConfigureAwait(false)
+                );
                 break;
             case (TxnScanRequest scan, TxnScanResponse page):
                 await ScanAsync(scan, page).ConfigureAwait(false);
                 break;
             case (TxnLockRequest keys, TxnLockResponse locked):
-                TimeSpan? wait = keys.WaitTimeout == 0 ? null : TimeSpan.FromMilliseconds(Math.Clamp(keys.WaitTimeout, 0, int.MaxValue));
-                Fill(locked.Values, keys.Keys, await transaction.LockAsync(KeysOf(keys.Keys), wait, _end.Token).ConfigureAwait(false));
+                TimeSpan? wait =
+                    keys.WaitTimeout == 0
+                        ? null
+                        : TimeSpan.FromMilliseconds(Math.Clamp(keys.WaitTimeout, 0, int.MaxValue));
+                Fill(
+                    locked.Values,
+                    keys.Keys,
+                    await transaction.LockAsync(KeysOf(keys.Keys), wait, _end.Token).ConfigureAwait(false)
+                );
                 break;
             case (TxnPutRequest put, _):
                 foreach (var pair in put.Values)
@@ -133,7 +153,8 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
                     throw new TxnAbortedException(
                         $"the commit says that there were {commit.Writes} put, delete and lock requests, "
                             + $"but the session has carried out {_writes}: "
-                            + "a request was lost, or the caller miscounted; the transaction is rolled back");
+                            + "a request was lost, or the caller miscounted; the transaction is rolled back"
+                    );
                 await transaction.CommitAsync(CancellationToken.None).ConfigureAwait(false);
                 committed.CommitTimestamp = transaction.CommitTimestamp ?? 0;
                 break;
@@ -149,15 +170,30 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
     {
         var limit = scan.Limit == 0 ? DefaultScanLimit : (int)Math.Min(scan.Limit, int.MaxValue - 1);
         // Ask for one pair more than the limit, to learn whether the scan has to continue.
-        var options = new ScanOptions { Limit = limit + 1, Reverse = scan.Reverse, KeysOnly = scan.KeyOnly };
-        var size = 0L;
-        await foreach (var (key, value) in transaction.ScanAsync(
-            scan.StartKey.Memory, scan.EndKey.Memory, options, _end.Token).ConfigureAwait(false))
+        var options = new ScanOptions
         {
-            var found = new TxnValue { Key = UnsafeByteOperations.UnsafeWrap(key), Value = UnsafeByteOperations.UnsafeWrap(value) };
+            Limit = limit + 1,
+            Reverse = scan.Reverse,
+            KeysOnly = scan.KeyOnly,
+        };
+        var size = 0L;
+        await foreach (
+            var (key, value) in transaction
+                .ScanAsync(scan.StartKey.Memory, scan.EndKey.Memory, options, _end.Token)
+                .ConfigureAwait(false)
+        )
+        {
+            var found = new TxnValue
+            {
+                Key = UnsafeByteOperations.UnsafeWrap(key),
+                Value = UnsafeByteOperations.UnsafeWrap(value),
+            };
             // Leave room for the rest of the response: the key with which to continue, and the primary key.
             size += found.CalculateSize() + FieldOverheadBytes;
-            if (page.Values.Count > 0 && (page.Values.Count == limit || size + 2 * RequestLimits.MaxKeyBytes > maxResponseBytes))
+            if (
+                page.Values.Count > 0
+                && (page.Values.Count == limit || size + 2 * RequestLimits.MaxKeyBytes > maxResponseBytes)
+            )
             {
                 page.ResumeKey = scan.Reverse ? page.Values[^1].Key : found.Key;
                 return;
@@ -169,11 +205,14 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
 
     private static List<TikvBytes> KeysOf(IEnumerable<ByteString> keys) => [.. keys.Select(key => key.Memory)];
 
-    private static void Fill(RepeatedField<TxnValue> values, IEnumerable<ByteString> keys, IEnumerable<byte[]?> found) =>
-        values.Add(keys.Zip(found, (key, value) => new TxnValue
-        {
-            Key = key,
-            Value = value is null ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(value),
-            NotFound = value is null,
-        }));
+    private static void Fill(
+        RepeatedField<TxnValue> values,
+        IEnumerable<ByteString> keys,
+        IEnumerable<byte[]?> found
+    ) => values.Add(keys.Zip(found, (key, value) => new TxnValue
+                {
+                    Key = key,
+                    Value = value is null ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(value),
+                    NotFound = value is null,
+                }));
 }

@@ -27,7 +27,9 @@ internal sealed class TikvSessions : IExtension
         _tikv = Tikv.Get(system);
         _host = new SessionHost(system, SessionSettings.Read(system.Settings.Config));
         // Wait for the open sessions in the first phase of the shutdown, while the node still works normally.
-        CoordinatedShutdown.Get(system).AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "tikv-sessions", DrainAsync);
+        CoordinatedShutdown
+            .Get(system)
+            .AddTask(CoordinatedShutdown.PhaseBeforeServiceUnbind, "tikv-sessions", DrainAsync);
         Started = StartAsync(system);
     }
 
@@ -50,10 +52,17 @@ internal sealed class TikvSessions : IExtension
     {
         try
         {
-            _region = await TikvSharding.Get(system).StartAsync(
-                TypeName, name => Session.Props(_host, name), new SessionIds.Extractor(), Session.Stop.Instance,
-                // Sessions have their own timeouts.
-                settings => settings.WithPassivateIdleAfter(TimeSpan.Zero)).ConfigureAwait(false);
+            _region = await TikvSharding
+                .Get(system)
+                .StartAsync(
+                    TypeName,
+                    name => Session.Props(_host, name),
+                    new SessionIds.Extractor(),
+                    Session.Stop.Instance,
+                    // Sessions have their own timeouts.
+                    settings => settings.WithPassivateIdleAfter(TimeSpan.Zero)
+                )
+                .ConfigureAwait(false);
             _tikv.AddActor(SessionRouter.Props(_host, _region), ActorName);
         }
         catch (Exception e)

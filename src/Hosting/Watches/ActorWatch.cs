@@ -22,7 +22,8 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
     private static readonly TimeSpan _patience = TimeSpan.FromMinutes(5);
 
     private readonly long _limit =
-        Math.Min(request.MaxResponseBytes == 0 ? DefaultMessageBytes : request.MaxResponseBytes, maxMessageBytes) - HeadroomBytes;
+        Math.Min(request.MaxResponseBytes == 0 ? DefaultMessageBytes : request.MaxResponseBytes, maxMessageBytes)
+        - HeadroomBytes;
     private readonly CancellationTokenSource _end = new();
     private readonly SemaphoreSlim _acknowledged = new(0);
     private ChangeBatch _batch = new() { Id = request.Id, Number = 1 };
@@ -54,7 +55,8 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
             KeysOnly = request.KeysOnly,
             MaxBufferBytes = BufferBytes,
         };
-        var updates = client.WatchAsync(new WatchRange(request.StartKey.Memory, request.EndKey.Memory), options)
+        var updates = client
+            .WatchAsync(new WatchRange(request.StartKey.Memory, request.EndKey.Memory), options)
             .GetAsyncEnumerator(_end.Token);
         Task next = Task.CompletedTask;
         try
@@ -95,15 +97,19 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
             {
                 throw new InvalidRequestException(
                     $"a change of key {KeyText.Brief(change.Key.Span)} has {bytes} bytes, but there is room for {Math.Max(0, _limit)}: "
-                        + "raise max_response_bytes and the frame size, or set keys_only");
+                        + "raise max_response_bytes and the frame size, or set keys_only"
+                );
             }
 
             part.Changes.Add(change);
             _bytes += bytes;
         }
 
-        var rest =
-            new Update { Cursor = $"{update.Cursor}", WaitingFor = string.Concat((update.WaitingFor ?? "").EnumerateRunes().Take(300)) };
+        var rest = new Update
+        {
+            Cursor = $"{update.Cursor}",
+            WaitingFor = string.Concat((update.WaitingFor ?? "").EnumerateRunes().Take(300)),
+        };
         (part.Cursor, part.WaitingFor, part.IsPartial) = (rest.Cursor, rest.WaitingFor, update.IsPartial);
         _batch.Updates.Add(part);
         _bytes += rest.CalculateSize() + sizeof(long);
@@ -116,7 +122,9 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
         Volatile.Write(ref _awaited, _batch.Number);
         send(_batch);
         if (!await _acknowledged.WaitAsync(_patience, _end.Token).ConfigureAwait(false))
-            throw new TimeoutException($"no NextChangesRequest has followed batch {_batch.Number} within {_patience.TotalMinutes} minutes");
+            throw new TimeoutException(
+                $"no NextChangesRequest has followed batch {_batch.Number} within {_patience.TotalMinutes} minutes"
+            );
         (_batch, _bytes) = (new ChangeBatch { Id = request.Id, Number = _batch.Number + 1 }, 0);
     }
 

@@ -84,7 +84,8 @@ internal sealed class WatchEndpoint(Func<string?, TikvClient> createClient, long
             var watch = new ActorWatch(request, maxMessageBytes, batch => subscriber.Tell(batch, self));
             _bySubscriber.TryAdd(Context.Watch(subscriber), []);
             _bySubscriber[subscriber].Add(id, watch);
-            Task.Run(() => watch.RunAsync(client)).PipeTo(Self, failure: e => new Ended(subscriber, request, NoticeOf(id, e)));
+            Task.Run(() => watch.RunAsync(client))
+                .PipeTo(Self, failure: e => new Ended(subscriber, request, NoticeOf(id, e)));
         }
         catch (TikvException e)
         {
@@ -114,14 +115,20 @@ internal sealed class WatchEndpoint(Func<string?, TikvClient> createClient, long
         return watch;
     }
 
-    private static SubscriptionEnded NoticeOf(string id, Exception failure) => failure switch
-    {
-        OperationCanceledException => Notice(id, Reason.Unsubscribed, ""),
-        HistoryLostException or SnapshotTooOldException => Notice(id, Reason.HistoryLost, failure.Message),
-        InvalidRequestException or FormatException => Notice(id, Reason.Invalid, failure.Message),
-        _ => Notice(id, Reason.Interrupted, failure.Message),
-    };
+    private static SubscriptionEnded NoticeOf(string id, Exception failure) =>
+        failure switch
+        {
+            OperationCanceledException => Notice(id, Reason.Unsubscribed, ""),
+            HistoryLostException or SnapshotTooOldException => Notice(id, Reason.HistoryLost, failure.Message),
+            InvalidRequestException or FormatException => Notice(id, Reason.Invalid, failure.Message),
+            _ => Notice(id, Reason.Interrupted, failure.Message),
+        };
 
     private static SubscriptionEnded Notice(string id, Reason reason, string message) =>
-        new() { Id = id, Reason = reason, Message = message };
+        new()
+        {
+            Id = id,
+            Reason = reason,
+            Message = message,
+        };
 }

@@ -11,7 +11,12 @@ namespace TiKvActors.Placement.Access;
 
 /// <summary>Keeps the users' grants and the keyspaces' limits (docs/operating/access.md). The nodes enforce them.</summary>
 /// <param name="splitsKeyspaces">Whether each keyspace gets regions of its own.</param>
-internal sealed class AccessTable(ClusterInfo cluster, KeyspaceTable keyspaces, RegionTable regions, bool splitsKeyspaces)
+internal sealed class AccessTable(
+    ClusterInfo cluster,
+    KeyspaceTable keyspaces,
+    RegionTable regions,
+    bool splitsKeyspaces
+)
 {
     /// <summary>The whole policy is one event, and one message to each node.</summary>
     private const int MaxEntries = 10_000;
@@ -21,14 +26,16 @@ internal sealed class AccessTable(ClusterInfo cluster, KeyspaceTable keyspaces, 
 
     private const ulong MinSizeLimit = 1 << 20;
 
-    private const string NeedsOwnRegions = "needs regions that belong to one keyspace: set tikv.pd.split-keyspaces = on";
+    private const string NeedsOwnRegions =
+        "needs regions that belong to one keyspace: set tikv.pd.split-keyspaces = on";
 
     private readonly KeyspaceSizes _sizes = new(regions);
 
     /// <summary>The policy of the last event; null before the first change.</summary>
     public AccessPolicy? Saved { get; set; }
 
-    private AccessPolicy Current => Saved ?? new AccessPolicy { ClusterId = cluster.Id, ApiVersion = cluster.ApiVersion };
+    private AccessPolicy Current =>
+        Saved ?? new AccessPolicy { ClusterId = cluster.Id, ApiVersion = cluster.ApiVersion };
 
     private bool MixesKeyspaces => cluster.ApiVersion == APIVersion.V2 && !splitsKeyspaces;
 
@@ -80,7 +87,10 @@ internal sealed class AccessTable(ClusterInfo cluster, KeyspaceTable keyspaces, 
     {
         if (policy.Grants.Count + policy.Limits.Count > MaxEntries)
             return $"a cluster can have at most {MaxEntries} grants and limits";
-        var admins = policy.Grants.Where(grant => grant.Privilege == Privilege.Admin).Select(grant => grant.User).ToList();
+        var admins = policy
+            .Grants.Where(grant => grant.Privilege == Privilege.Admin)
+            .Select(grant => grant.User)
+            .ToList();
         if (!policy.IsEnabled || (requestedBy.Length > 0 ? admins.Contains(requestedBy) : admins.Count > 0))
             return null;
         return requestedBy.Length > 0
@@ -94,8 +104,13 @@ internal sealed class AccessTable(ClusterInfo cluster, KeyspaceTable keyspaces, 
         var grant = given.Clone();
         if (Complete(grant) is { } why)
             return why;
-        var all = policy.Grants.Append(grant).Distinct().OrderBy(g => g.User, StringComparer.Ordinal).ThenBy(g => g.Privilege)
-            .ThenBy(g => g.KeyspaceId).ToList();
+        var all = policy
+            .Grants.Append(grant)
+            .Distinct()
+            .OrderBy(g => g.User, StringComparer.Ordinal)
+            .ThenBy(g => g.Privilege)
+            .ThenBy(g => g.KeyspaceId)
+            .ToList();
         policy.Grants.Clear();
         policy.Grants.AddRange(all);
         return null;
@@ -158,9 +173,12 @@ internal sealed class AccessTable(ClusterInfo cluster, KeyspaceTable keyspaces, 
             _ when !IsName(grant.User) =>
                 $"a user's name has 1 to {MaxNameLength} characters, without slashes, control characters, or spaces at its ends",
             (Privilege.Read or Privilege.Write, "") => $"the grant {Describe(grant)} needs a keyspace",
-            (Privilege.Read or Privilege.Write, var name) => keyspace is null ? $"there is no keyspace named {name}" : null,
+            (Privilege.Read or Privilege.Write, var name) => keyspace is null
+                ? $"there is no keyspace named {name}"
+                : null,
             (Privilege.Monitor or Privilege.Admin, "") => null,
-            (Privilege.Monitor or Privilege.Admin, _) => "the grants monitor and admin are for the whole cluster, and take no keyspace",
+            (Privilege.Monitor or Privilege.Admin, _) =>
+                "the grants monitor and admin are for the whole cluster, and take no keyspace",
             _ => "the grants are read, write, monitor and admin",
         };
     }

@@ -17,7 +17,10 @@ internal sealed class KeyspaceSizes(RegionTable regions)
     {
         if (_last is var (version, at, known) && version == policy.Version && now - at < _maxAge)
             return known;
-        var sizes = policy.Limits.Select(limit => limit.KeyspaceId).Distinct().ToDictionary(id => id, id => SizeOf(id, policy.ApiVersion));
+        var sizes = policy
+            .Limits.Select(limit => limit.KeyspaceId)
+            .Distinct()
+            .ToDictionary(id => id, id => SizeOf(id, policy.ApiVersion));
         _last = (policy.Version, now, sizes);
         return sizes;
     }
@@ -37,5 +40,6 @@ internal sealed class KeyspaceSizes(RegionTable regions)
         return regions.Scan(start, end, limit: 0).Where(info => KeyRanges.Compare(info.Region.StartKey, start) >= 0);
     }
 
-    private static ulong Sum(IEnumerable<RegionInfo> all) => all.Aggregate(0ul, (sum, info) => sum + info.Statistics.ApproximateSize);
+    private static ulong Sum(IEnumerable<RegionInfo> all) =>
+        all.Aggregate(0ul, (sum, info) => sum + info.Statistics.ApproximateSize);
 }

@@ -48,16 +48,30 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
         var spec = request.Spec;
         if (BackupValidation.WhyInvalid(spec, call.Wall) is { } why)
             call.Fail(ErrorType.InvalidValue, why);
-        else if (spec.Keyspace.Length > 0 && (cluster.ApiVersion != APIVersion.V2 || keyspaces.Find(spec.Keyspace) is null))
+        else if (
+            spec.Keyspace.Length > 0
+            && (cluster.ApiVersion != APIVersion.V2 || keyspaces.Find(spec.Keyspace) is null)
+        )
             call.Fail(ErrorType.EntryNotFound, $"there is no keyspace named {spec.Keyspace}");
         else if (_schedules.TryGetValue(spec.Name, out var existing) && existing.Spec.Equals(spec))
             call.Response.Schedule = StatusOf(existing, call.Wall);
         else if (existing is not null)
-            call.Fail(ErrorType.DuplicatedEntry, $"backup schedule {spec.Name} exists already: to change it, remove it and add it again");
+            call.Fail(
+                ErrorType.DuplicatedEntry,
+                $"backup schedule {spec.Name} exists already: to change it, remove it and add it again"
+            );
         else if (_schedules.Count >= MaxSchedules)
             call.Fail(ErrorType.InvalidValue, $"a cluster can have at most {MaxSchedules} backup schedules");
         else
-            Record(new BackupScheduleRecord { Spec = spec, AddedAt = call.Wall, NextAt = NextTime(spec.Cron, call.Wall) }, call);
+            Record(
+                new BackupScheduleRecord
+                {
+                    Spec = spec,
+                    AddedAt = call.Wall,
+                    NextAt = NextTime(spec.Cron, call.Wall),
+                },
+                call
+            );
     }
 
     public void Update(ChangeBackupScheduleRequest request, PdCall<BackupScheduleResponse> call)
@@ -110,9 +124,16 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
     /// <summary>Returns the attempts that the node has to stop, and those that it has to start.</summary>
     public IReadOnlyList<BackupOrder> TakeOrders(long wall)
     {
-        List<BackupOrder> orders = [.. _running.Keys.Where(name => OwnerOf(name) is null).Select(name => new StopBackup(name))];
+        List<BackupOrder> orders =
+        [
+            .. _running.Keys.Where(name => OwnerOf(name) is null).Select(name => new StopBackup(name)),
+        ];
         var waiting = All.Where(s => s.Current is { } run && !_running.ContainsKey(run.Name) && wall >= s.RetryAt);
-        foreach (var schedule in waiting.OrderBy(s => Math.Max(s.Current.StartedAt, s.RetryAt)).Take(MaxRunning - _running.Count))
+        foreach (
+            var schedule in waiting
+                .OrderBy(s => Math.Max(s.Current.StartedAt, s.RetryAt))
+                .Take(MaxRunning - _running.Count)
+        )
         {
             _running.Add(schedule.Current.Name, new BackupRunProgress());
             orders.Add(new StartBackup(schedule.Current.Name, schedule.Spec, SeriesOf(schedule.Spec, wall)));
@@ -140,7 +161,8 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
         }
         else
         {
-            schedule.RetryAt = wall + (long)Math.Min(FirstBackoffMillis * Math.Pow(2, schedule.Failures), MaxBackoffMillis);
+            schedule.RetryAt =
+                wall + (long)Math.Min(FirstBackoffMillis * Math.Pow(2, schedule.Failures), MaxBackoffMillis);
             schedule.LastError = run.Error;
             schedule.Failures++;
             run.FailedAttempts++;
@@ -188,11 +210,15 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
     }
 
     private static bool IsDue(BackupScheduleRecord schedule, long wall) =>
-        schedule is { IsPaused: false, Current: null } && wall >= (schedule.Failures > 0 ? schedule.RetryAt : schedule.NextAt);
+        schedule is { IsPaused: false, Current: null }
+        && wall >= (schedule.Failures > 0 ? schedule.RetryAt : schedule.NextAt);
 
     private bool IsOverdue(BackupScheduleRecord schedule, long wall)
     {
-        var due = NextTime(schedule.Spec.Cron, Math.Max(schedule.LastGood?.StartedAt ?? schedule.AddedAt, schedule.ResumedAt));
+        var due = NextTime(
+            schedule.Spec.Cron,
+            Math.Max(schedule.LastGood?.StartedAt ?? schedule.AddedAt, schedule.ResumedAt)
+        );
         return !schedule.IsPaused && wall >= Math.Max(NextTime(schedule.Spec.Cron, due), due + GraceMillis);
     }
 
@@ -200,7 +226,11 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
     {
         // Names have whole seconds. They must ascend even if the clock of a new PD node is behind.
         var start = schedule.History is [var last, ..] ? Math.Max(wall, ((last.StartedAt / 1000) + 1) * 1000) : wall;
-        schedule.Current = new BackupRun { Name = new BackupSeries(cluster.Id, schedule.Spec).NameAt(start), StartedAt = start };
+        schedule.Current = new BackupRun
+        {
+            Name = new BackupSeries(cluster.Id, schedule.Spec).NameAt(start),
+            StartedAt = start,
+        };
         schedule.NextAt = NextTime(schedule.Spec.Cron, wall);
     }
 
@@ -214,7 +244,8 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
             schedule.History.RemoveAt(MaxHistory);
     }
 
-    private BackupScheduleRecord? OwnerOf(string backup) => All.FirstOrDefault(schedule => schedule.Current?.Name == backup);
+    private BackupScheduleRecord? OwnerOf(string backup) =>
+        All.FirstOrDefault(schedule => schedule.Current?.Name == backup);
 
     private void Record(BackupScheduleRecord schedule, PdCall<BackupScheduleResponse> call)
     {
@@ -222,7 +253,8 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
         call.Events.Add(EventOf(schedule));
     }
 
-    private static BackupScheduleChanged EventOf(BackupScheduleRecord schedule) => new() { Name = schedule.Spec.Name, Record = schedule };
+    private static BackupScheduleChanged EventOf(BackupScheduleRecord schedule) =>
+        new() { Name = schedule.Spec.Name, Record = schedule };
 
     private BackupScheduleStatus StatusOf(BackupScheduleRecord schedule, long wall)
     {
@@ -235,7 +267,10 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
             { Current: not null } => State.Waiting,
             _ => State.Idle,
         };
-        var nextAt = state == State.Failing ? Math.Max(schedule.RetryAt, wall) : schedule.IsPaused ? 0 : schedule.NextAt;
+        var nextAt =
+            state == State.Failing ? Math.Max(schedule.RetryAt, wall)
+            : schedule.IsPaused ? 0
+            : schedule.NextAt;
         return new BackupScheduleStatus
         {
             Record = WithTimesOfDay(schedule),

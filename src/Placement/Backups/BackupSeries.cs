@@ -14,7 +14,11 @@ internal sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
 {
     private const string TimeFormat = "yyyyMMdd-HHmmss";
 
-    private readonly string _tag = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes($"{clusterId}/{spec.Keyspace}")), 0, 4);
+    private readonly string _tag = Convert.ToHexStringLower(
+        SHA256.HashData(Encoding.UTF8.GetBytes($"{clusterId}/{spec.Keyspace}")),
+        0,
+        4
+    );
 
     public string NameAt(long wall) =>
         $"{spec.Name}-{DateTimeOffset.FromUnixTimeMilliseconds(wall).ToString(TimeFormat, CultureInfo.InvariantCulture)}-{_tag}";
@@ -29,7 +33,8 @@ internal sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
         var oldestKept = Before(current, complete).Append(current).SkipLast(spec.KeepCount - 1).LastOrDefault();
         return oldestKept is null || spec is { KeepCount: 0, KeepMillis: 0 }
             ? []
-            : Before(oldestKept, [.. complete, .. damaged]).Where(name => TimeOf(current) - TimeOf(name) > spec.KeepMillis);
+            : Before(oldestKept, [.. complete, .. damaged])
+                .Where(name => TimeOf(current) - TimeOf(name) > spec.KeepMillis);
     }
 
     private IEnumerable<string> Before(string current, IEnumerable<string> names) =>
@@ -38,7 +43,12 @@ internal sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
     /// <returns>Null if the backup is not one of this schedule.</returns>
     private long? TimeOf(string name) =>
         DateTimeOffset.TryParseExact(
-            name, $"'{spec.Name}-'{TimeFormat}'-{_tag}'", CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time)
+            name,
+            $"'{spec.Name}-'{TimeFormat}'-{_tag}'",
+            CultureInfo.InvariantCulture,
+            DateTimeStyles.AssumeUniversal,
+            out var time
+        )
         && NameAt(time.ToUnixTimeMilliseconds()) == name
             ? time.ToUnixTimeMilliseconds()
             : null;

@@ -19,7 +19,9 @@ internal static partial class BackupValidation
             return "the retention and the rate must not be negative";
         if (spec.KeepMillis > MaxKeepMillis)
             return "the retention must be less than 100 years";
-        return WhyInvalidLocation(spec.Location) ?? WhyInvalidKey(spec.KeyFile, spec.KeyVariable) ?? CronTimes.WhyInvalid(spec.Cron, wall);
+        return WhyInvalidLocation(spec.Location)
+            ?? WhyInvalidKey(spec.KeyFile, spec.KeyVariable)
+            ?? CronTimes.WhyInvalid(spec.Cron, wall);
     }
 
     public static string? WhyInvalid(FeedSpec? spec)
@@ -36,19 +38,25 @@ internal static partial class BackupValidation
     private static string? WhyInvalidLocation(string location)
     {
         if (!location.StartsWith("s3://", StringComparison.Ordinal))
-            return IsAbsolutePath(location) ? null : "the location must be s3://BUCKET/PREFIX, or the absolute path of a folder";
-        return S3Url().IsMatch(Uri.UnescapeDataString(location)) ? null
+            return IsAbsolutePath(location)
+                ? null
+                : "the location must be s3://BUCKET/PREFIX, or the absolute path of a folder";
+        return S3Url().IsMatch(Uri.UnescapeDataString(location))
+            ? null
             : "the location must be s3://BUCKET/PREFIX, with no parameters but endpoint=URL and region=REGION, and without credentials: "
                 + "the PD nodes read those from their environment";
     }
 
-    private static string? WhyInvalidKey(string keyFile, string keyVariable) => (keyFile, keyVariable) switch
-    {
-        ("", "") => null,
-        (var file, "") => IsAbsolutePath(file) ? null : "the file of the encryption key must be an absolute path",
-        ("", var variable) => Variable().IsMatch(variable) ? null : "give the name of the encryption key's variable, not its value",
-        _ => "the encryption key comes from a file or from a variable, not from both",
-    };
+    private static string? WhyInvalidKey(string keyFile, string keyVariable) =>
+        (keyFile, keyVariable) switch
+        {
+            ("", "") => null,
+            (var file, "") => IsAbsolutePath(file) ? null : "the file of the encryption key must be an absolute path",
+            ("", var variable) => Variable().IsMatch(variable)
+                ? null
+                : "give the name of the encryption key's variable, not its value",
+            _ => "the encryption key comes from a file or from a variable, not from both",
+        };
 
     private static bool IsAbsolutePath(string path) =>
         Path.IsPathFullyQualified(path) && !path.Contains("://", StringComparison.Ordinal) && !path.Any(char.IsControl);

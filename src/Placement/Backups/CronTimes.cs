@@ -11,7 +11,8 @@ internal static class CronTimes
     /// <returns>Null if the expression is valid, and matches a time after <paramref name="wall"/>.</returns>
     public static string? WhyInvalid(string cron, long wall)
     {
-        const string Forms = "give minute, hour, day, month and weekday, as in \"30 2 * * *\", or @hourly, @daily, @weekly or @monthly";
+        const string Forms =
+            "give minute, hour, day, month and weekday, as in \"30 2 * * *\", or @hourly, @daily, @weekly or @monthly";
         try
         {
             return Next(cron, wall) == Never ? $"the cron expression \"{cron}\" matches no date" : null;
@@ -22,7 +23,12 @@ internal static class CronTimes
         }
     }
 
-    public static long Next(string cron, long after) => after == Never ? Never
-        : CronExpression.Parse(cron).GetNextOccurrence(DateTimeOffset.FromUnixTimeMilliseconds(after), TimeZoneInfo.Utc)
-            ?.ToUnixTimeMilliseconds() ?? Never;
+    public static long Next(string cron, long after) =>
+        after == Never
+            ? Never
+            : CronExpression
+                .Parse(cron)
+                .GetNextOccurrence(DateTimeOffset.FromUnixTimeMilliseconds(after), TimeZoneInfo.Utc)
+                ?.ToUnixTimeMilliseconds()
+                ?? Never;
 }

@@ -31,34 +31,54 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
     public IReadOnlyCollection<FeedRecord> All => _feeds.Values;
 
     public void List(ListFeedsRequest request, PdCall<ListFeedsResponse> call) =>
-        call.Response.Feeds.AddRange(All.Select(feed => new FeedStatus
-        {
-            Record = feed,
-            LagMillis = LagOf(feed, call.Wall),
-            State = feed switch
+        call.Response.Feeds.AddRange(
+            All.Select(feed => new FeedStatus
             {
-                { IsPaused: true } => State.Paused,
-                { Progress.Error.Length: > 0 } => State.Failing,
-                { Progress.RestorableFrom: 0 } => State.Starting,
-                _ => State.Running,
-            },
-        }));
+                Record = feed,
+                LagMillis = LagOf(feed, call.Wall),
+                State = feed switch
+                {
+                    { IsPaused: true } => State.Paused,
+                    { Progress.Error.Length: > 0 } => State.Failing,
+                    { Progress.RestorableFrom: 0 } => State.Starting,
+                    _ => State.Running,
+                },
+            })
+        );
 
     public void Create(CreateFeedRequest request, PdCall<FeedResponse> call)
     {
         var spec = request.Spec;
         if (BackupValidation.WhyInvalid(spec) is { } why)
             call.Fail(ErrorType.InvalidValue, why);
-        else if (cluster.ApiVersion == APIVersion.V1Ttl || (cluster.ApiVersion == APIVersion.V1 && cluster.KeyKind == KeyKind.Raw))
+        else if (
+            cluster.ApiVersion == APIVersion.V1Ttl
+            || (cluster.ApiVersion == APIVersion.V1 && cluster.KeyKind == KeyKind.Raw)
+        )
             call.Fail(ErrorType.InvalidValue, "this cluster has only raw keys, which have no history for a log");
-        else if (spec.Keyspace.Length > 0 && (cluster.ApiVersion != APIVersion.V2 || keyspaces.Find(spec.Keyspace) is null))
+        else if (
+            spec.Keyspace.Length > 0
+            && (cluster.ApiVersion != APIVersion.V2 || keyspaces.Find(spec.Keyspace) is null)
+        )
             call.Fail(ErrorType.EntryNotFound, $"there is no keyspace named {spec.Keyspace}");
         else if (_feeds.TryGetValue(spec.Name, out var existing) && !existing.Spec.Equals(spec))
-            call.Fail(ErrorType.DuplicatedEntry, $"feed {spec.Name} exists already with other options: remove it, or choose another name");
+            call.Fail(
+                ErrorType.DuplicatedEntry,
+                $"feed {spec.Name} exists already with other options: remove it, or choose another name"
+            );
         else if (existing is null && _feeds.Count >= MaxFeeds)
             call.Fail(ErrorType.InvalidValue, $"a cluster can have at most {MaxFeeds} feeds");
         else if (existing is null)
-            call.Events.Add(EventOf(new FeedRecord { Spec = spec, CreatedAt = call.Wall, Progress = new FeedProgress() }));
+            call.Events.Add(
+                EventOf(
+                    new FeedRecord
+                    {
+                        Spec = spec,
+                        CreatedAt = call.Wall,
+                        Progress = new FeedProgress(),
+                    }
+                )
+            );
     }
 
     public void Update(ChangeFeedRequest request, PdCall<FeedResponse> call)
@@ -69,7 +89,10 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
         else if (request.Change is Change.Pause or Change.Resume)
             call.Events.Add(EventOf(new FeedRecord(feed) { IsPaused = request.Change == Change.Pause }));
         else if (request.Change == Change.Remove)
-            call.Events.AddRange([new FeedChanged { Name = request.Name }, safePoints.RemoveBarrier(BarrierOf(feed)).Event!]);
+            call.Events.AddRange([
+                new FeedChanged { Name = request.Name },
+                safePoints.RemoveBarrier(BarrierOf(feed)).Event!,
+            ]);
         else
             call.Fail(ErrorType.InvalidValue, $"{(int)request.Change} is not a change of a feed");
     }
@@ -78,7 +101,11 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
     public IReadOnlyList<BackupOrder> TakeOrders(long wall)
     {
         List<BackupOrder> orders =
-            [.. _running.Keys.Where(name => FindRunning(name) is not { IsPaused: false }).Select(name => new StopFeed(name))];
+        [
+            .. _running
+                .Keys.Where(name => FindRunning(name) is not { IsPaused: false })
+                .Select(name => new StopFeed(name)),
+        ];
         foreach (var (name, feed) in _feeds)
         {
             if (!feed.IsPaused && wall >= _retryAt.GetValueOrDefault(name) && _running.TryAdd(name, feed.CreatedAt))
@@ -93,15 +120,21 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
     {
         if (FindRunning(report.Name) is not { } feed)
             return PdDecision.Reply(cluster.OkHeader());
-        var progress =
-            new FeedProgress(report.Progress) { WaitingFor = Cut(report.Progress.WaitingFor), Error = Cut(report.Progress.Error) };
+        var progress = new FeedProgress(report.Progress)
+        {
+            WaitingFor = Cut(report.Progress.WaitingFor),
+            Error = Cut(report.Progress.Error),
+        };
         if (progress.Equals(feed.Progress))
             return PdDecision.Reply(cluster.OkHeader());
 
         feed = new FeedRecord(feed) { Progress = progress };
         var ttlSeconds = (feed.Spec.MaxGcLagMillis - LagOf(feed, wall)) / 1000;
         // A barrier is refused if the lag is beyond the limit already.
-        var barrier = progress.Checkpoint == 0 ? null : safePoints.SetBarrier(BarrierOf(feed), progress.Checkpoint, ttlSeconds, wall).Event;
+        var barrier =
+            progress.Checkpoint == 0
+                ? null
+                : safePoints.SetBarrier(BarrierOf(feed), progress.Checkpoint, ttlSeconds, wall).Event;
         return new PdDecision(cluster.OkHeader(), barrier is null ? [EventOf(feed)] : [EventOf(feed), barrier]);
     }
 
@@ -111,8 +144,10 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
         if (report.Error is { } error && FindRunning(report.Name) is { } feed)
         {
             _retryAt[report.Name] = wall + RetryMillis;
-            decision =
-                NoteProgress(new FeedProgressed(report.Name, new FeedProgress(feed.Progress) { Error = error, WaitingFor = "" }), wall);
+            decision = NoteProgress(
+                new FeedProgressed(report.Name, new FeedProgress(feed.Progress) { Error = error, WaitingFor = "" }),
+                wall
+            );
         }
 
         _running.Remove(report.Name);
@@ -128,12 +163,22 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
     }
 
     private FeedRecord? FindRunning(string name) =>
-        _running.TryGetValue(name, out var createdAt) && _feeds.GetValueOrDefault(name) is { } feed && feed.CreatedAt == createdAt
+        _running.TryGetValue(name, out var createdAt)
+        && _feeds.GetValueOrDefault(name) is { } feed
+        && feed.CreatedAt == createdAt
             ? feed
             : null;
 
     private static long LagOf(FeedRecord feed, long wall) =>
-        Math.Max(0, wall - (feed.Progress.Checkpoint == 0 ? feed.CreatedAt : TimestampLayout.Physical((long)feed.Progress.Checkpoint)));
+        Math.Max(
+            0,
+            wall
+                - (
+                    feed.Progress.Checkpoint == 0
+                        ? feed.CreatedAt
+                        : TimestampLayout.Physical((long)feed.Progress.Checkpoint)
+                )
+        );
 
     private static string BarrierOf(FeedRecord feed) => $"feed-{feed.Spec.Name}";
 

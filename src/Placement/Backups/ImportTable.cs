@@ -48,11 +48,17 @@ internal sealed class ImportTable
         }
         else if (import.CalculateSize() + All.Sum(i => i.CalculateSize()) > MaxBytes)
         {
-            call.Fail(ErrorType.InvalidValue, "the unfinished imports would have too many ranges: import fewer at a time");
+            call.Fail(
+                ErrorType.InvalidValue,
+                "the unfinished imports would have too many ranges: import fewer at a time"
+            );
         }
         else if (All.FirstOrDefault(i => Overlap(i, import)) is { } other)
         {
-            call.Fail(ErrorType.DuplicatedEntry, $"the keys overlap those of import {other.Id} ({other.Description}), which has not ended");
+            call.Fail(
+                ErrorType.DuplicatedEntry,
+                $"the keys overlap those of import {other.Id} ({other.Description}), which has not ended"
+            );
         }
         else
         {
@@ -142,14 +148,17 @@ internal sealed class ImportTable
     }
 
     private static bool IsAbandoned(Import import, long wall) =>
-        import.State != ImportState.Writing && wall - import.ChangedAt >= (IsDecided(import) ? FinishMillis : ClosingMillis);
+        import.State != ImportState.Writing
+        && wall - import.ChangedAt >= (IsDecided(import) ? FinishMillis : ClosingMillis);
 
     private static bool IsDecided(Import import) => import.State is ImportState.Committed or ImportState.Aborted;
 
     private static bool HasTransactionalKeys(Import import) => import.Ranges.Any(r => r.Kind == KeyKind.Transactional);
 
     private static bool Overlap(Import left, Import right) =>
-        left.Ranges.Any(l => right.Ranges.Any(r => l.Kind == r.Kind && KeyRanges.Overlaps(l.StartKey, l.EndKey, r.StartKey, r.EndKey)));
+        left.Ranges.Any(l =>
+            right.Ranges.Any(r => l.Kind == r.Kind && KeyRanges.Overlaps(l.StartKey, l.EndKey, r.StartKey, r.EndKey))
+        );
 
     private static string? WhyInvalid(Import? import)
     {

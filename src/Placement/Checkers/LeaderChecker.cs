@@ -18,9 +18,15 @@ internal sealed class LeaderChecker
 
     /// <summary>Returns the stores that can lead the region now, and that its rules prefer to the leader's.</summary>
     public static List<ulong> FindBetter(RegionInfo info, ClusterView view) =>
-        view.RulesOf(info.Region) is { PreferLeaders: true } rules && info.Leader is { } leader
+        view.RulesOf(info.Region) is { PreferLeaders: true } rules
+        && info.Leader is { } leader
         && view.LeaderRank(leader.StoreId, rules) is > 0 and var rank
-            ? [.. info.Voters.Where(id => view.LeaderRank(id, rules) < rank && view.WhyCannotLead(id, info).Length == 0).Order()]
+            ?
+            [
+                .. info
+                    .Voters.Where(id => view.LeaderRank(id, rules) < rank && view.WhyCannotLead(id, info).Length == 0)
+                    .Order(),
+            ]
             : [];
 
     /// <param name="goal">The goal that the region is waiting to reach; null if there is none.</param>
@@ -30,8 +36,12 @@ internal sealed class LeaderChecker
         var (region, better) = (info.Region, FindBetter(info, view));
         if (goal is { Stores.Count: > 0 })
             better.RemoveAll(id => !goal.Stores.Contains(id));
-        if (better.Count == 0 || goal is { Leader: not 0 } || view.Config.LeaderScheduleLimit == 0
-            || view.Health.FindingOf(region.Id) is not null)
+        if (
+            better.Count == 0
+            || goal is { Leader: not 0 }
+            || view.Config.LeaderScheduleLimit == 0
+            || view.Health.FindingOf(region.Id) is not null
+        )
             return null;
 
         while (_byAge.TryPeek(out var oldest) && view.Now - oldest.At >= _retryInterval)

@@ -37,7 +37,8 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     /// <summary>Returns why the two regions can't become one, whatever their sizes; null if they can.</summary>
     public static string? WhyIncompatible(Region source, Region target, ClusterView view)
     {
-        var (left, right) = KeyRanges.Compare(source.StartKey, target.StartKey) < 0 ? (source, target) : (target, source);
+        var (left, right) =
+            KeyRanges.Compare(source.StartKey, target.StartKey) < 0 ? (source, target) : (target, source);
         if (left.EndKey.IsEmpty || !left.EndKey.Equals(right.StartKey))
             return "they are not adjacent";
         return view.IsBorder(left.EndKey)
@@ -49,15 +50,28 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     {
         if (WhyNot(info, view) is { Length: > 0 } why)
             return Proposal.Nothing(why);
-        var (left, right) = (view.Regions.FindPrevious(info.Region.StartKey),
-            info.Region.EndKey.IsEmpty ? null : view.Regions.FindByKey(info.Region.EndKey));
-        var (notLeft, notRight) = (WhyNotInto(info, left, info.Region.StartKey, view), WhyNotInto(info, right, info.Region.EndKey, view));
-        var target = notLeft.Length > 0 ? right : notRight.Length > 0 || SizeOf(left!) <= SizeOf(right!) ? left : right;
+        var (left, right) = (
+            view.Regions.FindPrevious(info.Region.StartKey),
+            info.Region.EndKey.IsEmpty ? null : view.Regions.FindByKey(info.Region.EndKey)
+        );
+        var (notLeft, notRight) = (
+            WhyNotInto(info, left, info.Region.StartKey, view),
+            WhyNotInto(info, right, info.Region.EndKey, view)
+        );
+        var target =
+            notLeft.Length > 0 ? right
+            : notRight.Length > 0 || SizeOf(left!) <= SizeOf(right!) ? left
+            : right;
         if (notLeft.Length > 0 && notRight.Length > 0)
-            return Proposal.Nothing($"the region is small, but cannot merge. To the left: {notLeft}. To the right: {notRight}");
+            return Proposal.Nothing(
+                $"the region is small, but cannot merge. To the left: {notLeft}. To the right: {notRight}"
+            );
         var goal = new RegionGoal(
-            info.Region.Id, Name, $"it has only {SizeOf(info) >> 20} MiB, and region {target!.Region.Id} {SizeOf(target) >> 20} MiB",
-            OperatorLimit.Merge)
+            info.Region.Id,
+            Name,
+            $"it has only {SizeOf(info) >> 20} MiB, and region {target!.Region.Id} {SizeOf(target) >> 20} MiB",
+            OperatorLimit.Merge
+        )
         {
             MergeInto = target.Region.Id,
             OriginalStores = [.. info.Region.Peers.Select(p => p.StoreId)],
@@ -71,8 +85,13 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     private string WhyNot(RegionInfo info, ClusterView view)
     {
         var config = view.Config;
-        if (info.IsSizeKnown
-            && (SizeOf(info) > (ulong)config.MaxMergeRegionSize || info.Statistics.ApproximateKeys > (ulong)config.MaxMergeRegionKeys))
+        if (
+            info.IsSizeKnown
+            && (
+                SizeOf(info) > (ulong)config.MaxMergeRegionSize
+                || info.Statistics.ApproximateKeys > (ulong)config.MaxMergeRegionKeys
+            )
+        )
             return "the region is not small: it has more than max-merge-region-size or max-merge-region-keys";
         if (config.MergeScheduleLimit == 0)
             return "PD merges no regions, because merge-schedule-limit is 0";
@@ -91,7 +110,8 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
         : info.IsBusy ? "it is busy"
         : _postponedAt.TryGetValue(info.Region.Id, out var at) && view.Now - at < view.Config.SplitMergeInterval
             ? "it was split, or could not merge, less than split-merge-interval ago"
-        : info.Region.Peers.FirstOrDefault(p => !view.IsUp(p.StoreId)) is { } silent ? $"store {silent.StoreId} is not up"
+        : info.Region.Peers.FirstOrDefault(p => !view.IsUp(p.StoreId)) is { } silent
+            ? $"store {silent.StoreId} is not up"
         : "";
 
     /// <param name="border">The region key at which the two regions meet.</param>
@@ -100,10 +120,11 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
         : view.IsBorder(border)
             ? $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule"
         : SizeOf(info) + SizeOf(target) > MaxPart * splitBytes
-            || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
+        || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
             ? $"with region {target.Region.Id} it would soon be split again"
         : WhyNotReady(target, view) is { Length: > 0 } why ? $"region {target.Region.Id} is not ready: {why}"
         : view.WhyNoSpace(info.Region, target.Region) is { Length: > 0 } full ? full
-        : new ReplicaChecker(view).Check(target) is { } repair ? $"region {target.Region.Id} is not ready: {repair.Reason}"
+        : new ReplicaChecker(view).Check(target) is { } repair
+            ? $"region {target.Region.Id} is not ready: {repair.Reason}"
         : "";
 }

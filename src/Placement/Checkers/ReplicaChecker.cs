@@ -25,8 +25,10 @@ internal sealed class ReplicaChecker(ClusterView view)
         var region = info.Region;
         var rules = view.RulesOf(region);
         var unfit = view.Health.UnfitOf(region);
-        if ((unfit.Count == 0 && IsHealthy(region, rules))
-            || region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+        if (
+            (unfit.Count == 0 && IsHealthy(region, rules))
+            || region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter)
+        )
             return null;
         var learners = view.WantedLearners(info);
         var voters = region.Peers.Where(p => p.Role == PeerRole.Voter).Select(p => p.StoreId).Order().ToList();
@@ -46,8 +48,10 @@ internal sealed class ReplicaChecker(ClusterView view)
         if (!voters.Contains(storeId))
             return false;
         var needed = fit.Wanted is > 0 and var wanted ? Math.Min(wanted, voters.Count) : voters.Count;
-        var others = view.Stores.All.Where(s => s.State == StoreState.Up && s.Id != storeId && fit.HasRoom(s.Id, []))
-            .Select(s => s.Id).ToList();
+        var others = view
+            .Stores.All.Where(s => s.State == StoreState.Up && s.Id != storeId && fit.HasRoom(s.Id, []))
+            .Select(s => s.Id)
+            .ToList();
         var chosen = voters.Intersect(others).ToList();
         foreach (var id in others.Except(voters))
         {
@@ -61,16 +65,25 @@ internal sealed class ReplicaChecker(ClusterView view)
     private RegionGoal? CheckVoters(RegionInfo info, RuleFit fit, List<ulong> voters, List<ulong> learners)
     {
         var region = info.Region;
-        var staying = fit.Keep(voters.Except(view.Health.UnfitOf(region).Select(p => p.StoreId)).Where(id => !MustEvacuate(id))
-            .OrderBy(id => !view.IsUp(id) || IsPending(info, id)));
+        var staying = fit.Keep(
+            voters
+                .Except(view.Health.UnfitOf(region).Select(p => p.StoreId))
+                .Where(id => !MustEvacuate(id))
+                .OrderBy(id => !view.IsUp(id) || IsPending(info, id))
+        );
         staying.Sort();
         var needed = fit.Wanted is > 0 and var wanted ? wanted : voters.Count;
         if (staying.Count < needed)
             return AddVoters(info, fit, voters, staying, needed, learners);
         if (staying.Count < voters.Count)
             return Goal(region, KindOf(voters), "enough other stores have a voter", staying) with { IsUrgent = true };
-        if (region.Peers.Any(p => p.Role == PeerRole.Learner && !learners.Contains(p.StoreId)
-            && (view.Config.RemoveExtraReplica || MustEvacuate(p.StoreId) || view.Health.IsUnfit(p))))
+        if (
+            region.Peers.Any(p =>
+                p.Role == PeerRole.Learner
+                && !learners.Contains(p.StoreId)
+                && (view.Config.RemoveExtraReplica || MustEvacuate(p.StoreId) || view.Health.IsUnfit(p))
+            )
+        )
         {
             return Goal(region, RemoveExtra, "the region does not need its learner", staying);
         }
@@ -85,8 +98,11 @@ internal sealed class ReplicaChecker(ClusterView view)
     /// <summary>Recognizes most regions that need no repair. This is cheap, because it runs for each heartbeat.</summary>
     private bool IsHealthy(Region region, RegionRules rules)
     {
-        if (!rules.AreDefault || (view.Config.MaxReplicas != 0 && view.Config.MaxReplicas != region.Peers.Count)
-            || view.Config.LocationLabels.Count > 0)
+        if (
+            !rules.AreDefault
+            || (view.Config.MaxReplicas != 0 && view.Config.MaxReplicas != region.Peers.Count)
+            || view.Config.LocationLabels.Count > 0
+        )
             return false;
         foreach (var peer in region.Peers)
         {
@@ -100,20 +116,31 @@ internal sealed class ReplicaChecker(ClusterView view)
     private bool MustEvacuate(ulong storeId) => view.Stores.MustEvacuate(storeId, view.Now);
 
     private string KindOf(List<ulong> leaving) =>
-        leaving.Exists(view.Stores.IsRemoved) ? ReplaceRemoved : leaving.Exists(MustEvacuate) ? ReplaceDown : ReplaceMisplaced;
+        leaving.Exists(view.Stores.IsRemoved) ? ReplaceRemoved
+        : leaving.Exists(MustEvacuate) ? ReplaceDown
+        : ReplaceMisplaced;
 
     private static RegionGoal Goal(Region region, string kind, string reason, IReadOnlyList<ulong> stores) =>
         new(region.Id, kind, reason, OperatorLimit.Replica) { Stores = stores, IsRepair = true };
 
     private RegionGoal AddVoters(
-        RegionInfo info, RuleFit fit, List<ulong> voters, List<ulong> staying, int needed, List<ulong> wantedLearners)
+        RegionInfo info,
+        RuleFit fit,
+        List<ulong> voters,
+        List<ulong> staying,
+        int needed,
+        List<ulong> wantedLearners
+    )
     {
         var region = info.Region;
         var chosen = new List<ulong>(staying);
-        var learners = region.Peers
-            .Where(p => p.Role == PeerRole.Learner && !wantedLearners.Contains(p.StoreId))
+        var learners = region
+            .Peers.Where(p => p.Role == PeerRole.Learner && !wantedLearners.Contains(p.StoreId))
             .Where(p => !MustEvacuate(p.StoreId) && !view.Health.IsUnfit(p))
-            .OrderBy(p => !view.IsUp(p.StoreId)).ThenBy(p => info.Pending.Any(q => q.Id == p.Id)).Select(p => p.StoreId).ToList();
+            .OrderBy(p => !view.IsUp(p.StoreId))
+            .ThenBy(p => info.Pending.Any(q => q.Id == p.Id))
+            .Select(p => p.StoreId)
+            .ToList();
         Promote(learners.Where(view.IsUp));
         while (chosen.Count < needed && BestStore(info, chosen, fit) is { } best)
             chosen.Add(best);
@@ -125,17 +152,29 @@ internal sealed class ReplicaChecker(ClusterView view)
         var leaving = voters.Except(staying).ToList();
         // Voters that can't be replaced yet stay, at first those that are alive.
         chosen.AddRange(leaving.OrderBy(id => !view.Stores.IsAlive(id, view.Now)).Take(needed - chosen.Count));
-        var goal = leaving.Count == 0
-            ? Goal(region, AddReplica, $"it has {staying.Count} of {needed} voters", chosen)
-            : Goal(region, KindOf(leaving), WhyLeave(leaving.MaxBy(MustEvacuate), fit, staying), chosen);
+        var goal =
+            leaving.Count == 0
+                ? Goal(region, AddReplica, $"it has {staying.Count} of {needed} voters", chosen)
+                : Goal(region, KindOf(leaving), WhyLeave(leaving.MaxBy(MustEvacuate), fit, staying), chosen);
         // A voter on a store that its rule doesn't allow is as good as any other until it has moved.
         return voters.Count < needed || leaving.Exists(MustEvacuate)
-            ? goal with { IsUrgent = true, WaitReason = waits }
-            : goal with { IsRepair = false, OriginalStores = voters, WaitReason = waits };
+            ? goal with
+            {
+                IsUrgent = true,
+                WaitReason = waits,
+            }
+            : goal with
+            {
+                IsRepair = false,
+                OriginalStores = voters,
+                WaitReason = waits,
+            };
 
         void Promote(IEnumerable<ulong> storeIds)
         {
-            foreach (var id in storeIds.Where(id => chosen.Count < needed && !chosen.Contains(id) && fit.Takes(id, chosen)))
+            foreach (
+                var id in storeIds.Where(id => chosen.Count < needed && !chosen.Contains(id) && fit.Takes(id, chosen))
+            )
                 chosen.Add(id);
         }
     }
@@ -144,7 +183,9 @@ internal sealed class ReplicaChecker(ClusterView view)
     /// <param name="others">The stores of the other peers with the same role.</param>
     private string WhyNoStore(Region region, RuleFit fit, List<ulong> others)
     {
-        var free = view.UpStores.Where(id => fit.HasRoom(id, others) && region.Peers.All(p => p.StoreId != id)).ToList();
+        var free = view
+            .UpStores.Where(id => fit.HasRoom(id, others) && region.Peers.All(p => p.StoreId != id))
+            .ToList();
         if (free.Count == 0)
             return $"every store that is up {Allowed(fit)}already has a peer of the region: start another store";
         return view.WhyNoSpace(region, free.Where(id => fit.Takes(id, others))) is { Length: > 0 } full
@@ -167,7 +208,12 @@ internal sealed class ReplicaChecker(ClusterView view)
     private RegionGoal AddLearner(RegionInfo info, List<ulong> staying, List<ulong> learners)
     {
         var fit = view.LearnerFit(info.Region);
-        var goal = Goal(info.Region, AddReplica, $"it has {learners.Count} of {fit.Wanted} learners by {fit.Names}", staying);
+        var goal = Goal(
+            info.Region,
+            AddReplica,
+            $"it has {learners.Count} of {fit.Wanted} learners by {fit.Names}",
+            staying
+        );
         if (BestStore(info, learners, fit) is { } best)
             return goal with { Learners = [.. learners, best] };
         foreach (var id in staying.Where(id => fit.Takes(id, learners)))
@@ -175,31 +221,54 @@ internal sealed class ReplicaChecker(ClusterView view)
             var others = staying.Where(s => s != id).ToList();
             // This goal must not be determined anew for each step: once the other store has a learner, BestStore no longer returns it.
             if (BestStore(info, others, view.VoterFit(info.Region)) is { } other)
-                return goal with { Stores = [.. others, other], Learners = [.. learners, id], OriginalStores = staying, IsRepair = false };
+                return goal with
+                {
+                    Stores = [.. others, other],
+                    Learners = [.. learners, id],
+                    OriginalStores = staying,
+                    IsRepair = false,
+                };
         }
 
-        return goal with { WaitReason = WhyNoStore(info.Region, fit, learners) };
+        return goal with
+        {
+            WaitReason = WhyNoStore(info.Region, fit, learners),
+        };
     }
 
     /// <summary>
     /// Orders the stores for a new peer. One that balance would soon take the peer away from, or that has little space left,
     /// is a last resort.
     /// </summary>
-    private (double, bool, bool, bool, double, ulong) BySuitability(RegionInfo info, RuleFit fit, List<ulong> others, ulong storeId)
+    private (double, bool, bool, bool, double, ulong) BySuitability(
+        RegionInfo info,
+        RuleFit fit,
+        List<ulong> others,
+        ulong storeId
+    )
     {
         var isPlanned = view.Operators.Find(info.Region.Id)?.Goal.Stores.Contains(storeId) == true;
         return (
-            -fit.Distance(storeId, others), !isPlanned, view.WhyTakesNoPeers(storeId).Length > 0,
-            view.WhyThrottled(storeId, info.BalancedSize).Length > 0, isPlanned ? 0 : view.RegionScore(storeId), storeId);
+            -fit.Distance(storeId, others),
+            !isPlanned,
+            view.WhyTakesNoPeers(storeId).Length > 0,
+            view.WhyThrottled(storeId, info.BalancedSize).Length > 0,
+            isPlanned ? 0 : view.RegionScore(storeId),
+            storeId
+        );
     }
 
     /// <summary>Returns the best store for a new peer that its rule allows; null if there is none.</summary>
     /// <param name="others">The stores of the other peers with the same role.</param>
     private ulong? BestStore(RegionInfo info, List<ulong> others, RuleFit fit)
     {
-        var candidates = view.UpStores
-            .Where(id =>
-                info.Region.Peers.All(p => p.StoreId != id) && !others.Contains(id) && !view.IsFull(id) && fit.Takes(id, others))
+        var candidates = view
+            .UpStores.Where(id =>
+                info.Region.Peers.All(p => p.StoreId != id)
+                && !others.Contains(id)
+                && !view.IsFull(id)
+                && fit.Takes(id, others)
+            )
             .ToList();
         return candidates.Count == 0 ? null : candidates.MinBy(id => BySuitability(info, fit, others, id));
     }
@@ -210,11 +279,22 @@ internal sealed class ReplicaChecker(ClusterView view)
     /// </summary>
     private RegionGoal RemoveVoter(RegionInfo info, RuleFit fit, List<ulong> staying, int needed)
     {
-        var dropped = staying.Where(id => id != info.Leader?.StoreId)
-            .MinBy(
-                id => (view.IsUp(id) && !IsPending(info, id), fit.Distance(id, staying.Where(s => s != id)), -view.RegionScore(id), id));
+        var dropped = staying
+            .Where(id => id != info.Leader?.StoreId)
+            .MinBy(id =>
+                (
+                    view.IsUp(id) && !IsPending(info, id),
+                    fit.Distance(id, staying.Where(s => s != id)),
+                    -view.RegionScore(id),
+                    id
+                )
+            );
         return Goal(
-            info.Region, RemoveExtra, $"it has {staying.Count} voters instead of {needed}", [.. staying.Where(id => id != dropped)]);
+            info.Region,
+            RemoveExtra,
+            $"it has {staying.Count} voters instead of {needed}",
+            [.. staying.Where(id => id != dropped)]
+        );
     }
 
     private static bool IsPending(RegionInfo info, ulong storeId) => info.Pending.Any(p => p.StoreId == storeId);
@@ -230,12 +310,22 @@ internal sealed class ReplicaChecker(ClusterView view)
         foreach (var id in staying.OrderBy(id => fit.Distance(id, staying.Where(s => s != id))))
         {
             var others = staying.Where(s => s != id).ToList();
-            if (BestStore(info, others, fit) is { } better && view.WhyTakesNoPeers(better).Length == 0
-                && (fit.Distance(better, others) > fit.Distance(id, others) || fit.CountIsolated([.. others, better]) > isolated))
+            if (
+                BestStore(info, others, fit) is { } better
+                && view.WhyTakesNoPeers(better).Length == 0
+                && (
+                    fit.Distance(better, others) > fit.Distance(id, others)
+                    || fit.CountIsolated([.. others, better]) > isolated
+                )
+            )
             {
                 // This goal must not be determined anew for each step: once the better store has a learner, BestStore no longer returns it.
                 var goal = Goal(
-                    info.Region, ImproveLocation, $"store {better} is farther from its other stores than store {id}", [.. others, better]);
+                    info.Region,
+                    ImproveLocation,
+                    $"store {better} is farther from its other stores than store {id}",
+                    [.. others, better]
+                );
                 return goal with { IsRepair = false, OriginalStores = staying };
             }
         }

@@ -23,12 +23,28 @@ internal sealed class UnfitReplicas(ClusterView view)
         var (kind, reason) = unfit.FirstOrDefault(view.Health.IsDamaged) is { } damaged
             ? (ReplaceDamaged, $"its replica on store {damaged.StoreId} is damaged")
             : (ReplaceChosen, $"an administrator wants its replica on store {stores[0]} replaced");
-        goal = goal with { Kind = kind, Reason = reason, IsRepair = true, IsUrgent = true, Unfit = stores, OriginalStores = stores };
+        goal = goal with
+        {
+            Kind = kind,
+            Reason = reason,
+            IsRepair = true,
+            IsUrgent = true,
+            Unfit = stores,
+            OriginalStores = stores,
+        };
         if (goal.WaitReason.Length == 0 || unfit.FirstOrDefault(p => goal.Stores.Contains(p.StoreId)) is not { } next)
             return goal;
         return WhyNotInPlace(info, next) is { } why
-            ? goal with { WaitReason = $"{goal.WaitReason}. The replica on store {next.StoreId} cannot be replaced in place: {why}" }
-            : goal with { Stores = [.. goal.Stores.Where(id => id != next.StoreId)], WaitReason = "" };
+            ? goal with
+            {
+                WaitReason =
+                    $"{goal.WaitReason}. The replica on store {next.StoreId} cannot be replaced in place: {why}",
+            }
+            : goal with
+            {
+                Stores = [.. goal.Stores.Where(id => id != next.StoreId)],
+                WaitReason = "",
+            };
     }
 
     /// <summary>Returns why the region must not give up the replica before it has a new one; null if it may.</summary>

@@ -50,7 +50,10 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
         var size = request.CalculateSize();
         if (size > RequestRules.MaxBytes)
             return new EtcdResponse { Error = EtcdError.RequestTooLarge };
-        if (_queue.Count + (request.Poll is null ? 0 : _polls.Count) >= MaxRequests || _queuedBytes + size > MaxQueuedBytes)
+        if (
+            _queue.Count + (request.Poll is null ? 0 : _polls.Count) >= MaxRequests
+            || _queuedBytes + size > MaxQueuedBytes
+        )
             return new EtcdResponse { Error = EtcdError.Busy };
         _queue.Enqueue((caller, request));
         _queuedBytes += size;
@@ -89,7 +92,9 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
 
     /// <summary>Returns the errors for all callers that wait. The server must not be used afterwards.</summary>
     public IEnumerable<(TCaller Caller, EtcdResponse Response)> Stop() =>
-        _queue.Select(q => q.Caller).Concat(_polls.Values.Select(p => p.Caller))
+        _queue
+            .Select(q => q.Caller)
+            .Concat(_polls.Values.Select(p => p.Caller))
             .Select(caller => (caller, new EtcdResponse { Error = EtcdError.NotServing }))
             .Concat(_answers.Select(a => (a.Caller, new EtcdResponse { Error = EtcdError.Undetermined })));
 

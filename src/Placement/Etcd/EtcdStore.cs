@@ -97,17 +97,24 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
             Compact(Keys.OldestRevisionWithin(config.HistoryBytes / 4 * 3));
     }
 
-    private EtcdResponse Dispatch(EtcdRequest request) => request switch
-    {
-        { Operation: { } operation } => new() { Operation = Transact(operation) },
-        { Compact.Revision: var revision } => Compact(revision),
-        { Grant: { } grant } => new() { Grant = Grant(grant) },
-        { Revoke.ID: var id } => Revoke(id),
-        { KeepAlive.ID: var id } => new() { KeepAlive = new() { ID = id, TTL = Leases.Find(id)?.TtlSeconds ?? 0 } },
-        { TimeToLive: { } question } => new() { TimeToLive = Describe(question) },
-        { Leases: not null } => new() { Leases = new() { Leases = { Leases.All.Select(lease => new LeaseStatus { ID = lease.Id }) } } },
-        _ => throw new EtcdException(EtcdError.UnknownRequest),
-    };
+    private EtcdResponse Dispatch(EtcdRequest request) =>
+        request switch
+        {
+            { Operation: { } operation } => new() { Operation = Transact(operation) },
+            { Compact.Revision: var revision } => Compact(revision),
+            { Grant: { } grant } => new() { Grant = Grant(grant) },
+            { Revoke.ID: var id } => Revoke(id),
+            { KeepAlive.ID: var id } => new()
+            {
+                KeepAlive = new() { ID = id, TTL = Leases.Find(id)?.TtlSeconds ?? 0 },
+            },
+            { TimeToLive: { } question } => new() { TimeToLive = Describe(question) },
+            { Leases: not null } => new()
+            {
+                Leases = new() { Leases = { Leases.All.Select(lease => new LeaseStatus { ID = lease.Id }) } },
+            },
+            _ => throw new EtcdException(EtcdError.UnknownRequest),
+        };
 
     private ResponseOp Transact(RequestOp operation)
     {
@@ -150,15 +157,16 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
         return new EtcdResponse();
     }
 
-    private LeaseTimeToLiveResponse Describe(LeaseTimeToLiveRequest request) => Leases.Find(request.ID) is { } lease
-        ? new()
-        {
-            ID = lease.Id,
-            TTL = Leases.SecondsLeft(lease.Id),
-            GrantedTTL = lease.TtlSeconds,
-            Keys = { request.Keys ? Keys.KeysOf(lease.Id) : [] },
-        }
-        : new() { ID = request.ID, TTL = -1 };
+    private LeaseTimeToLiveResponse Describe(LeaseTimeToLiveRequest request) =>
+        Leases.Find(request.ID) is { } lease
+            ? new()
+            {
+                ID = lease.Id,
+                TTL = Leases.SecondsLeft(lease.Id),
+                GrantedTTL = lease.TtlSeconds,
+                Keys = { request.Keys ? Keys.KeysOf(lease.Id) : [] },
+            }
+            : new() { ID = request.ID, TTL = -1 };
 
     private void Change(EtcdLease lease)
     {

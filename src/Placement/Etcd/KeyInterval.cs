@@ -13,5 +13,7 @@ internal readonly record struct KeyInterval(ByteString Start, ByteString End)
     public bool IsEmpty => !Contains(Start);
 
     public bool Contains(ByteString key) =>
-        End.IsEmpty ? key == Start : KeyRanges.Compare(key, Start) >= 0 && (IsOpenEnded || KeyRanges.Compare(key, End) < 0);
+        End.IsEmpty
+            ? key == Start
+            : KeyRanges.Compare(key, Start) >= 0 && (IsOpenEnded || KeyRanges.Compare(key, End) < 0);
 }

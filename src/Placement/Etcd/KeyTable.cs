@@ -27,7 +27,8 @@ internal sealed class KeyTable
 
     public long HistoryBytes { get; private set; }
 
-    public static long SizeOf(KeyValue? pair) => pair is null ? 0 : pair.Key.Length + pair.Value.Length + EtcdConfig.OverheadBytes;
+    public static long SizeOf(KeyValue? pair) =>
+        pair is null ? 0 : pair.Key.Length + pair.Value.Length + EtcdConfig.OverheadBytes;
 
     public static long SizeOf(Event change) => SizeOf(change.Kv) + SizeOf(change.PrevKv);
 
@@ -60,8 +61,17 @@ internal sealed class KeyTable
         var (deletes, previous) = (pair.Version == 0, Find(pair.Key));
         // A transaction can put a key and then delete it. No client sees the state in between.
         if (previous?.ModRevision == pair.ModRevision)
-            previous = _history[_history.FindIndex(IndexOf(pair.ModRevision), change => change.Kv.Key == pair.Key)].PrevKv;
-        Record(new Event { Type = deletes ? Event.Types.EventType.Delete : Event.Types.EventType.Put, Kv = pair, PrevKv = previous });
+            previous = _history[
+                _history.FindIndex(IndexOf(pair.ModRevision), change => change.Kv.Key == pair.Key)
+            ].PrevKv;
+        Record(
+            new Event
+            {
+                Type = deletes ? Event.Types.EventType.Delete : Event.Types.EventType.Put,
+                Kv = pair,
+                PrevKv = previous,
+            }
+        );
         Set(pair.Key, deletes ? null : pair);
         Revision = pair.ModRevision;
     }
@@ -125,14 +135,15 @@ internal sealed class KeyTable
         return CompactRevision;
     }
 
-    public EtcdSnapshot ToSnapshot() => new()
-    {
-        Revision = Revision,
-        CompactRevision = CompactRevision,
-        Keys = { _sorted.Select(key => _current[key]) },
-        History = { _history },
-        Gaps = { _gaps },
-    };
+    public EtcdSnapshot ToSnapshot() =>
+        new()
+        {
+            Revision = Revision,
+            CompactRevision = CompactRevision,
+            Keys = { _sorted.Select(key => _current[key]) },
+            History = { _history },
+            Gaps = { _gaps },
+        };
 
     /// <summary>Fills an empty table.</summary>
     public void Restore(EtcdSnapshot snapshot)
@@ -183,6 +194,8 @@ internal sealed class KeyTable
         _current.Add(key, pair);
         _sorted.Add(key);
         if (pair.Lease != 0)
-            (CollectionsMarshal.GetValueRefOrAddDefault(_byLease, pair.Lease, out _) ??= new(KeyInterval.Order)).Add(key);
+            (CollectionsMarshal.GetValueRefOrAddDefault(_byLease, pair.Lease, out _) ??= new(KeyInterval.Order)).Add(
+                key
+            );
     }
 }

@@ -19,13 +19,17 @@ internal sealed class KeyTransaction(KeyTable keys, LeaseTable leases)
     private long _responseBytes;
 
     /// <exception cref="EtcdException">The request fails. The caller has to roll back its writes.</exception>
-    public ResponseOp Execute(RequestOp operation) => operation.RequestCase switch
-    {
-        RequestOp.RequestOneofCase.RequestRange => new() { ResponseRange = Range(operation.RequestRange) },
-        RequestOp.RequestOneofCase.RequestPut => new() { ResponsePut = Put(operation.RequestPut) },
-        RequestOp.RequestOneofCase.RequestDeleteRange => new() { ResponseDeleteRange = Delete(operation.RequestDeleteRange) },
-        _ => new() { ResponseTxn = Txn(operation.RequestTxn) },
-    };
+    public ResponseOp Execute(RequestOp operation) =>
+        operation.RequestCase switch
+        {
+            RequestOp.RequestOneofCase.RequestRange => new() { ResponseRange = Range(operation.RequestRange) },
+            RequestOp.RequestOneofCase.RequestPut => new() { ResponsePut = Put(operation.RequestPut) },
+            RequestOp.RequestOneofCase.RequestDeleteRange => new()
+            {
+                ResponseDeleteRange = Delete(operation.RequestDeleteRange),
+            },
+            _ => new() { ResponseTxn = Txn(operation.RequestTxn) },
+        };
 
     private ResponseHeader Header() => new() { Revision = keys.Revision };
 
@@ -37,8 +41,10 @@ internal sealed class KeyTransaction(KeyTable keys, LeaseTable leases)
         var response = new RangeResponse { Header = Header(), Count = all.Count };
         if (request.CountOnly)
             return response;
-        var wanted = all.FindAll(pair => IsWithin(pair.ModRevision, request.MinModRevision, request.MaxModRevision)
-            && IsWithin(pair.CreateRevision, request.MinCreateRevision, request.MaxCreateRevision));
+        var wanted = all.FindAll(pair =>
+            IsWithin(pair.ModRevision, request.MinModRevision, request.MaxModRevision)
+            && IsWithin(pair.CreateRevision, request.MinCreateRevision, request.MaxCreateRevision)
+        );
         response.More = request.Limit > 0 && request.Limit < wanted.Count;
         foreach (var pair in Sort(wanted, request).Take(response.More ? (int)request.Limit : wanted.Count))
             response.Kvs.Add(Counted(request.KeysOnly ? new KeyValue(pair) { Value = ByteString.Empty } : pair));
@@ -69,15 +75,17 @@ internal sealed class KeyTransaction(KeyTable keys, LeaseTable leases)
         ThrowIf(request.Lease != 0 && leases.Find(request.Lease) is null, EtcdError.LeaseNotFound);
         var old = keys.Find(request.Key);
         ThrowIf(old is null && (request.IgnoreValue || request.IgnoreLease), EtcdError.KeyNotFound);
-        keys.Write(new KeyValue
-        {
-            Key = request.Key,
-            Value = request.IgnoreValue ? old!.Value : request.Value,
-            Lease = request.IgnoreLease ? old!.Lease : request.Lease,
-            CreateRevision = old?.CreateRevision ?? _startRevision + 1,
-            ModRevision = _startRevision + 1,
-            Version = (old?.Version ?? 0) + 1,
-        });
+        keys.Write(
+            new KeyValue
+            {
+                Key = request.Key,
+                Value = request.IgnoreValue ? old!.Value : request.Value,
+                Lease = request.IgnoreLease ? old!.Lease : request.Lease,
+                CreateRevision = old?.CreateRevision ?? _startRevision + 1,
+                ModRevision = _startRevision + 1,
+                Version = (old?.Version ?? 0) + 1,
+            }
+        );
         return new PutResponse { Header = Header(), PrevKv = request.PrevKv && old is not null ? Counted(old) : null };
     }
 
@@ -86,20 +94,31 @@ internal sealed class KeyTransaction(KeyTable keys, LeaseTable leases)
         var old = Read(request.Key, request.RangeEnd, keys.Revision);
         foreach (var pair in old)
             keys.Delete(pair.Key, _startRevision + 1);
-        return new DeleteRangeResponse { Header = Header(), Deleted = old.Count, PrevKvs = { request.PrevKv ? old.Select(Counted) : [] } };
+        return new DeleteRangeResponse
+        {
+            Header = Header(),
+            Deleted = old.Count,
+            PrevKvs = { request.PrevKv ? old.Select(Counted) : [] },
+        };
     }
 
     private TxnResponse Txn(TxnRequest request)
     {
         var succeeded = request.Compare.All(Holds);
         var branch = succeeded ? request.Success : request.Failure;
-        return new TxnResponse { Header = new ResponseHeader(), Succeeded = succeeded, Responses = { branch.Select(Execute) } };
+        return new TxnResponse
+        {
+            Header = new ResponseHeader(),
+            Succeeded = succeeded,
+            Responses = { branch.Select(Execute) },
+        };
     }
 
     /// <summary>Compares the keys as they were before the request, even in a nested transaction. An absent key's numbers are 0.</summary>
-    private bool Holds(Compare compare) => Read(compare.Key, compare.RangeEnd, _startRevision) is { Count: > 0 } pairs
-        ? pairs.TrueForAll(pair => Holds(compare, pair))
-        : compare.Target != CompareTarget.Value && Holds(compare, new KeyValue());
+    private bool Holds(Compare compare) =>
+        Read(compare.Key, compare.RangeEnd, _startRevision) is { Count: > 0 } pairs
+            ? pairs.TrueForAll(pair => Holds(compare, pair))
+            : compare.Target != CompareTarget.Value && Holds(compare, new KeyValue());
 
     private static bool Holds(Compare compare, KeyValue pair)
     {

@@ -21,9 +21,10 @@ internal static class RequestRules
     private const int MaxDepth = 16;
 
     /// <summary>Whether a request can be sent again although it may have been executed.</summary>
-    public static bool IsRepeatable(EtcdRequest request) => request.Operation is { } operation
-        ? WithNested(operation).All(o => o is { RequestPut: null, RequestDeleteRange: null })
-        : request is { Compact: null, Grant: null, Revoke: null };
+    public static bool IsRepeatable(EtcdRequest request) =>
+        request.Operation is { } operation
+            ? WithNested(operation).All(o => o is { RequestPut: null, RequestDeleteRange: null })
+            : request is { Compact: null, Grant: null, Revoke: null };
 
     /// <exception cref="EtcdException">The operation is invalid.</exception>
     public static void Check(RequestOp operation)
@@ -38,7 +39,9 @@ internal static class RequestRules
     }
 
     private static IEnumerable<RequestOp> WithNested(RequestOp operation) =>
-        operation.RequestTxn is { } txn ? txn.Success.Concat(txn.Failure).SelectMany(WithNested).Prepend(operation) : [operation];
+        operation.RequestTxn is { } txn
+            ? txn.Success.Concat(txn.Failure).SelectMany(WithNested).Prepend(operation)
+            : [operation];
 
     private static void CheckFields(RequestOp operation, int maxLength, int depth)
     {
@@ -52,7 +55,9 @@ internal static class RequestRules
             return;
         }
 
-        var key = operation.RequestRange?.Key ?? operation.RequestPut?.Key ?? operation.RequestDeleteRange?.Key
+        var key = operation.RequestRange?.Key
+            ?? operation.RequestPut?.Key
+            ?? operation.RequestDeleteRange?.Key
             ?? throw new EtcdException(EtcdError.UnknownRequest);
         ThrowIf(key.IsEmpty, EtcdError.EmptyKey);
         ThrowIf(operation.RequestPut is { IgnoreValue: true, Value.IsEmpty: false }, EtcdError.ValueProvided);
@@ -66,11 +71,20 @@ internal static class RequestRules
     private static void CheckOverlaps(IEnumerable<RequestOp> branch)
     {
         var (put, deleted) = (new HashSet<ByteString>(), new List<KeyInterval>());
-        foreach (var operation in branch.OrderBy(o => o.RequestDeleteRange is not null ? 0 : o.RequestTxn is not null ? 1 : 2))
+        foreach (
+            var operation in branch.OrderBy(o =>
+                o.RequestDeleteRange is not null ? 0
+                : o.RequestTxn is not null ? 1
+                : 2
+            )
+        )
         {
             var parts = WithNested(operation).ToList();
             foreach (var key in parts.Select(o => o.RequestPut?.Key).OfType<ByteString>().Distinct())
-                ThrowIf(!put.Add(key) || deleted.Exists(d => !d.IsOpenEnded && d.Contains(key)), EtcdError.DuplicateKey);
+                ThrowIf(
+                    !put.Add(key) || deleted.Exists(d => !d.IsOpenEnded && d.Contains(key)),
+                    EtcdError.DuplicateKey
+                );
             var deletions = parts.Select(o => o.RequestDeleteRange).OfType<DeleteRangeRequest>();
             deleted.AddRange(deletions.Select(d => new KeyInterval(d.Key, d.RangeEnd)));
         }

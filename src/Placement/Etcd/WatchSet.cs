@@ -32,7 +32,8 @@ internal sealed class WatchSet(long streamId)
     public bool NeedsPoll => _watches.Count > 0 || _owesProgress;
 
     public static bool Wants(WatchCreateRequest watch, Event change) =>
-        change.Kv.ModRevision >= watch.StartRevision && new KeyInterval(watch.Key, watch.RangeEnd).Contains(change.Kv.Key)
+        change.Kv.ModRevision >= watch.StartRevision
+        && new KeyInterval(watch.Key, watch.RangeEnd).Contains(change.Kv.Key)
         && !watch.Filters.Contains(change.Type == Event.Types.EventType.Put ? FilterType.Noput : FilterType.Nodelete);
 
     /// <summary>Handles a client's request. The answers to earlier polls must not be delivered afterwards.</summary>
@@ -44,12 +45,24 @@ internal sealed class WatchSet(long streamId)
         if (request.CreateRequest is { } create)
             return Create(create.Clone(), header);
         return request.CancelRequest is { WatchId: var id } && _watches.Remove(id)
-            ? new WatchResponse { Header = header, WatchId = id, Canceled = true }
+            ? new WatchResponse
+            {
+                Header = header,
+                WatchId = id,
+                Canceled = true,
+            }
             : null;
     }
 
     public EtcdRequest NextPoll() =>
-        new() { Poll = new EtcdPoll { WaitId = _owesProgress ? 0 : streamId, Watches = { _watches.Values.Select(w => w.Clone()) } } };
+        new()
+        {
+            Poll = new EtcdPoll
+            {
+                WaitId = _owesProgress ? 0 : streamId,
+                Watches = { _watches.Values.Select(w => w.Clone()) },
+            },
+        };
 
     /// <summary>Advances the watches by the answer to a poll, and returns the responses for the client.</summary>
     /// <param name="age">How long the stream has been open.</param>
@@ -59,7 +72,15 @@ internal sealed class WatchSet(long streamId)
         foreach (var id in found.CompactedWatchIds)
         {
             _watches.Remove(id);
-            responses.Add(new WatchResponse { Header = header, WatchId = id, Canceled = true, CompactRevision = found.CompactRevision });
+            responses.Add(
+                new WatchResponse
+                {
+                    Header = header,
+                    WatchId = id,
+                    Canceled = true,
+                    CompactRevision = found.CompactRevision,
+                }
+            );
         }
 
         // A response without events promises that the client has all events up to its revision, and the client resumes there.
@@ -69,8 +90,15 @@ internal sealed class WatchSet(long streamId)
             _nextProgress = age + _progressInterval;
         foreach (var (id, watch) in _watches.Where(w => w.Value.StartRevision <= found.ThroughRevision + 1))
         {
-            var events = found.Events.Where(e => Wants(watch, e)).Select(e => watch.PrevKv ? e : new Event { Type = e.Type, Kv = e.Kv });
-            var response = new WatchResponse { Header = header, WatchId = id, Events = { events } };
+            var events = found
+                .Events.Where(e => Wants(watch, e))
+                .Select(e => watch.PrevKv ? e : new Event { Type = e.Type, Kv = e.Kv });
+            var response = new WatchResponse
+            {
+                Header = header,
+                WatchId = id,
+                Events = { events },
+            };
             if (response.Events.Count > 0 || (reportsProgress && watch.ProgressNotify))
                 responses.Add(response);
             watch.StartRevision = found.ThroughRevision + 1;
@@ -91,7 +119,14 @@ internal sealed class WatchSet(long streamId)
         if (watch.Key.IsEmpty)
             watch.Key = ByteString.CopyFrom(0);
         if (WhyRefused(watch) is { } why)
-            return new WatchResponse { Header = header, WatchId = NoWatch, Created = true, Canceled = true, CancelReason = why };
+            return new WatchResponse
+            {
+                Header = header,
+                WatchId = NoWatch,
+                Created = true,
+                Canceled = true,
+                CancelReason = why,
+            };
         if (watch.WatchId == 0)
         {
             while (_watches.ContainsKey(_nextId))
@@ -102,7 +137,12 @@ internal sealed class WatchSet(long streamId)
         if (watch.StartRevision == 0)
             watch.StartRevision = header.Revision + 1;
         _watches.Add(watch.WatchId, watch);
-        return new WatchResponse { Header = header, WatchId = watch.WatchId, Created = true };
+        return new WatchResponse
+        {
+            Header = header,
+            WatchId = watch.WatchId,
+            Created = true,
+        };
     }
 
     private string? WhyRefused(WatchCreateRequest watch)
@@ -111,7 +151,8 @@ internal sealed class WatchSet(long streamId)
             return "the watch's range is empty";
         if (watch.WatchId != 0 && _watches.ContainsKey(watch.WatchId))
             return $"the stream already has a watch with id {watch.WatchId}";
-        return _watches.Count == MaxWatches || _watches.Values.Append(watch).Sum(w => (long)w.CalculateSize()) > MaxBytes
+        return
+            _watches.Count == MaxWatches || _watches.Values.Append(watch).Sum(w => (long)w.CalculateSize()) > MaxBytes
             ? $"a stream can have {MaxWatches} watches, with {MaxBytes >> 10} KiB of keys in all"
             : null;
     }

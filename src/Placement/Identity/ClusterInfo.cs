@@ -35,12 +35,21 @@ internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, str
     public ResponseHeader OkHeader() => new() { ClusterId = Id };
 
     public ResponseHeader ErrorHeader(ErrorType type, string message) =>
-        new() { ClusterId = Id, Error = new Error { Type = type, Message = message } };
+        new()
+        {
+            ClusterId = Id,
+            Error = new Error { Type = type, Message = message },
+        };
 
     public void GetIdentity(GetClusterIdentityRequest request, PdCall<GetClusterIdentityResponse> call)
     {
         var answer = call.Response;
-        (answer.ApiVersion, answer.Bootstrapped, answer.KeyKind, answer.LeaderUrl) = (ApiVersion, IsBootstrapped, KeyKind, clientUrl);
+        (answer.ApiVersion, answer.Bootstrapped, answer.KeyKind, answer.LeaderUrl) = (
+            ApiVersion,
+            IsBootstrapped,
+            KeyKind,
+            clientUrl
+        );
     }
 
     public void GetBootstrapped(IsBootstrappedRequest request, PdCall<IsBootstrappedResponse> call) =>
@@ -50,7 +59,10 @@ internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, str
     {
         if (ApiVersion != APIVersion.V1 || request.KeyKind == KeyKind.Unknown || !Enum.IsDefined(request.KeyKind))
         {
-            call.Fail(ErrorType.InvalidValue, "the kind of keys can be chosen only in API mode v1, and must be raw or transactional");
+            call.Fail(
+                ErrorType.InvalidValue,
+                "the kind of keys can be chosen only in API mode v1, and must be raw or transactional"
+            );
             return;
         }
 

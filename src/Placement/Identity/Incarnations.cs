@@ -30,7 +30,12 @@ internal sealed class Incarnations(ByteString self, string address)
     public IncarnationStarted Start() => new() { Id = self, Address = address };
 
     public TimestampWindowExtended ExtendTimestamps(long end, TimeSpan lease) =>
-        new() { End = end, LeaseMillis = (ulong)Math.Ceiling(lease.TotalMilliseconds), IncarnationId = self };
+        new()
+        {
+            End = end,
+            LeaseMillis = (ulong)Math.Ceiling(lease.TotalMilliseconds),
+            IncarnationId = self,
+        };
 
     public IncarnationReleased Release()
     {

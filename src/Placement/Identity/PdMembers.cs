@@ -49,7 +49,12 @@ internal sealed class PdMembers(Func<IReadOnlyList<MetaMember>> metaMembers, str
     private Member Describe(ulong id, string address, Member? sender)
     {
         var peerUrl = Member.PeerUrlOf(address);
-        var member = new Member { Name = string.Create(CultureInfo.InvariantCulture, $"pd-{id}"), MemberId = id, PeerUrls = { peerUrl } };
+        var member = new Member
+        {
+            Name = string.Create(CultureInfo.InvariantCulture, $"pd-{id}"),
+            MemberId = id,
+            PeerUrls = { peerUrl },
+        };
         if (address == ownAddress)
             member.ClientUrls.AddRange(ownClientUrl.Length > 0 ? [ownClientUrl] : []);
         else if ((sender?.PeerUrls[0] == peerUrl ? sender : _urls.GetValueOrDefault(peerUrl)) is { } known)

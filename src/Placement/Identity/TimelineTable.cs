@@ -67,12 +67,26 @@ internal sealed class TimelineTable(Incarnations incarnations)
         if (!isFirst && !isStep && !isRaised && Math.Abs(lead - Lead) <= PrecisionMillis)
             return;
         var first = Math.Max(next, Timeline.FirstTimestampOf(pdTime));
-        Append(_unsaved, new ClockSpan { Time = time, Lead = lead, First = first, FollowsStep = isStep });
+        Append(
+            _unsaved,
+            new ClockSpan
+            {
+                Time = time,
+                Lead = lead,
+                First = first,
+                FollowsStep = isStep,
+            }
+        );
     }
 
     /// <summary>Adds to a window what the timeline has to persist.</summary>
     public TimestampWindowExtended AddTo(TimestampWindowExtended window) =>
-        new(window) { NextTimestamp = _noted?.Next ?? 0, Time = _noted?.Time ?? 0, Spans = { _unsaved } };
+        new(window)
+        {
+            NextTimestamp = _noted?.Next ?? 0,
+            Time = _noted?.Time ?? 0,
+            Spans = { _unsaved },
+        };
 
     public void Apply(IncarnationStarted started) => BeginEra(new Era { Id = IdOf(started.Id.Span) });
 
@@ -104,10 +118,19 @@ internal sealed class TimelineTable(Incarnations incarnations)
     public void ApplyLoss()
     {
         var last = Saved.Eras[^1];
-        BeginEra(new Era { Id = last.Id + 2, Begin = last.Begin == 0 ? 0 : WindowEnd, SureUntil = last.SureUntil, FollowsLoss = true });
+        BeginEra(
+            new Era
+            {
+                Id = last.Id + 2,
+                Begin = last.Begin == 0 ? 0 : WindowEnd,
+                SureUntil = last.SureUntil,
+                FollowsLoss = true,
+            }
+        );
     }
 
-    private long TimeOfLastWindow() => Saved.LastTime != 0 ? Saved.LastTime : incarnations.TimestampWindowEnd - OldWindowMillis;
+    private long TimeOfLastWindow() =>
+        Saved.LastTime != 0 ? Saved.LastTime : incarnations.TimestampWindowEnd - OldWindowMillis;
 
     private void BeginEra(Era era)
     {
@@ -127,5 +150,6 @@ internal sealed class TimelineTable(Incarnations incarnations)
     }
 
     /// <summary>Returns an odd number, so that no id is 0.</summary>
-    private static ulong IdOf(ReadOnlySpan<byte> incarnation) => BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(incarnation)) | 1;
+    private static ulong IdOf(ReadOnlySpan<byte> incarnation) =>
+        BinaryPrimitives.ReadUInt64LittleEndian(SHA256.HashData(incarnation)) | 1;
 }

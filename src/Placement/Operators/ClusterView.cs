@@ -25,9 +25,19 @@ internal sealed class LeaderRules
 /// <param name="wellPlaced">See <see cref="WellPlaced"/>.</param>
 /// <param name="expected">The changes by the running operators; null to find them out when they are needed.</param>
 internal sealed class ClusterView(
-    StoreTable stores, RegionTable regions, OperatorTable operators, StoreLimits limits, SchedulingConfig config, PlacementRules placement,
-    RegionBorders borders, ReplicaHealth health, LeaderRules rules, HashSet<string> wellPlaced, TimeSpan now,
-    ExpectedChanges? expected = null)
+    StoreTable stores,
+    RegionTable regions,
+    OperatorTable operators,
+    StoreLimits limits,
+    SchedulingConfig config,
+    PlacementRules placement,
+    RegionBorders borders,
+    ReplicaHealth health,
+    LeaderRules rules,
+    HashSet<string> wellPlaced,
+    TimeSpan now,
+    ExpectedChanges? expected = null
+)
 {
     /// <summary>A store with less than this part of its capacity available gets no peers at all.</summary>
     private const double FullRatio = 0.05;
@@ -68,7 +78,10 @@ internal sealed class ClusterView(
     /// <summary>Returns the number of leaders divided by the store's weight.</summary>
     /// <param name="change">Leaders to add to the number.</param>
     public double LeaderScore(ulong storeId, double change = 0) =>
-        Score(regions.On(storeId).Leaders.Count + Expected(storeId).Leaders + change, stores.PolicyOf(storeId).LeaderWeight);
+        Score(
+            regions.On(storeId).Leaders.Count + Expected(storeId).Leaders + change,
+            stores.PolicyOf(storeId).LeaderWeight
+        );
 
     /// <summary>Returns the size of the regions in MiB, divided by the store's weight and its capacity in proportion to the mean.</summary>
     /// <param name="change">Bytes to add to the size.</param>
@@ -90,16 +103,26 @@ internal sealed class ClusterView(
     /// <summary>The mean <see cref="RegionScore"/> of the stores that are up. Stores with the weight 0 don't count.</summary>
     public double MeanRegionScore => _meanRegionScore ??= Mean(id => RegionScore(id));
 
-    private double Mean(Func<ulong, double> score) => UpStores.Select(score).Where(s => s < HighestScore).DefaultIfEmpty(0).Average();
+    private double Mean(Func<ulong, double> score) =>
+        UpStores.Select(score).Where(s => s < HighestScore).DefaultIfEmpty(0).Average();
 
-    private double ShareOf(ulong storeId) => stores.PolicyOf(storeId).RegionWeight
+    private double ShareOf(ulong storeId) =>
+        stores.PolicyOf(storeId).RegionWeight
         * (stores.StatsOf(storeId) is { Capacity: > 0 and var capacity } ? capacity / MeanCapacity : 1);
 
     private static double Score(double amount, double share) =>
-        share > 0 ? Math.Clamp(amount / share, -HighestScore, HighestScore) : amount > 0 ? HighestScore : 0;
+        share > 0 ? Math.Clamp(amount / share, -HighestScore, HighestScore)
+        : amount > 0 ? HighestScore
+        : 0;
 
-    private double MeanCapacity => _meanCapacity > 0 ? _meanCapacity : _meanCapacity = UpStores
-        .Select(id => (double)(stores.StatsOf(id)?.Capacity ?? 0)).Where(c => c > 0).DefaultIfEmpty(1).Average();
+    private double MeanCapacity =>
+        _meanCapacity > 0
+            ? _meanCapacity
+            : _meanCapacity = UpStores
+                .Select(id => (double)(stores.StatsOf(id)?.Capacity ?? 0))
+                .Where(c => c > 0)
+                .DefaultIfEmpty(1)
+                .Average();
 
     private (double Leaders, double Peers, double Size) Expected(ulong storeId) =>
         (_expected ??= new ExpectedChanges(operators, regions)).On(storeId);
@@ -117,13 +140,15 @@ internal sealed class ClusterView(
         !IsUp(storeId) ? "it is not up"
         : stores.StatsOf(storeId) is { Damage.Length: > 0 } ? "it has a damaged file"
         : stores.PolicyOf(storeId).RegionWeight <= 0 ? "its region weight is 0"
-        : IsFull(storeId) || FreeRatio(storeId) < 1 - config.LowSpaceRatio ? $"only {FreeRatio(storeId):P0} of its disk is available"
+        : IsFull(storeId) || FreeRatio(storeId) < 1 - config.LowSpaceRatio
+            ? $"only {FreeRatio(storeId):P0} of its disk is available"
         : "";
 
     /// <summary>Returns why the store has to wait for its next new peer; empty if it doesn't have to.</summary>
-    public string WhyThrottled(ulong storeId, ulong size) => limits.Allows(storeId, LimitOf(storeId), size, now)
-        ? ""
-        : $"store {storeId} gets only {LimitOf(storeId):0.##} new peers a minute";
+    public string WhyThrottled(ulong storeId, ulong size) =>
+        limits.Allows(storeId, LimitOf(storeId), size, now)
+            ? ""
+            : $"store {storeId} gets only {LimitOf(storeId):0.##} new peers a minute";
 
     public void CountNewPeer(ulong storeId, ulong size) => limits.Take(storeId, LimitOf(storeId), size, now);
 
@@ -155,8 +180,11 @@ internal sealed class ClusterView(
         var leaderRank = info.Leader is { } leader ? LeaderRank(leader.StoreId, applied) : 0;
         if (IsTooEarly(storeId))
             return "it has only just returned";
-        var better = info.Voters.FirstOrDefault(
-            id => LeaderRank(id, applied) < LeaderRank(storeId, applied) && WhyUnableToLead(id, info).Length == 0 && !IsTooEarly(id));
+        var better = info.Voters.FirstOrDefault(id =>
+            LeaderRank(id, applied) < LeaderRank(storeId, applied)
+            && WhyUnableToLead(id, info).Length == 0
+            && !IsTooEarly(id)
+        );
         return better == 0 ? "" : $"the placement rules prefer store {better}";
 
         bool IsTooEarly(ulong id) => LeaderRank(id, applied) < leaderRank && stores.HasJustReturned(id, now);
@@ -167,7 +195,8 @@ internal sealed class ClusterView(
 
     private string WhyUnableToLead(ulong storeId, RegionInfo info) =>
         !IsUp(storeId) ? "it is not up"
-        : info.Region.Peers.FirstOrDefault(p => p.StoreId == storeId) is not { Role: PeerRole.Voter } peer ? "it has no voter of the region"
+        : info.Region.Peers.FirstOrDefault(p => p.StoreId == storeId) is not { Role: PeerRole.Voter } peer
+            ? "it has no voter of the region"
         : info.Pending.Any(p => p.Id == peer.Id) ? "its peer has not caught up"
         : health.IsUnfit(peer) ? "its replica has to be replaced"
         : rules.Evicted.TryGetValue(storeId, out var why) ? why
@@ -188,7 +217,8 @@ internal sealed class ClusterView(
         : Operators.Find(info.Region.Id) is { } running ? $"an operator of {running.Goal.Kind} is running"
         // Another leader would show clients other data, and a move of peers could delete the only right replica.
         : health.FindingOf(info.Region.Id) is { } finding ? ReplicaHealth.Describe(finding)
-        : info.Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter) ? "its peers are changing"
+        : info.Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter)
+            ? "its peers are changing"
         : "";
 
     /// <summary>Returns whether the region's peers may move or merge now. <see cref="WhyNotMovable"/> has the conditions.</summary>
@@ -200,9 +230,11 @@ internal sealed class ClusterView(
         : Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Region.Id) is { } merge
             ? $"region {merge.Goal.RegionId} merges into it"
         : info.Pending.Count > 0 ? $"its peer on store {info.Pending[0].StoreId} has not caught up"
-        : info.Region.Peers.Count(p => p.Role != PeerRole.Voter) is > 0 and var others && others != WantedLearners(info).Count
+        : info.Region.Peers.Count(p => p.Role != PeerRole.Voter) is > 0 and var others
+        && others != WantedLearners(info).Count
             ? "its peers are changing"
-        : info.Region.Peers.FirstOrDefault(p => Stores.MustEvacuate(p.StoreId, Now)) is { } left ? $"it has to leave store {left.StoreId}"
+        : info.Region.Peers.FirstOrDefault(p => Stores.MustEvacuate(p.StoreId, Now)) is { } left
+            ? $"it has to leave store {left.StoreId}"
         : "";
 
     public RegionRules RulesOf(Region region) => placement.Of(region);
@@ -215,9 +247,10 @@ internal sealed class ClusterView(
     public RuleFit LearnerFit(Region region) => new(RulesOf(region).Learners, stores, config);
 
     /// <summary>Returns the voter rules and the other voters' stores if the store has a voter; else the same for learners.</summary>
-    public (RuleFit Fit, List<ulong> Others) RoleOf(RegionInfo info, ulong storeId) => info.Voters.Contains(storeId)
-        ? (VoterFit(info.Region), [.. info.Voters.Where(id => id != storeId)])
-        : (LearnerFit(info.Region), [.. info.Learners.Where(id => id != storeId)]);
+    public (RuleFit Fit, List<ulong> Others) RoleOf(RegionInfo info, ulong storeId) =>
+        info.Voters.Contains(storeId)
+            ? (VoterFit(info.Region), [.. info.Voters.Where(id => id != storeId)])
+            : (LearnerFit(info.Region), [.. info.Learners.Where(id => id != storeId)]);
 
     /// <summary>
     /// Returns the stores whose learners the region should have by its rules. Other learners are about to become voters, or are left over
@@ -229,14 +262,21 @@ internal sealed class ClusterView(
         if (fit.Wanted == 0)
             return [];
         var goal = operators.Find(info.Region.Id)?.Goal;
-        var usable = info.Region.Peers
-            .Where(p => p.Role == PeerRole.Learner && goal?.Stores.Contains(p.StoreId) != true && !stores.MustEvacuate(p.StoreId, now)
-                && !health.IsUnfit(p))
-            .OrderBy(p => info.Pending.Any(q => q.Id == p.Id)).ThenBy(p => IsLeaving(p.StoreId)).Select(p => p.StoreId);
+        var usable = info
+            .Region.Peers.Where(p =>
+                p.Role == PeerRole.Learner
+                && goal?.Stores.Contains(p.StoreId) != true
+                && !stores.MustEvacuate(p.StoreId, now)
+                && !health.IsUnfit(p)
+            )
+            .OrderBy(p => info.Pending.Any(q => q.Id == p.Id))
+            .ThenBy(p => IsLeaving(p.StoreId))
+            .Select(p => p.StoreId);
         return [.. fit.Keep(usable).Take(fit.Wanted)];
 
         // A voter that moves to another store becomes a learner before it is removed. A learner that moves stays until the new
         // one has caught up.
-        bool IsLeaving(ulong storeId) => goal is not null && goal.OriginalStores.Contains(storeId) && !goal.Learners.Contains(storeId);
+        bool IsLeaving(ulong storeId) =>
+            goal is not null && goal.OriginalStores.Contains(storeId) && !goal.Learners.Contains(storeId);
     }
 }

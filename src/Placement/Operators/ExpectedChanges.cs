@@ -32,7 +32,9 @@ internal sealed class ExpectedChanges
 
         if (goal.Stores.Count == 0)
             return;
-        foreach (var storeId in goal.Stores.Concat(goal.Learners).Where(id => info.Region.Peers.All(p => p.StoreId != id)))
+        foreach (
+            var storeId in goal.Stores.Concat(goal.Learners).Where(id => info.Region.Peers.All(p => p.StoreId != id))
+        )
             Change(storeId, peers: 1, size: info.BalancedSize);
         foreach (var peer in info.Region.Peers.Where(p => Leaves(p, goal)))
             Change(peer.StoreId, peers: -1, size: -(double)info.BalancedSize);
@@ -40,7 +42,8 @@ internal sealed class ExpectedChanges
 
     /// <summary>A voter that leaves becomes a learner first. Other learners may stay, by a placement rule.</summary>
     private static bool Leaves(Peer peer, RegionGoal goal) =>
-        !goal.Stores.Contains(peer.StoreId) && !goal.Learners.Contains(peer.StoreId)
+        !goal.Stores.Contains(peer.StoreId)
+        && !goal.Learners.Contains(peer.StoreId)
         && (peer.Role != PeerRole.Learner || goal.OriginalStores.Contains(peer.StoreId));
 
     private void Change(ulong storeId, double leaders = 0, double peers = 0, double size = 0)

@@ -49,19 +49,21 @@ internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
     /// <inheritdoc cref="OperatorTable.SkipSuspension"/>
     public void SkipSuspension(TimeSpan time) => (Began, SeenAt) = (Began + time, SeenAt + time);
 
-    public Operator Describe(TimeSpan now) => new()
-    {
-        RegionId = Goal.RegionId,
-        Kind = Goal.Kind,
-        Reason = Goal.Reason,
-        StoreIds = { Goal.Stores },
-        LeaderStoreId = Goal.Leader,
-        MergeIntoRegionId = Goal.MergeInto,
-        Status = Status,
-        RunningMillis = (ulong)Math.Max(0, ((Status == OperatorStatus.Running ? now : EndedAt) - Began).TotalMilliseconds),
-        EndedMillis = Status == OperatorStatus.Running ? 0 : (ulong)Math.Max(1, (now - EndedAt).TotalMilliseconds),
-        Detail = Detail,
-    };
+    public Operator Describe(TimeSpan now) =>
+        new()
+        {
+            RegionId = Goal.RegionId,
+            Kind = Goal.Kind,
+            Reason = Goal.Reason,
+            StoreIds = { Goal.Stores },
+            LeaderStoreId = Goal.Leader,
+            MergeIntoRegionId = Goal.MergeInto,
+            Status = Status,
+            RunningMillis = (ulong)
+                Math.Max(0, ((Status == OperatorStatus.Running ? now : EndedAt) - Began).TotalMilliseconds),
+            EndedMillis = Status == OperatorStatus.Running ? 0 : (ulong)Math.Max(1, (now - EndedAt).TotalMilliseconds),
+            Detail = Detail,
+        };
 }
 
 /// <summary>The running operators, at most one for each region, and the last ones that ended. Not durable.</summary>
@@ -146,10 +148,19 @@ internal sealed class OperatorTable
         foreach (var (id, running) in _running)
         {
             if (regions.Find(id) is null)
-                End(id, running.Goal.MergeInto != 0 ? OperatorStatus.Success : OperatorStatus.Cancel, "the region no longer exists", now);
+                End(
+                    id,
+                    running.Goal.MergeInto != 0 ? OperatorStatus.Success : OperatorStatus.Cancel,
+                    "the region no longer exists",
+                    now
+                );
             else if (running.HasTimedOut(now))
-                End(id, OperatorStatus.Timeout,
-                    running.Detail.Length > 0 ? running.Detail : "the region's leader has not carried out the step", now);
+                End(
+                    id,
+                    OperatorStatus.Timeout,
+                    running.Detail.Length > 0 ? running.Detail : "the region's leader has not carried out the step",
+                    now
+                );
             else if (running.IsStuck(now))
                 Uncount(running);
         }

@@ -58,7 +58,18 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     public string WaitReason { get; init; } = "";
 
     /// <summary>Returns this goal with the move of the region's voter or learner from one store to another.</summary>
-    public RegionGoal Moving(RegionInfo info, ulong from, ulong to) => info.Voters.Contains(from)
-        ? this with { Stores = [.. info.Voters.Where(id => id != from), to], OriginalStores = [.. info.Voters] }
-        : this with { Stores = [.. info.Voters], Learners = [to], OriginalStores = [from], MovesLearner = true };
+    public RegionGoal Moving(RegionInfo info, ulong from, ulong to) =>
+        info.Voters.Contains(from)
+            ? this with
+            {
+                Stores = [.. info.Voters.Where(id => id != from), to],
+                OriginalStores = [.. info.Voters],
+            }
+            : this with
+            {
+                Stores = [.. info.Voters],
+                Learners = [to],
+                OriginalStores = [from],
+                MovesLearner = true,
+            };
 }

@@ -9,14 +9,24 @@ namespace TiKvActors.Placement.Operators;
 /// <param name="Waits">Why the region's next step has to wait; empty if it doesn't.</param>
 /// <param name="IsDone">Whether the region has reached its goal.</param>
 internal readonly record struct RegionStep(
-    TransferLeader? Transfer = null, ChangePeerV2? Change = null, Merge? Merge = null, string WaitReason = "", bool IsDone = false)
+    TransferLeader? Transfer = null,
+    ChangePeerV2? Change = null,
+    Merge? Merge = null,
+    string WaitReason = "",
+    bool IsDone = false
+)
 {
     public static RegionStep None { get; } = new(WaitReason: "");
 
     public static RegionStep Done { get; } = new(WaitReason: "", IsDone: true);
 
     public static RegionStep Of(params IEnumerable<(ConfChangeType Type, Peer Peer)> changes) =>
-        new(Change: new ChangePeerV2 { Changes = { changes.Select(c => new ChangePeer { ChangeType = c.Type, Peer = c.Peer }) } });
+        new(
+            Change: new ChangePeerV2
+            {
+                Changes = { changes.Select(c => new ChangePeer { ChangeType = c.Type, Peer = c.Peer }) },
+            }
+        );
 
     public static RegionStep Wait(string why) => new(WaitReason: why);
 }
@@ -35,8 +45,14 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
     /// <param name="whyNotAdd">Returns why a store cannot get a new peer now; empty if it can.</param>
     /// <param name="newPeerId">Returns an id for a new peer. Called only if the step adds a peer.</param>
     public RegionStep Next(
-        Region region, Peer leader, IReadOnlyCollection<Peer> pending, RegionGoal goal,
-        Func<ulong, string> whyNotAdd, Func<ulong> newPeerId, TimeSpan now)
+        Region region,
+        Peer leader,
+        IReadOnlyCollection<Peer> pending,
+        RegionGoal goal,
+        Func<ulong, string> whyNotAdd,
+        Func<ulong> newPeerId,
+        TimeSpan now
+    )
     {
         // The region's leader ends a joint configuration by itself.
         if (region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
@@ -44,26 +60,39 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
         var voters = region.Peers.Where(p => p.Role == PeerRole.Voter).OrderBy(p => p.StoreId).ToList();
         var wanted = goal.Stores.Count > 0 ? goal.Stores : [.. voters.Select(p => p.StoreId)];
         // A dead voter is replaced first, and the leader last.
-        var leaving = voters.Where(p => !wanted.Contains(p.StoreId))
-            .OrderBy(p => p.Id == leader.Id).ThenBy(p => stores.IsAlive(p.StoreId, now)).ToList();
+        var leaving = voters
+            .Where(p => !wanted.Contains(p.StoreId))
+            .OrderBy(p => p.Id == leader.Id)
+            .ThenBy(p => stores.IsAlive(p.StoreId, now))
+            .ToList();
         var missing = wanted.Where(id => voters.All(p => p.StoreId != id)).ToList();
         var learners = region.Peers.Where(p => p.Role == PeerRole.Learner).ToList();
-        var ready = learners.Find(p => missing.Contains(p.StoreId) && !IsPending(p, pending) && stores.IsUp(p.StoreId, now));
+        var ready = learners.Find(p =>
+            missing.Contains(p.StoreId) && !IsPending(p, pending) && stores.IsUp(p.StoreId, now)
+        );
 
         if (goal.Unfit.Count > 0)
             pending = [.. pending, .. region.Peers.Where(p => goal.Unfit.Contains(p.StoreId))];
-        if ((stores.MustEvacuate(leader.StoreId, now) || goal.Unfit.Contains(leader.StoreId)
-                || (leaving.Exists(p => p.Id == leader.Id) && (missing.Count == 0 || ready is not null)))
-            && Successors(region, pending, wanted, goal.Leader, now) is { Count: > 0 } successors)
+        if (
+            (
+                stores.MustEvacuate(leader.StoreId, now)
+                || goal.Unfit.Contains(leader.StoreId)
+                || (leaving.Exists(p => p.Id == leader.Id) && (missing.Count == 0 || ready is not null))
+            ) && Successors(region, pending, wanted, goal.Leader, now) is { Count: > 0 } successors
+        )
         {
             return new RegionStep(new TransferLeader { Peer = successors[0], Peers = { successors } });
         }
 
         if (goal.Unfit.Contains(leader.StoreId))
-            return RegionStep.Wait("the leader's replica has to be replaced, but no voter with a good copy can take over");
+            return RegionStep.Wait(
+                "the leader's replica has to be replaced, but no voter with a good copy can take over"
+            );
 
         // A goal without stores leaves the learner of a repair as it is.
-        var unneeded = learners.Find(p => !wanted.Contains(p.StoreId) && !goal.Learners.Contains(p.StoreId) && IsRemovable(p, goal, now));
+        var unneeded = learners.Find(p =>
+            !wanted.Contains(p.StoreId) && !goal.Learners.Contains(p.StoreId) && IsRemovable(p, goal, now)
+        );
         if (goal.Stores.Count > 0 && unneeded is not null)
             return RegionStep.Of((ConfChangeType.RemoveNode, unneeded));
         if (missing.Count > 0)
@@ -75,23 +104,43 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
                 : RegionStep.Of((ConfChangeType.AddLearnerNode, leaving[0]));
         }
 
-        if (goal.Learners.Where(id => region.Peers.All(p => p.StoreId != id)).Select(id => (ulong?)id).FirstOrDefault() is { } learner)
+        if (
+            goal
+                .Learners.Where(id => region.Peers.All(p => p.StoreId != id))
+                .Select(id => (ulong?)id)
+                .FirstOrDefault() is
+            { } learner
+        )
             return Add(learner, whyNotAdd, newPeerId);
         if (goal.MovesLearner && pending.FirstOrDefault(p => goal.Learners.Contains(p.StoreId)) is { } behind)
             return RegionStep.Wait($"its learner on store {behind.StoreId} has not caught up");
-        return goal.Leader == 0 || goal.Leader == leader.StoreId ? RegionStep.Done : Transfer(region, pending, goal.Leader, now);
+        return goal.Leader == 0 || goal.Leader == leader.StoreId
+            ? RegionStep.Done
+            : Transfer(region, pending, goal.Leader, now);
     }
 
     /// <summary>Returns the step that moves the leadership to a better store that the goal keeps; null if none can.</summary>
-    public RegionStep? HandOver(Region region, Peer leader, IReadOnlyCollection<Peer> pending, RegionGoal goal, TimeSpan now) =>
+    public RegionStep? HandOver(
+        Region region,
+        Peer leader,
+        IReadOnlyCollection<Peer> pending,
+        RegionGoal goal,
+        TimeSpan now
+    ) =>
         Successors(region, pending, goal.Stores, goal.Leader, now) is [var first, ..] successors
         && leaderRank(first.StoreId) < leaderRank(leader.StoreId)
             ? new RegionStep(new TransferLeader { Peer = first, Peers = { successors } })
             : null;
 
     private RegionStep Add(
-        List<ulong> missing, List<Peer> learners, Peer? ready, List<Peer> leaving, Func<ulong, string> whyNotAdd, Func<ulong> newPeerId,
-        TimeSpan now)
+        List<ulong> missing,
+        List<Peer> learners,
+        Peer? ready,
+        List<Peer> leaving,
+        Func<ulong, string> whyNotAdd,
+        Func<ulong> newPeerId,
+        TimeSpan now
+    )
     {
         if (ready is not null)
         {
@@ -102,9 +151,11 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
 
         if (learners.Find(p => missing.Contains(p.StoreId)) is { } learner)
         {
-            return RegionStep.Wait(stores.IsUp(learner.StoreId, now)
-                ? $"its new peer on store {learner.StoreId} has not caught up"
-                : $"store {learner.StoreId}, which gets a new peer of the region, is not up");
+            return RegionStep.Wait(
+                stores.IsUp(learner.StoreId, now)
+                    ? $"its new peer on store {learner.StoreId} has not caught up"
+                    : $"store {learner.StoreId}, which gets a new peer of the region, is not up"
+            );
         }
 
         return Add(missing[0], whyNotAdd, newPeerId);
@@ -113,13 +164,27 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
     private static RegionStep Add(ulong storeId, Func<ulong, string> whyNotAdd, Func<ulong> newPeerId) =>
         whyNotAdd(storeId) is { Length: > 0 } why
             ? RegionStep.Wait(why)
-            : RegionStep.Of((ConfChangeType.AddLearnerNode, new Peer { Id = newPeerId(), StoreId = storeId, Role = PeerRole.Learner }));
+            : RegionStep.Of(
+                (
+                    ConfChangeType.AddLearnerNode,
+                    new Peer
+                    {
+                        Id = newPeerId(),
+                        StoreId = storeId,
+                        Role = PeerRole.Learner,
+                    }
+                )
+            );
 
     private bool IsRemovable(Peer learner, RegionGoal goal, TimeSpan now) =>
-        removesExtraReplicas || goal.OriginalStores.Contains(learner.StoreId) || stores.MustEvacuate(learner.StoreId, now);
+        removesExtraReplicas
+        || goal.OriginalStores.Contains(learner.StoreId)
+        || stores.MustEvacuate(learner.StoreId, now);
 
     private RegionStep Transfer(Region region, IReadOnlyCollection<Peer> pending, ulong storeId, TimeSpan now) =>
-        region.Peers.FirstOrDefault(p => p.StoreId == storeId) is { } peer && stores.IsUp(storeId, now) && !IsPending(peer, pending)
+        region.Peers.FirstOrDefault(p => p.StoreId == storeId) is { } peer
+        && stores.IsUp(storeId, now)
+        && !IsPending(peer, pending)
             ? new RegionStep(new TransferLeader { Peer = peer, Peers = { peer } })
             : RegionStep.Wait($"the peer on store {storeId} cannot lead yet");
 
@@ -128,11 +193,22 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
     /// store don't all move to the same store.
     /// </summary>
     private List<Peer> Successors(
-        Region region, IReadOnlyCollection<Peer> pending, IReadOnlyList<ulong> wanted, ulong preferred, TimeSpan now)
+        Region region,
+        IReadOnlyCollection<Peer> pending,
+        IReadOnlyList<ulong> wanted,
+        ulong preferred,
+        TimeSpan now
+    )
     {
-        var able = region.Peers
-            .Where(p => p.Role == PeerRole.Voter && wanted.Contains(p.StoreId) && stores.IsUp(p.StoreId, now) && !IsPending(p, pending))
-            .OrderBy(p => p.StoreId).ToList();
+        var able = region
+            .Peers.Where(p =>
+                p.Role == PeerRole.Voter
+                && wanted.Contains(p.StoreId)
+                && stores.IsUp(p.StoreId, now)
+                && !IsPending(p, pending)
+            )
+            .OrderBy(p => p.StoreId)
+            .ToList();
         var best = able.Min(p => (int?)leaderRank(p.StoreId));
         able.RemoveAll(p => leaderRank(p.StoreId) > best);
         var first = able.Count == 0 ? 0 : (int)(region.Id % (ulong)able.Count);

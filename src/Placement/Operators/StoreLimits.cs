@@ -20,10 +20,14 @@ internal sealed class StoreLimits
     public void Take(ulong storeId, double perMinute, ulong regionSize, TimeSpan now) =>
         _stores[storeId] = (LeftOf(storeId, perMinute, now) - CostOf(regionSize), now);
 
-    private double LeftOf(ulong storeId, double perMinute, TimeSpan now) => _stores.TryGetValue(storeId, out var known)
-        ? Math.Min(perMinute, known.Left + (now - known.At).TotalMinutes * perMinute)
-        : perMinute;
+    private double LeftOf(ulong storeId, double perMinute, TimeSpan now) =>
+        _stores.TryGetValue(storeId, out var known)
+            ? Math.Min(perMinute, known.Left + (now - known.At).TotalMinutes * perMinute)
+            : perMinute;
 
     /// <summary>Returns how many peers the region counts for.</summary>
-    public static double CostOf(ulong regionSize) => regionSize <= RegionTable.SmallestSize ? 0 : regionSize <= SmallRegion ? 0.2 : 1;
+    public static double CostOf(ulong regionSize) =>
+        regionSize <= RegionTable.SmallestSize ? 0
+        : regionSize <= SmallRegion ? 0.2
+        : 1;
 }

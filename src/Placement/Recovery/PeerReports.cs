@@ -69,14 +69,20 @@ internal sealed class PeerReports
     }
 
     /// <summary>Returns the applied index of a learner on a store that has reported.</summary>
-    public ulong LearnerIndex(ulong storeId, ulong regionId) => _stores[storeId].LearnerIndices.GetValueOrDefault(regionId);
+    public ulong LearnerIndex(ulong storeId, ulong regionId) =>
+        _stores[storeId].LearnerIndices.GetValueOrDefault(regionId);
 
     /// <summary>Returns when a store last heard from another one, in milliseconds since 1970 UTC; 0 if that is unknown.</summary>
-    public long HeardAt(ulong storeId, ulong otherId) => _stores.GetValueOrDefault(storeId)?.HeardAt.GetValueOrDefault(otherId) ?? 0;
+    public long HeardAt(ulong storeId, ulong otherId) =>
+        _stores.GetValueOrDefault(storeId)?.HeardAt.GetValueOrDefault(otherId) ?? 0;
 
     public void Take(StorePeersRequest part, TimeSpan now)
     {
-        if (!_stores.TryGetValue(part.Header.SenderId, out var store) || NumberOf(store.AskedAt) != part.Number || store.IsAnswered)
+        if (
+            !_stores.TryGetValue(part.Header.SenderId, out var store)
+            || NumberOf(store.AskedAt) != part.Number
+            || store.IsAnswered
+        )
             return;
         store.ActiveAt = now;
         store.HeardAt = part.HeardAt;

@@ -15,7 +15,11 @@ namespace TiKvActors.Placement.Recovery;
 /// <param name="LostRanges">The ranges of which no replica is left.</param>
 /// <param name="Leftovers">The peers that don't fit to these regions.</param>
 internal sealed record RecoveryPlan(
-    IReadOnlyList<Region> Regions, IReadOnlyList<Region> Others, IReadOnlyList<KeyRange> LostRanges, IReadOnlyList<Leftover> Leftovers)
+    IReadOnlyList<Region> Regions,
+    IReadOnlyList<Region> Others,
+    IReadOnlyList<KeyRange> LostRanges,
+    IReadOnlyList<Leftover> Leftovers
+)
 {
     public static readonly RecoveryPlan Empty = new([], [], [], []);
 
@@ -26,19 +30,35 @@ internal sealed record RecoveryPlan(
     /// <param name="isLost">Returns whether a store is destroyed.</param>
     /// <param name="learnerIndex">Returns the applied index of a store's learner of a region.</param>
     public static RecoveryPlan Make(
-        IReadOnlyDictionary<ulong, IReadOnlyList<Region>> peers, Func<ulong, bool> isLost, Func<ulong, ulong, ulong> learnerIndex)
+        IReadOnlyDictionary<ulong, IReadOnlyList<Region>> peers,
+        Func<ulong, bool> isLost,
+        Func<ulong, ulong, ulong> learnerIndex
+    )
     {
-        var best = peers.SelectMany(s => s.Value.SelectMany(r => r.Peers.Where(p => p.StoreId == s.Key).Select(p => (Peer: p, Region: r))))
+        var best = peers
+            .SelectMany(s =>
+                s.Value.SelectMany(r => r.Peers.Where(p => p.StoreId == s.Key).Select(p => (Peer: p, Region: r)))
+            )
             .Where(own => HasVote(own.Peer) || !own.Region.IsMajority(p => !isLost(p.StoreId)))
             .GroupBy(own => own.Region.Id)
-            .Select(same => same.MaxBy(own =>
-                (HasVote(own.Peer), HasVote(own.Peer) ? 0 : learnerIndex(own.Peer.StoreId, same.Key), EpochOf(own.Region),
-                own.Peer.StoreId)))
+            .Select(same =>
+                same.MaxBy(own =>
+                    (
+                        HasVote(own.Peer),
+                        HasVote(own.Peer) ? 0 : learnerIndex(own.Peer.StoreId, same.Key),
+                        EpochOf(own.Region),
+                        own.Peer.StoreId
+                    )
+                )
+            )
             .ToList();
         var table = new RegionTable();
         // A peer whose keys belong to a newer region missed a split, a merge or its own removal. Learners get only the keys that
         // no voter has.
-        foreach (var region in best.OrderByDescending(own => (HasVote(own.Peer), EpochOf(own.Region))).Select(own => own.Region))
+        foreach (
+            var region in best.OrderByDescending(own => (HasVote(own.Peer), EpochOf(own.Region)))
+                .Select(own => own.Region)
+        )
         {
             if (table.Scan(region.StartKey, region.EndKey, limit: 1).Count == 0)
                 table.Put(region);
@@ -62,7 +82,11 @@ internal sealed record RecoveryPlan(
         foreach (var region in known)
         {
             if (table.Find(region.Id) is not { Region: var newest })
-                yield return new Leftover(storeId, region, IsReplaced(region, ids, table) ? LeftoverKind.Obsolete : LeftoverKind.Abandoned);
+                yield return new Leftover(
+                    storeId,
+                    region,
+                    IsReplaced(region, ids, table) ? LeftoverKind.Obsolete : LeftoverKind.Abandoned
+                );
             else if (region.RegionEpoch.IsOlderThan(newest.RegionEpoch) && newest.Peers.All(p => p.StoreId != storeId))
                 yield return new Leftover(storeId, region, LeftoverKind.Obsolete);
             else if (!region.StartKey.Equals(newest.StartKey) || !region.EndKey.Equals(newest.EndKey))
@@ -76,13 +100,19 @@ internal sealed record RecoveryPlan(
     {
         var successors = table.Scan(region.StartKey, region.EndKey, limit: 0).ConvertAll(r => r.Region);
         return successors.Count > 0
-            && successors.TrueForAll(s => s.RegionEpoch.Version > region.RegionEpoch.Version && !neighbours.Contains(s.Id))
+            && successors.TrueForAll(s =>
+                s.RegionEpoch.Version > region.RegionEpoch.Version && !neighbours.Contains(s.Id)
+            )
             && KeyRanges.Compare(successors[0].StartKey, region.StartKey) <= 0
             && successors.Zip(successors.Skip(1)).All(pair => pair.First.EndKey.Equals(pair.Second.StartKey))
-            && (successors[^1].EndKey.IsEmpty || (!region.EndKey.IsEmpty && KeyRanges.Compare(successors[^1].EndKey, region.EndKey) >= 0));
+            && (
+                successors[^1].EndKey.IsEmpty
+                || (!region.EndKey.IsEmpty && KeyRanges.Compare(successors[^1].EndKey, region.EndKey) >= 0)
+            );
     }
 
-    private static (ulong Version, ulong ConfVer) EpochOf(Region region) => (region.RegionEpoch.Version, region.RegionEpoch.ConfVer);
+    private static (ulong Version, ulong ConfVer) EpochOf(Region region) =>
+        (region.RegionEpoch.Version, region.RegionEpoch.ConfVer);
 
     private static IEnumerable<KeyRange> GapsBetween(IReadOnlyList<Region> regions)
     {

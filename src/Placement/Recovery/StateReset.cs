@@ -11,7 +11,13 @@ namespace TiKvActors.Placement.Recovery;
 /// adds what the surviving node knows of the cluster, and skips all ids and timestamps that the lost members may have issued. Regions
 /// come back with their leaders' heartbeats.
 /// </summary>
-internal sealed class StateReset(ClusterInfo cluster, Incarnations incarnations, IdAllocator ids, StoreTable stores, ReplicaCount replicas)
+internal sealed class StateReset(
+    ClusterInfo cluster,
+    Incarnations incarnations,
+    IdAllocator ids,
+    StoreTable stores,
+    ReplicaCount replicas
+)
 {
     /// <summary>Far more ids than the lost members can have issued without the survivor.</summary>
     public const ulong SkippedIds = 100_000_000;
@@ -31,7 +37,9 @@ internal sealed class StateReset(ClusterInfo cluster, Incarnations incarnations,
         foreach (var store in reset.Stores.Where(s => stores.Find(s.Id) is null))
             stores.Put(store);
         ids.WindowEnd = Math.Max(ids.WindowEnd, reset.HighestId) + SkippedIds;
-        incarnations.TimestampWindow =
-            new TimestampWindowExtended { End = Math.Max(incarnations.TimestampWindowEnd, reset.TimeMillis) + reset.SkippedMillis };
+        incarnations.TimestampWindow = new TimestampWindowExtended
+        {
+            End = Math.Max(incarnations.TimestampWindowEnd, reset.TimeMillis) + reset.SkippedMillis,
+        };
     }
 }

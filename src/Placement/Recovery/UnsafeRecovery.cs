@@ -17,7 +17,13 @@ namespace TiKvActors.Placement.Recovery;
 /// the reports of the remaining stores, and tells them the next step. So a recovery can be interrupted anywhere, and PD may move to
 /// another node.
 /// </summary>
-internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, StoreTable stores, RegionTable regions, ReplicaCount replicas)
+internal sealed class UnsafeRecovery(
+    ClusterInfo cluster,
+    IdAllocator ids,
+    StoreTable stores,
+    RegionTable regions,
+    ReplicaCount replicas
+)
 {
     /// <summary>The maximum number of regions, and of lost ranges, in the answer to the caller.</summary>
     private const int MaxListed = 10_000;
@@ -48,7 +54,10 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
 
     public void ReportPeers(StorePeersRequest request, PdCall<StorePeersResponse> call)
     {
-        if (request.Regions.Select(RegionValidation.WhyInvalidRange).FirstOrDefault(why => why is not null) is { } invalid)
+        if (
+            request.Regions.Select(RegionValidation.WhyInvalidRange).FirstOrDefault(why => why is not null) is
+            { } invalid
+        )
             call.Fail(ErrorType.InvalidValue, invalid);
         else
             _reports.Take(request, call.Now);
@@ -70,7 +79,12 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
         if (request.Confirmed)
         {
             events.AddRange(
-                request.StoreIds.Distinct().Select(id => stores.Find(id)!).Where(s => !StoreTable.IsGone(s)).Select(MarkDestroyed));
+                request
+                    .StoreIds.Distinct()
+                    .Select(id => stores.Find(id)!)
+                    .Where(s => !StoreTable.IsGone(s))
+                    .Select(MarkDestroyed)
+            );
             // Otherwise regions would keep the number of replicas that they are left with.
             replicas.MakeExplicit(events);
         }
@@ -80,8 +94,11 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
         if (answer.WaitsForStoreIds.Count == 0)
         {
             plan = RecoveryPlan.Make(
-                survivors.ToDictionary(s => s.Id, s => _reports.Find(s.Id, now)!), lost.Contains,
-                (store, region) => _heirs.GetValueOrDefault(region) == store ? ulong.MaxValue : _reports.LearnerIndex(store, region));
+                survivors.ToDictionary(s => s.Id, s => _reports.Find(s.Id, now)!),
+                lost.Contains,
+                (store, region) =>
+                    _heirs.GetValueOrDefault(region) == store ? ulong.MaxValue : _reports.LearnerIndex(store, region)
+            );
             if (request.Confirmed)
                 _heirs = plan.Heirs;
         }
@@ -95,7 +112,8 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
         answer.HeardAt.Add(FindLastContacts(plan, lost));
         answer.Regions.AddRange(plan.Regions.Take(MaxListed));
         answer.LostRanges.AddRange(plan.LostRanges.Take(MaxListed));
-        answer.RegionsWithoutLeader = (uint)plan.Others.Count(r => LeaderOf(r) is not { } leader || lost.Contains(leader.StoreId));
+        answer.RegionsWithoutLeader = (uint)
+            plan.Others.Count(r => LeaderOf(r) is not { } leader || lost.Contains(leader.StoreId));
         var givenUp = new HashSet<Leftover>();
         if (request.Confirmed)
         {
@@ -107,8 +125,11 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
         // A region that was just recovered may still apply a split, and so cover a range that seems to be lost.
         if (request is { Confirmed: true, FillsLostRanges: true } && plan.Regions.Count == 0)
         {
-            created.AddRange(plan.LostRanges.Take(MaxCreated)
-                .Select(range => CreateEmptyRegion(range, survivors, lost, plan.Leftovers, givenUp, events)).OfType<Region>());
+            created.AddRange(
+                plan.LostRanges.Take(MaxCreated)
+                    .Select(range => CreateEmptyRegion(range, survivors, lost, plan.Leftovers, givenUp, events))
+                    .OfType<Region>()
+            );
         }
 
         // The caller has to wait for these stores: they can take no replicas of the new regions until they have destroyed the old peers.
@@ -122,17 +143,24 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
             if (request.Confirmed)
             {
                 message.LostStoreIds.AddRange(lost);
-                message.Regions.AddRange(plan.Regions.Where(r => HasPeerOn(r, store.Id)).Take(MaxRecovered)
-                    .Select(r => new RegionToRecover
-                    {
-                        RegionId = r.Id,
-                        Epoch = r.RegionEpoch,
-                        MinVersion = MinVersion(r),
-                        IsHeir = plan.Heirs.GetValueOrDefault(r.Id) == store.Id,
-                    }));
+                message.Regions.AddRange(
+                    plan.Regions.Where(r => HasPeerOn(r, store.Id))
+                        .Take(MaxRecovered)
+                        .Select(r => new RegionToRecover
+                        {
+                            RegionId = r.Id,
+                            Epoch = r.RegionEpoch,
+                            MinVersion = MinVersion(r),
+                            IsHeir = plan.Heirs.GetValueOrDefault(r.Id) == store.Id,
+                        })
+                );
                 message.Created.AddRange(created.Where(r => HasPeerOn(r, store.Id)));
-                message.GivenUp.AddRange(givenUp.Where(l => l.StoreId == store.Id).Take(MaxRecovered)
-                    .Select(l => new PeerToGiveUp { RegionId = l.Region.Id, Epoch = l.Region.RegionEpoch }));
+                message.GivenUp.AddRange(
+                    givenUp
+                        .Where(l => l.StoreId == store.Id)
+                        .Take(MaxRecovered)
+                        .Select(l => new PeerToGiveUp { RegionId = l.Region.Id, Epoch = l.Region.RegionEpoch })
+                );
             }
 
             calls.Add(new StoreCall(store.Address, message));
@@ -144,7 +172,8 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
     /// <summary>Returns the leader of a reported region, or of the region into which it has merged since; null if none is known.</summary>
     private Peer? LeaderOf(Region reported) =>
         regions.Find(reported.Id) is { } known ? known.Leader
-        : regions.FindByKey(reported.StartKey) is { } other && other.Region.RegionEpoch.Version > reported.RegionEpoch.Version
+        : regions.FindByKey(reported.StartKey) is { } other
+        && other.Region.RegionEpoch.Version > reported.RegionEpoch.Version
             ? other.Leader
         : null;
 
@@ -157,7 +186,10 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
             var voters = region.Peers.Where(RecoveryPlan.HasVote).Select(p => p.StoreId).ToLookup(lost.Contains);
             var left = plan.Heirs.TryGetValue(region.Id, out var heir) ? [heir] : voters[false];
             foreach (var gone in voters[true])
-                contacts[gone] = Math.Min(contacts.GetValueOrDefault(gone, long.MaxValue), left.Max(id => _reports.HeardAt(id, gone)));
+                contacts[gone] = Math.Min(
+                    contacts.GetValueOrDefault(gone, long.MaxValue),
+                    left.Max(id => _reports.HeardAt(id, gone))
+                );
         }
 
         return contacts;
@@ -192,7 +224,11 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
     private static StoreTableChanged MarkDestroyed(Store store)
     {
         var destroyed = store.Clone();
-        (destroyed.State, destroyed.NodeState, destroyed.PhysicallyDestroyed) = (StoreState.Offline, NodeState.Removing, true);
+        (destroyed.State, destroyed.NodeState, destroyed.PhysicallyDestroyed) = (
+            StoreState.Offline,
+            NodeState.Removing,
+            true
+        );
         return new StoreTableChanged { Store = destroyed };
     }
 
@@ -214,26 +250,41 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
     /// </summary>
     private ulong MinVersion(Region region)
     {
-        var newer = regions.Scan(region.StartKey, region.EndKey, limit: 0).Select(r => r.Region)
-            .Where(r => r.RegionEpoch.Version >= region.RegionEpoch.Version && !IsSameOrEarlier(r)).ToList();
+        var newer = regions
+            .Scan(region.StartKey, region.EndKey, limit: 0)
+            .Select(r => r.Region)
+            .Where(r => r.RegionEpoch.Version >= region.RegionEpoch.Version && !IsSameOrEarlier(r))
+            .ToList();
         return newer.Count == 0 ? 0 : newer.Max(r => r.RegionEpoch.Version) + 1;
 
         bool IsSameOrEarlier(Region known) =>
-            known.Id == region.Id && known.StartKey.Equals(region.StartKey) && known.EndKey.Equals(region.EndKey)
-            && known.RegionEpoch.Version == region.RegionEpoch.Version && known.RegionEpoch.ConfVer <= region.RegionEpoch.ConfVer;
+            known.Id == region.Id
+            && known.StartKey.Equals(region.StartKey)
+            && known.EndKey.Equals(region.EndKey)
+            && known.RegionEpoch.Version == region.RegionEpoch.Version
+            && known.RegionEpoch.ConfVer <= region.RegionEpoch.ConfVer;
     }
 
     /// <summary>Creates an empty region with a single peer for a key range that has lost all replicas. PD adds more peers later.</summary>
     /// <param name="givenUp">Gets the peers that keep all stores from taking the region.</param>
     /// <returns>Null if no store can take it yet, or if a region there is alive and has moved during the reports.</returns>
     private Region? CreateEmptyRegion(
-        KeyRange range, List<Store> survivors, HashSet<ulong> lost, IReadOnlyList<Leftover> leftovers, HashSet<Leftover> givenUp,
-        List<IMessage> events)
+        KeyRange range,
+        List<Store> survivors,
+        HashSet<ulong> lost,
+        IReadOnlyList<Leftover> leftovers,
+        HashSet<Leftover> givenUp,
+        List<IMessage> events
+    )
     {
         var known = regions.Scan(range.StartKey, range.EndKey, limit: 0);
         // PD has created the region before, but its store has not reported it yet.
-        if (known is [{ Region: { Peers.Count: 1 } earlier, Leader: null }] && earlier.StartKey.Equals(range.StartKey)
-            && earlier.EndKey.Equals(range.EndKey) && !lost.Contains(earlier.Peers[0].StoreId))
+        if (
+            known is [{ Region: { Peers.Count: 1 } earlier, Leader: null }]
+            && earlier.StartKey.Equals(range.StartKey)
+            && earlier.EndKey.Equals(range.EndKey)
+            && !lost.Contains(earlier.Peers[0].StoreId)
+        )
         {
             return earlier;
         }
@@ -241,7 +292,8 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
         if (known.Exists(r => r.Region.IsMajority(p => !lost.Contains(p.StoreId))))
             return null;
         var overlapping = leftovers
-            .Where(l => KeyRanges.Overlaps(l.Region.StartKey, l.Region.EndKey, range.StartKey, range.EndKey)).ToList();
+            .Where(l => KeyRanges.Overlaps(l.Region.StartKey, l.Region.EndKey, range.StartKey, range.EndKey))
+            .ToList();
         var free = survivors.Where(s => !overlapping.Exists(l => l.StoreId == s.Id)).ToList();
         if (free.Count == 0)
         {
@@ -250,17 +302,27 @@ internal sealed class UnsafeRecovery(ClusterInfo cluster, IdAllocator ids, Store
         }
 
         // Above every earlier region of these keys.
-        var version = regions.All.Select(r => r.Region).Concat(overlapping.Select(l => l.Region))
-            .Select(r => r.RegionEpoch.Version).DefaultIfEmpty().Max() + 1;
+        var version =
+            regions
+                .All.Select(r => r.Region)
+                .Concat(overlapping.Select(l => l.Region))
+                .Select(r => r.RegionEpoch.Version)
+                .DefaultIfEmpty()
+                .Max() + 1;
         var region = new Region
         {
             Id = ids.Take(1, events),
             StartKey = range.StartKey,
             EndKey = range.EndKey,
             RegionEpoch = new RegionEpoch { ConfVer = 1, Version = version },
-            Peers = { new Peer { Id = ids.Take(1, events), StoreId = free.MinBy(s => regions.PeersOn(s.Id))!.Id } },
+            Peers =
+            {
+                new Peer { Id = ids.Take(1, events), StoreId = free.MinBy(s => regions.PeersOn(s.Id))!.Id },
+            },
         };
-        events.Add(new RegionTableChanged { RemovedRegionIds = { known.Select(r => r.Region.Id) }, Regions = { region } });
+        events.Add(
+            new RegionTableChanged { RemovedRegionIds = { known.Select(r => r.Region.Id) }, Regions = { region } }
+        );
         return region;
     }
 }

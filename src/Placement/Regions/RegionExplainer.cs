@@ -12,8 +12,13 @@ namespace TiKvActors.Placement.Regions;
 
 /// <summary>Tells an administrator what the checkers and the balancing schedulers would do with a region, and why.</summary>
 internal sealed class RegionExplainer(
-    ClusterViews views, RegionInspector inspector, PlacementRuleService rules, OperatorController controller, MergeChecker merges,
-    SchedulerTable schedulers)
+    ClusterViews views,
+    RegionInspector inspector,
+    PlacementRuleService rules,
+    OperatorController controller,
+    MergeChecker merges,
+    SchedulerTable schedulers
+)
 {
     public void Explain(ExplainRegionRequest request, PdCall<ExplainRegionResponse> call)
     {
@@ -28,12 +33,19 @@ internal sealed class RegionExplainer(
         answer.Region = inspector.Describe(info, call.Now);
         answer.Findings.Add(ExplainRepair(info, view));
         if (rules.Of(info.Region).PreferLeaders && info.Leader is { } leader)
-            answer.Findings.Add(new RegionFinding { Kind = "leader", Conclusion = ExplainLeader(info, leader.StoreId, view) });
+            answer.Findings.Add(
+                new RegionFinding { Kind = "leader", Conclusion = ExplainLeader(info, leader.StoreId, view) }
+            );
         if (view.Health.FindingOf(info.Region.Id) is { } found)
             answer.Findings.Add(new RegionFinding { Kind = "verify", Conclusion = ReplicaHealth.Describe(found) });
-        answer.Findings.Add(new RegionFinding { Kind = MergeChecker.Name, Conclusion = merges.Check(info, view).Finding });
-        answer.Findings.AddRange(schedulers.All.Where(s => s.Algorithm is BalanceLeader or BalanceRegion)
-            .Select(s => ExplainBalance(info, view, movesLeader: s.Algorithm is BalanceLeader)));
+        answer.Findings.Add(
+            new RegionFinding { Kind = MergeChecker.Name, Conclusion = merges.Check(info, view).Finding }
+        );
+        answer.Findings.AddRange(
+            schedulers
+                .All.Where(s => s.Algorithm is BalanceLeader or BalanceRegion)
+                .Select(s => ExplainBalance(info, view, movesLeader: s.Algorithm is BalanceLeader))
+        );
     }
 
     private RegionFinding ExplainRepair(RegionInfo info, ClusterView view)
@@ -45,7 +57,10 @@ internal sealed class RegionExplainer(
             conclusion = $"{goal.Kind}, because {goal.Reason}{(waits.Length > 0 ? $". It waits: {waits}" : "")}";
         }
 
-        var texts = rules.Of(info.Region).All.Where(r => !r.IsDefault).Select(r => $"placement rule {r.Name}: {rules.Describe(r)}");
+        var texts = rules
+            .Of(info.Region)
+            .All.Where(r => !r.IsDefault)
+            .Select(r => $"placement rule {r.Name}: {rules.Describe(r)}");
         return new RegionFinding { Kind = "replicas", Conclusion = string.Join(". By ", texts.Prepend(conclusion)) };
     }
 
@@ -53,8 +68,11 @@ internal sealed class RegionExplainer(
     {
         var applied = view.RulesOf(info.Region);
         var rank = view.LeaderRank(leader, applied);
-        var better = info.Voters.Where(id => view.LeaderRank(id, applied) < rank)
-            .Select(id => $"store {id}: {(view.WhyCannotLead(id, info) is { Length: > 0 } why ? why : "it can take over")}")
+        var better = info
+            .Voters.Where(id => view.LeaderRank(id, applied) < rank)
+            .Select(id =>
+                $"store {id}: {(view.WhyCannotLead(id, info) is { Length: > 0 } why ? why : "it can take over")}"
+            )
             .DefaultIfEmpty("none of them has a voter yet");
         return rank == 0
             ? $"store {leader} leads, as the placement rules want"
@@ -72,23 +90,29 @@ internal sealed class RegionExplainer(
 
         var source = movesLeader ? info.Leader!.StoreId : info.Voters.MaxBy(id => view.RegionScore(id));
         var tolerance = BalanceRegion.ToleranceOf(view);
-        finding.Candidates.AddRange(view.Stores.All.Where(s => s.State != StoreState.Tombstone).Select(s => new StoreCandidate
-        {
-            StoreId = s.Id,
-            Score = movesLeader ? view.LeaderScore(s.Id) : view.RegionScore(s.Id),
-            Obstacle = ObstacleOf(s.Id),
-        }));
+        finding.Candidates.AddRange(
+            view.Stores.All.Where(s => s.State != StoreState.Tombstone)
+                .Select(s => new StoreCandidate
+                {
+                    StoreId = s.Id,
+                    Score = movesLeader ? view.LeaderScore(s.Id) : view.RegionScore(s.Id),
+                    Obstacle = ObstacleOf(s.Id),
+                })
+        );
         var able = finding.Candidates.Where(c => c.Obstacle.Length == 0).ToList();
-        finding.Conclusion = able.Count == 0
-            ? "no store is better than the current ones"
-            : $"it could move from store {source} to store {able.MinBy(c => c.Score)!.StoreId}, if no other region is chosen first";
+        finding.Conclusion =
+            able.Count == 0
+                ? "no store is better than the current ones"
+                : $"it could move from store {source} to store {able.MinBy(c => c.Score)!.StoreId}, if no other region is chosen first";
         return finding;
 
         string ObstacleOf(ulong target)
         {
             if (target == source)
                 return $"it has the {(movesLeader ? "leader" : "peer")} that would move";
-            var obstacle = movesLeader ? view.WhyCannotLead(target, info) : BalanceRegion.WhyCannotMove(view, info, source, target);
+            var obstacle = movesLeader
+                ? view.WhyCannotLead(target, info)
+                : BalanceRegion.WhyCannotMove(view, info, source, target);
             if (obstacle.Length > 0)
                 return obstacle;
             if (HotRegions.WhyTooBusy(view, info, source, target, areReads: movesLeader) is { Length: > 0 } busy)

@@ -11,7 +11,12 @@ namespace TiKvActors.Placement.Regions;
 
 /// <summary>Lists regions with their problems, and counts the problems of all regions, for administrators.</summary>
 internal sealed class RegionInspector(
-    StoreTable stores, RegionTable regions, OperatorTable operators, PlacementRuleService rules, ReplicaHealth health)
+    StoreTable stores,
+    RegionTable regions,
+    OperatorTable operators,
+    PlacementRuleService rules,
+    ReplicaHealth health
+)
 {
     private const int MaxListed = 10_000;
     private const int MaxSamples = 10;
@@ -35,8 +40,10 @@ internal sealed class RegionInspector(
 
         bool Visit(RegionInfo info, TimeSpan now)
         {
-            if ((request.StoreId != 0 && info.Region.Peers.All(p => p.StoreId != request.StoreId))
-                || (request.Problem != RegionProblem.NoProblem && !ProblemsOf(info, now).Contains(request.Problem)))
+            if (
+                (request.StoreId != 0 && info.Region.Peers.All(p => p.StoreId != request.StoreId))
+                || (request.Problem != RegionProblem.NoProblem && !ProblemsOf(info, now).Contains(request.Problem))
+            )
             {
                 return true;
             }
@@ -51,8 +58,12 @@ internal sealed class RegionInspector(
         {
             call.Response.HasMore = found.Count > limit;
             // Regions that have merged since they were examined are left out.
-            call.Response.Regions.AddRange((order is null ? found.AsEnumerable() : found.OrderByDescending(order)).Take(limit)
-                .Where(r => ReferenceEquals(regions.Find(r.Region.Id), r)).Select(r => Describe(r, now)));
+            call.Response.Regions.AddRange(
+                (order is null ? found.AsEnumerable() : found.OrderByDescending(order))
+                    .Take(limit)
+                    .Where(r => ReferenceEquals(regions.Find(r.Region.Id), r))
+                    .Select(r => Describe(r, now))
+            );
         }
     }
 
@@ -88,23 +99,30 @@ internal sealed class RegionInspector(
         }
     }
 
-    public RegionStatus Describe(RegionInfo info, TimeSpan now) => new()
-    {
-        Region = info.Region,
-        Leader = info.LeaderAmongPeers,
-        Statistics = info.Statistics,
-        PendingPeerIds = { info.Pending.Select(p => p.Id) },
-        Problems = { ProblemsOf(info, now) },
-        Operator = operators.Find(info.Region.Id)?.Describe(now),
-    };
+    public RegionStatus Describe(RegionInfo info, TimeSpan now) =>
+        new()
+        {
+            Region = info.Region,
+            Leader = info.LeaderAmongPeers,
+            Statistics = info.Statistics,
+            PendingPeerIds = { info.Pending.Select(p => p.Id) },
+            Problems = { ProblemsOf(info, now) },
+            Operator = operators.Find(info.Region.Id)?.Describe(now),
+        };
 
     /// <summary>Visits the regions of a key range. If there are many, the call continues later: PD issues timestamps in between.</summary>
     /// <param name="visit">Returns whether the answer needs further regions.</param>
     /// <param name="complete">Completes the answer.</param>
     /// <param name="last">The last region of the previous slice. If another one has merged into it since, it comes again.</param>
     private void VisitInSlices(
-        PdCall call, ByteString startKey, ByteString endKey, Func<RegionInfo, TimeSpan, bool> visit, Action<TimeSpan> complete,
-        TimeSpan now, ulong last = 0)
+        PdCall call,
+        ByteString startKey,
+        ByteString endKey,
+        Func<RegionInfo, TimeSpan, bool> visit,
+        Action<TimeSpan> complete,
+        TimeSpan now,
+        ulong last = 0
+    )
     {
         var slice = regions.Scan(startKey, endKey, SliceSize);
         var wantsMore = slice.TrueForAll(info => info.Region.Id == last || visit(info, now));

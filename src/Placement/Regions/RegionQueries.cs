@@ -36,7 +36,10 @@ internal sealed class RegionQueries(RegionTable regions)
             if (info is null)
                 return 0;
             if (!answer.RegionsById.ContainsKey(info.Region.Id))
-                answer.RegionsById.Add(info.Region.Id, new RegionResponse { Region = info.Region, Leader = info.LeaderAmongPeers });
+                answer.RegionsById.Add(
+                    info.Region.Id,
+                    new RegionResponse { Region = info.Region, Leader = info.LeaderAmongPeers }
+                );
             return info.Region.Id;
         }
     }
@@ -66,7 +69,10 @@ internal sealed class RegionQueries(RegionTable regions)
         {
             if (!AddRegionsOf(range, request.Limit, answer) && request.ContainAllKeyRange)
             {
-                call.Fail(ErrorType.RegionsNotContainAllKeyRange, "some keys of the ranges are not in any region that has reported");
+                call.Fail(
+                    ErrorType.RegionsNotContainAllKeyRange,
+                    "some keys of the ranges are not in any region that has reported"
+                );
                 answer.Regions.Clear();
                 return;
             }

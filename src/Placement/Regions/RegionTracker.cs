@@ -9,7 +9,12 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Regions;
 
 /// <summary>Follows the heartbeats and splits that leaders report, and answers each heartbeat with the region's next step.</summary>
-internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, OperatorController controller, MergeChecker merges)
+internal sealed class RegionTracker(
+    RegionTable regions,
+    IdAllocator ids,
+    OperatorController controller,
+    MergeChecker merges
+)
 {
     /// <summary>The maximum number of ids for the regions and peers of one split.</summary>
     private const int MaxSplitIds = 1 << 18;
@@ -30,7 +35,13 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
         foreach (var report in _pending.Values)
         {
             if (regions.Find(report.Region.Id) is { } known)
-                regions.Report(report.Region.Id, report.Leader, report.Term, StatisticsOf(report, known), report.PendingPeers);
+                regions.Report(
+                    report.Region.Id,
+                    report.Leader,
+                    report.Term,
+                    StatisticsOf(report, known),
+                    report.PendingPeers
+                );
         }
 
         _pending.Clear();
@@ -38,10 +49,15 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
 
     public void Heartbeat(RegionHeartbeatRequest request, PdCall<RegionHeartbeatResponse> call)
     {
-        if (request is not { Region: { } region, Leader: { } leader }
-            || !region.Peers.Any(p => p.Id == leader.Id && p.StoreId == leader.StoreId))
+        if (
+            request is not { Region: { } region, Leader: { } leader }
+            || !region.Peers.Any(p => p.Id == leader.Id && p.StoreId == leader.StoreId)
+        )
         {
-            call.Fail(ErrorType.InvalidValue, "a region heartbeat needs a region and its leader among the region's peers");
+            call.Fail(
+                ErrorType.InvalidValue,
+                "a region heartbeat needs a region and its leader among the region's peers"
+            );
             return;
         }
 
@@ -71,16 +87,21 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
     {
         foreach (var heartbeat in request.Heartbeats)
         {
-            if (regions.Find(heartbeat.RegionId) is not { Leader: { } leader } known || leader.Id != heartbeat.LeaderId
-                || known.Term != heartbeat.Term || !known.Region.RegionEpoch.Equals(heartbeat.Epoch))
+            if (
+                regions.Find(heartbeat.RegionId) is not { Leader: { } leader } known
+                || leader.Id != heartbeat.LeaderId
+                || known.Term != heartbeat.Term
+                || !known.Region.RegionEpoch.Equals(heartbeat.Epoch)
+            )
             {
                 call.Response.Wanted.Add(heartbeat.RegionId);
                 continue;
             }
 
-            IReadOnlyList<MetaPeer> pending = heartbeat.PendingPeerIds.Count == 0
-                ? []
-                : [.. known.Region.Peers.Where(p => heartbeat.PendingPeerIds.Contains(p.Id))];
+            IReadOnlyList<MetaPeer> pending =
+                heartbeat.PendingPeerIds.Count == 0
+                    ? []
+                    : [.. known.Region.Peers.Where(p => heartbeat.PendingPeerIds.Contains(p.Id))];
             regions.Report(known.Region.Id, leader, known.Term, heartbeat.Statistics, pending);
             if (controller.NextStep(known, call.Events, call.Now) is { } step)
                 call.Response.Steps.Add(step);
@@ -99,7 +120,10 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
 
         if (MaxSplitIds / (1 + region.Peers.Count) is var most && request.SplitCount > most)
         {
-            call.Fail(ErrorType.InvalidValue, $"region {region.Id} can be split at {most} keys at once, not at {request.SplitCount}");
+            call.Fail(
+                ErrorType.InvalidValue,
+                $"region {region.Id} can be split at {most} keys at once, not at {request.SplitCount}"
+            );
             return;
         }
 
@@ -107,11 +131,13 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
         for (var i = 0u; i < Math.Max(request.SplitCount, 1); i++)
         {
             var first = ids.Take(1 + (uint)region.Peers.Count, call.Events);
-            call.Response.Ids.Add(new SplitID
-            {
-                NewRegionId = first,
-                NewPeerIds = { Enumerable.Range(1, region.Peers.Count).Select(n => first + (ulong)n) },
-            });
+            call.Response.Ids.Add(
+                new SplitID
+                {
+                    NewRegionId = first,
+                    NewPeerIds = { Enumerable.Range(1, region.Peers.Count).Select(n => first + (ulong)n) },
+                }
+            );
             merges.Postpone(first, call.Now);
         }
     }
@@ -133,7 +159,10 @@ internal sealed class RegionTracker(RegionTable regions, IdAllocator ids, Operat
                 continue;
             change.Regions.Add(region);
             // The new regions' peers on the parent leader's store campaign at once. Name them as leaders until the real leaders report.
-            if (regions.Find(region.Id) is null && region.Peers.FirstOrDefault(p => p.StoreId == request.Header.SenderId) is { } leader)
+            if (
+                regions.Find(region.Id) is null
+                && region.Peers.FirstOrDefault(p => p.StoreId == request.Header.SenderId) is { } leader
+            )
                 _pending.TryAdd(region.Id, new RegionHeartbeatRequest { Region = region, Leader = leader });
             overlapped.AddRange(replaced);
         }

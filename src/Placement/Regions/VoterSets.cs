@@ -7,7 +7,9 @@ namespace TiKvActors.Placement.Regions;
 internal sealed class VoterSets
 {
     private static readonly EqualityComparer<ulong[]> _sameStores = EqualityComparer<ulong[]>.Create(
-        (a, b) => a.AsSpan().SequenceEqual(b), stores => stores.Aggregate(0, HashCode.Combine));
+        (a, b) => a.AsSpan().SequenceEqual(b),
+        stores => stores.Aggregate(0, HashCode.Combine)
+    );
 
     private readonly Dictionary<ulong[], VoterSet> _sets = new(_sameStores);
 

@@ -22,5 +22,6 @@ internal readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessa
 
     public static PdDecision Reply(IMessage answer) => new(answer, []);
 
-    public static PdDecision Continue(Func<TimeSpan, PdDecision> continuation) => new(null!, []) { Continuation = continuation };
+    public static PdDecision Continue(Func<TimeSpan, PdDecision> continuation) =>
+        new(null!, []) { Continuation = continuation };
 }

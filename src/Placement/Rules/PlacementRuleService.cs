@@ -9,7 +9,12 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Rules;
 
 /// <summary>Lists and changes the placement rules, and works out how many replicas and stores they need.</summary>
-internal sealed class PlacementRuleService(PlacementRules placement, StoreTable stores, ReplicaCount replicas, RuntimeSettings settings)
+internal sealed class PlacementRuleService(
+    PlacementRules placement,
+    StoreTable stores,
+    ReplicaCount replicas,
+    RuntimeSettings settings
+)
 {
     /// <summary>Whether all regions should have the same number of voters, because no rule has a range.</summary>
     public bool AreVoterCountsEqual => !placement.HasRanges;
@@ -20,13 +25,17 @@ internal sealed class PlacementRuleService(PlacementRules placement, StoreTable 
     public RegionRules Of(Protocol.Metapb.Region region) => placement.Of(region);
 
     /// <summary>Returns how many replicas each region has by these rules.</summary>
-    public uint CountOf(params PlacementRule[] rules) => (uint)Math.Min(rules.Sum(r => (long)r.CountOr(replicas.Current)), int.MaxValue);
+    public uint CountOf(params PlacementRule[] rules) =>
+        (uint)Math.Min(rules.Sum(r => (long)r.CountOr(replicas.Current)), int.MaxValue);
 
-    public bool LacksVoters(RegionInfo info) => RegionTable.VotersOf(info.Region) < CountOf(placement.Of(info.Region).Voters);
+    public bool LacksVoters(RegionInfo info) =>
+        RegionTable.VotersOf(info.Region) < CountOf(placement.Of(info.Region).Voters);
 
     /// <summary>Returns whether the rules for its role have no room for one of the region's peers.</summary>
-    public bool HasMisplacedPeer(Protocol.Metapb.Region region, RegionRules rules) => !rules.AreDefault
-        && region.Peers.GroupBy(p => p.Role == PeerRole.Learner ? rules.Learners : rules.Voters, p => p.StoreId)
+    public bool HasMisplacedPeer(Protocol.Metapb.Region region, RegionRules rules) =>
+        !rules.AreDefault
+        && region
+            .Peers.GroupBy(p => p.Role == PeerRole.Learner ? rules.Learners : rules.Voters, p => p.StoreId)
             .Any(role => role.Key.Length > 0 && FitOf(role.Key).Keep(role).Count < role.Count());
 
     /// <summary>Returns for example <c>5 voters on stores with disk=ssd</c>.</summary>
@@ -36,21 +45,26 @@ internal sealed class PlacementRuleService(PlacementRules placement, StoreTable 
         + (rule.IsolationLevel.Length == 0 ? "" : $", each in another {rule.IsolationLevel}");
 
     /// <summary>Returns why rules that have enough stores now would have too few without this one; null if there are none.</summary>
-    public string? WhyStoreIsNeeded(ulong storeId) => placement.Combinations.Where(r => WhyTooFewStores(r) is null)
-        .Select(r => WhyTooFewStores(r, leaving: storeId)).FirstOrDefault(why => why is not null);
+    public string? WhyStoreIsNeeded(ulong storeId) =>
+        placement
+            .Combinations.Where(r => WhyTooFewStores(r) is null)
+            .Select(r => WhyTooFewStores(r, leaving: storeId))
+            .FirstOrDefault(why => why is not null);
 
     public void List(ListPlacementRulesRequest request, PdCall<ListPlacementRulesResponse> call)
     {
         var inForce = placement.Combinations.SelectMany(c => c.All).ToHashSet();
         call.Response.Groups.AddRange(placement.Groups);
-        call.Response.Rules.AddRange((request.Region is { } region ? Of(region).All : placement.All).Select(rule => new PlacementRuleStatus
-        {
-            Rule = rule,
-            Replicas = CountOf(rule),
-            Stores = RuleFit.Describe(rule),
-            StoreIds = { AllowedStores(rule) },
-            IsOverridden = !inForce.Contains(rule),
-        }));
+        call.Response.Rules.AddRange(
+            (request.Region is { } region ? Of(region).All : placement.All).Select(rule => new PlacementRuleStatus
+            {
+                Rule = rule,
+                Replicas = CountOf(rule),
+                Stores = RuleFit.Describe(rule),
+                StoreIds = { AllowedStores(rule) },
+                IsOverridden = !inForce.Contains(rule),
+            })
+        );
     }
 
     /// <summary>Makes all of the changes, or none.</summary>
@@ -70,9 +84,14 @@ internal sealed class PlacementRuleService(PlacementRules placement, StoreTable 
         }
 
         var added = next.All.Except(placement.All).ToHashSet();
-        var problems = request.Changes.Select(WhyInvalid)
+        var problems = request
+            .Changes.Select(WhyInvalid)
             .Concat(added.Select(rule => WhyUnclear(rule, next)))
-            .Concat(next.Combinations.Select(rules => WhyNoLeader(rules) ?? (added.Overlaps(rules.All) ? WhyTooFewStores(rules) : null)));
+            .Concat(
+                next.Combinations.Select(rules =>
+                    WhyNoLeader(rules) ?? (added.Overlaps(rules.All) ? WhyTooFewStores(rules) : null)
+                )
+            );
         if (problems.FirstOrDefault(why => why is not null) is { } problem)
         {
             call.Fail(ErrorType.InvalidValue, problem);
@@ -86,12 +105,16 @@ internal sealed class PlacementRuleService(PlacementRules placement, StoreTable 
             call.Events.AddRange(request.Changes);
     }
 
-    private static bool IsName(string name) => name.Length > 0 && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.');
+    private static bool IsName(string name) =>
+        name.Length > 0 && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.');
 
     private static string? WhyInvalid(PlacementRuleChanged change) =>
         (change.Rule is null) == (change.Group is null) ? "a change must have either a rule or a group"
-        : change.Rule is { } rule ? change.Removed ? null : WhyInvalid(rule)
-        : IsName(change.Group!.Id) ? null : $"\"{change.Group.Id}\" can't be the id of a group of rules: use letters, digits, and -_.";
+        : change.Rule is { } rule
+            ? change.Removed ? null
+                : WhyInvalid(rule)
+        : IsName(change.Group!.Id) ? null
+        : $"\"{change.Group.Id}\" can't be the id of a group of rules: use letters, digits, and -_.";
 
     private static string? WhyInvalid(PlacementRule rule)
     {
@@ -115,8 +138,12 @@ internal sealed class PlacementRuleService(PlacementRules placement, StoreTable 
             return "the key range is empty: its end must come after its start";
         if (rule.IsolationLevel.Length > 0 && !rule.LocationLabels.Contains(rule.IsolationLevel))
             return $"the isolation level {rule.IsolationLevel} is not one of the rule's location labels";
-        var wrong = rule.Constraints.FirstOrDefault(c => !Enum.IsDefined(c.Operator) || c.Key.Length == 0
-            || (c.Values.Count > 0) != (c.Operator is LabelOperator.In or LabelOperator.NotIn) || c.Values.Contains(""));
+        var wrong = rule.Constraints.FirstOrDefault(c =>
+            !Enum.IsDefined(c.Operator)
+            || c.Key.Length == 0
+            || (c.Values.Count > 0) != (c.Operator is LabelOperator.In or LabelOperator.NotIn)
+            || c.Values.Contains("")
+        );
         return wrong is null
             ? null
             : $"the constraint for label \"{wrong.Key}\" is not valid: in and not-in need values, exists and not-exists have none";
@@ -126,7 +153,10 @@ internal sealed class PlacementRuleService(PlacementRules placement, StoreTable 
     {
         if (rules.FindRival(rule) is not { } other)
             return null;
-        var overlap = other.StartKey.Equals(rule.StartKey) && other.EndKey.Equals(rule.EndKey) ? "the same range" : "a part of this range";
+        var overlap =
+            other.StartKey.Equals(rule.StartKey) && other.EndKey.Equals(rule.EndKey)
+                ? "the same range"
+                : "a part of this range";
         return $"rule {other.Name} has {overlap}, so it would not be clear which rule counts. Use a range inside or around "
             + $"that of rule {other.Name}, change rule {other.Name}, or remove it: AdminApi.RemovePlacementRuleAsync(\"{other.Name}\")";
     }
@@ -134,15 +164,20 @@ internal sealed class PlacementRuleService(PlacementRules placement, StoreTable 
     private static string? WhyNoLeader(RegionRules rules) =>
         Array.TrueForAll(rules.Voters, r => r.Leadership == RuleLeadership.Follows)
             ? "some keys would have no rule for a leader or for voters"
-            : Array.FindAll(rules.Voters, r => r.Leadership == RuleLeadership.Leads) is [var first, var second, ..]
-                ? $"placement rules {first.Name} and {second.Name} would both want the leader of the same regions"
-                : null;
+        : Array.FindAll(rules.Voters, r => r.Leadership == RuleLeadership.Leads) is [var first, var second, ..]
+            ? $"placement rules {first.Name} and {second.Name} would both want the leader of the same regions"
+        : null;
 
-    private RuleFit FitOf(PlacementRule[] rules) => new(rules, stores, settings.Current with { MaxReplicas = replicas.Current });
+    private RuleFit FitOf(PlacementRule[] rules) =>
+        new(rules, stores, settings.Current with { MaxReplicas = replicas.Current });
 
     /// <summary>Returns the stores that the rule allows, without those that are being removed.</summary>
     private List<ulong> AllowedStores(PlacementRule rule, ulong leaving = 0) =>
-        [.. stores.All.Where(s => s.State == StoreState.Up && s.Id != leaving && stores.Satisfies(s.Id, rule)).Select(s => s.Id)];
+        [
+            .. stores
+                .All.Where(s => s.State == StoreState.Up && s.Id != leaving && stores.Satisfies(s.Id, rule))
+                .Select(s => s.Id),
+        ];
 
     /// <param name="leaving">A store that does not count; 0 if all do.</param>
     /// <returns>Null if there are enough stores for all of the rules together. The default rule alone is not checked.</returns>
@@ -150,11 +185,17 @@ internal sealed class PlacementRuleService(PlacementRules placement, StoreTable 
     {
         if (rules.AreDefault)
             return null;
-        if (rules.All.Select(rule => WhyTooFewStores(rule, leaving)).FirstOrDefault(why => why is not null) is { } alone)
+        if (
+            rules.All.Select(rule => WhyTooFewStores(rule, leaving)).FirstOrDefault(why => why is not null) is { } alone
+        )
             return alone;
-        var (fit, allowed) = (FitOf([.. rules.All]), rules.All.SelectMany(rule => AllowedStores(rule, leaving)).Distinct().ToList());
+        var (fit, allowed) = (
+            FitOf([.. rules.All]),
+            rules.All.SelectMany(rule => AllowedStores(rule, leaving)).Distinct().ToList()
+        );
         var found = fit.CountIsolated(allowed);
-        return found >= fit.Wanted ? null
+        return found >= fit.Wanted
+            ? null
             : $"placement {string.Join(", and ", rules.All.Select(rule => $"rule {rule.Name} wants {Describe(rule)}"))}. "
                 + $"That takes {fit.Wanted} stores, but only {found} fit"
                 + (fit.Keep(allowed).Count > found ? $" with the isolation level {fit.IsolationLevel}" : "")
@@ -166,14 +207,18 @@ internal sealed class PlacementRuleService(PlacementRules placement, StoreTable 
         var allowed = AllowedStores(rule, leaving);
         if (allowed.Count >= CountOf(rule))
             return null;
-        var found = allowed.Count == 0 ? "there is no such store"
-            : $"there {(allowed.Count == 1 ? "is" : "are")} only {allowed.Count}: {string.Join(", ", allowed)}";
+        var found =
+            allowed.Count == 0
+                ? "there is no such store"
+                : $"there {(allowed.Count == 1 ? "is" : "are")} only {allowed.Count}: {string.Join(", ", allowed)}";
         var (key, value) = rule.Constraints.FirstOrDefault(c => c.Operator == LabelOperator.In) is { } wanted
             ? (wanted.Key, wanted.Values[0])
             : ("KEY", "VALUE");
         return $"placement rule {rule.Name} wants {Describe(rule)}, but {found}. "
-            + (rule.Constraints.Count > 0
-                ? $"Label more stores: AdminApi.ChangeSettingAsync(\"label.{key}\", \"{value}\", ID)"
-                : "Start more nodes, or let the rule want fewer replicas");
+            + (
+                rule.Constraints.Count > 0
+                    ? $"Label more stores: AdminApi.ChangeSettingAsync(\"label.{key}\", \"{value}\", ID)"
+                    : "Start more nodes, or let the rule want fewer replicas"
+            );
     }
 }

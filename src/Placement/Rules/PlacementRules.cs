@@ -13,7 +13,9 @@ namespace TiKvActors.Placement.Rules;
 internal sealed class PlacementRules
 {
     private static readonly Comparer<ByteString> _keyOrder = Comparer<ByteString>.Create(KeyRanges.Compare);
-    private static readonly Comparer<ByteString> _endOrder = Comparer<ByteString>.Create((a, b) => RegionKeys.CompareEnds(a.Span, b.Span));
+    private static readonly Comparer<ByteString> _endOrder = Comparer<ByteString>.Create(
+        (a, b) => RegionKeys.CompareEnds(a.Span, b.Span)
+    );
 
     private readonly Dictionary<(string Group, string Id), PlacementRule> _rules = [];
     private readonly SortedDictionary<string, RuleGroup> _groups = new(StringComparer.Ordinal);
@@ -27,12 +29,17 @@ internal sealed class PlacementRules
     public PlacementRules() => Apply(new PlacementRuleChanged { Rule = PlacementRule.NewDefault() });
 
     /// <summary>All rules, in the order in which they apply.</summary>
-    public IReadOnlyList<PlacementRule> All => _ordered ??=
-    [
-        .. _rules.Values.OrderBy(r => _groups.GetValueOrDefault(r.Group)?.Index ?? 0).ThenBy(r => r.Group, StringComparer.Ordinal)
-            .ThenBy(r => r.Index).ThenBy(r => r.StartKey, _keyOrder).ThenByDescending(r => r.EndKey, _endOrder)
-            .ThenBy(r => !r.Override).ThenBy(r => r.Id, StringComparer.Ordinal),
-    ];
+    public IReadOnlyList<PlacementRule> All =>
+        _ordered ??= [
+            .. _rules
+                .Values.OrderBy(r => _groups.GetValueOrDefault(r.Group)?.Index ?? 0)
+                .ThenBy(r => r.Group, StringComparer.Ordinal)
+                .ThenBy(r => r.Index)
+                .ThenBy(r => r.StartKey, _keyOrder)
+                .ThenByDescending(r => r.EndKey, _endOrder)
+                .ThenBy(r => !r.Override)
+                .ThenBy(r => r.Id, StringComparer.Ordinal),
+        ];
 
     /// <summary>The groups that have an index, or override.</summary>
     public IEnumerable<RuleGroup> Groups => _groups.Values;
@@ -50,7 +57,13 @@ internal sealed class PlacementRules
 
     /// <summary>The keys at which a rule begins or ends, ascending. The first one is empty.</summary>
     private ByteString[] Bounds =>
-        _bounds ??= [.. _rules.Values.SelectMany(r => new[] { r.StartKey, r.EndKey }).Append(ByteString.Empty).Distinct().Order(_keyOrder)];
+        _bounds ??= [
+            .. _rules
+                .Values.SelectMany(r => new[] { r.StartKey, r.EndKey })
+                .Append(ByteString.Empty)
+                .Distinct()
+                .Order(_keyOrder),
+        ];
 
     /// <summary>Returns the rule with the same group and id; null if there is none.</summary>
     public PlacementRule? Find(PlacementRule rule) => _rules.GetValueOrDefault((rule.Group, rule.Id));
@@ -58,7 +71,8 @@ internal sealed class PlacementRules
     /// <summary>Returns the rules that a change replaces or removes. Without a group, it means the groups of both roles.</summary>
     public IEnumerable<PlacementRule> Named(PlacementRule rule) =>
         (rule.Group.Length > 0 ? [rule.Group] : new[] { PlacementRule.DefaultGroup, PlacementRule.LearnerGroup })
-            .Select(group => _rules.GetValueOrDefault((group, rule.Id))).OfType<PlacementRule>();
+            .Select(group => _rules.GetValueOrDefault((group, rule.Id)))
+            .OfType<PlacementRule>();
 
     public void Apply(PlacementRuleChanged changed)
     {
@@ -89,7 +103,9 @@ internal sealed class PlacementRules
     {
         var at = LastBoundUpTo(region.StartKey);
         // A region that has yet to be split follows the rules that all of its keys have.
-        return at + 1 < Bounds.Length && KeyRanges.Contains(region, Bounds[at + 1])
+        return
+            at + 1 < Bounds.Length
+            && KeyRanges.Contains(region, Bounds[at + 1])
             && Select(region.StartKey, region.EndKey) is { Voters.Length: > 0 } common
             ? common
             : After(at);
@@ -103,26 +119,39 @@ internal sealed class PlacementRules
         Bounds.Skip(LastBoundUpTo(region.StartKey) + 1).TakeWhile(key => KeyRanges.Contains(region, key));
 
     /// <summary>Returns a rule that would override this one, or the other way round, only by chance: neither is narrower.</summary>
-    public PlacementRule? FindRival(PlacementRule rule) => !rule.Override ? null : All.FirstOrDefault(r =>
-        r.Override && r.Id != rule.Id && (r.Group, r.Index) == (rule.Group, rule.Index)
-        && KeyRanges.Overlaps(r.StartKey, r.EndKey, rule.StartKey, rule.EndKey)
-        && Contains(r, rule.StartKey, rule.EndKey) == Contains(rule, r.StartKey, r.EndKey));
+    public PlacementRule? FindRival(PlacementRule rule) =>
+        !rule.Override
+            ? null
+            : All.FirstOrDefault(r =>
+                r.Override
+                && r.Id != rule.Id
+                && (r.Group, r.Index) == (rule.Group, rule.Index)
+                && KeyRanges.Overlaps(r.StartKey, r.EndKey, rule.StartKey, rule.EndKey)
+                && Contains(r, rule.StartKey, rule.EndKey) == Contains(rule, r.StartKey, r.EndKey)
+            );
 
     /// <summary>Gives a rule without a group the place in which it replaces the wider ones of its role.</summary>
-    private static PlacementRule WithGroup(PlacementRule rule) => rule.Group.Length > 0 ? rule : new PlacementRule(rule)
-    {
-        Group = rule.Role == PeerRole.Learner ? PlacementRule.LearnerGroup : PlacementRule.DefaultGroup,
-        Index = PlacementRule.NestedIndex,
-        Override = true,
-    };
+    private static PlacementRule WithGroup(PlacementRule rule) =>
+        rule.Group.Length > 0
+            ? rule
+            : new PlacementRule(rule)
+            {
+                Group = rule.Role == PeerRole.Learner ? PlacementRule.LearnerGroup : PlacementRule.DefaultGroup,
+                Index = PlacementRule.NestedIndex,
+                Override = true,
+            };
 
     private static bool Contains(PlacementRule rule, ByteString startKey, ByteString endKey) =>
         KeyRanges.Compare(rule.StartKey, startKey) <= 0 && _endOrder.Compare(endKey, rule.EndKey) <= 0;
 
-    private int LastBoundUpTo(ByteString key) => Array.BinarySearch(Bounds, key, _keyOrder) is var at && at >= 0 ? at : ~at - 1;
+    private int LastBoundUpTo(ByteString key) =>
+        Array.BinarySearch(Bounds, key, _keyOrder) is var at && at >= 0 ? at : ~at - 1;
 
-    private RegionRules After(int bound) => (_betweenBounds ??= new RegionRules?[Bounds.Length])[bound]
-        ??= Select(Bounds[bound], bound + 1 < Bounds.Length ? Bounds[bound + 1] : ByteString.Empty);
+    private RegionRules After(int bound) =>
+        (_betweenBounds ??= new RegionRules?[Bounds.Length])[bound] ??= Select(
+            Bounds[bound],
+            bound + 1 < Bounds.Length ? Bounds[bound + 1] : ByteString.Empty
+        );
 
     private RegionRules Select(ByteString startKey, ByteString endKey)
     {

@@ -12,7 +12,12 @@ namespace TiKvActors.Placement.Rules;
 /// region by region, and some expect the last region to end with the keyspace.
 /// </summary>
 /// <param name="splitsKeyspaces">Whether keyspaces get regions of their own in API mode v2.</param>
-internal sealed class RegionBorders(ClusterInfo cluster, KeyspaceTable keyspaces, PlacementRules placement, bool splitsKeyspaces)
+internal sealed class RegionBorders(
+    ClusterInfo cluster,
+    KeyspaceTable keyspaces,
+    PlacementRules placement,
+    bool splitsKeyspaces
+)
 {
     /// <summary>The maximum number of split keys in one split command.</summary>
     private const int MaxSplitKeys = 32;
@@ -30,6 +35,12 @@ internal sealed class RegionBorders(ClusterInfo cluster, KeyspaceTable keyspaces
         var bounds = SplitsKeyspaces ? keyspaces.BoundsIn(region, MaxSplitKeys) : [];
         if (!placement.HasRanges)
             return [.. bounds];
-        return [.. bounds.Union(placement.BoundsIn(region)).Order(Comparer<ByteString>.Create(KeyRanges.Compare)).Take(MaxSplitKeys)];
+        return
+        [
+            .. bounds
+                .Union(placement.BoundsIn(region))
+                .Order(Comparer<ByteString>.Create(KeyRanges.Compare))
+                .Take(MaxSplitKeys),
+        ];
     }
 }

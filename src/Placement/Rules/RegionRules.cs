@@ -24,15 +24,17 @@ internal sealed class RegionRules(IReadOnlyList<PlacementRule> rules)
     public bool PreferLeaders { get; } = rules.Any(r => r.Leadership != RuleLeadership.MayLead);
 
     /// <summary>Returns a number that is lower the more a rule's voters should lead.</summary>
-    public static int RankOf(PlacementRule rule) => rule.Leadership switch
-    {
-        RuleLeadership.Leads => 0,
-        RuleLeadership.MayLead => 1,
-        _ => 2,
-    };
+    public static int RankOf(PlacementRule rule) =>
+        rule.Leadership switch
+        {
+            RuleLeadership.Leads => 0,
+            RuleLeadership.MayLead => 1,
+            _ => 2,
+        };
 
     /// <summary>Returns 0 for a store that should lead, and a higher number the less it should.</summary>
-    public int LeaderRank(ulong storeId, StoreTable stores) => PreferLeaders
-        ? Voters.Min(rule => stores.Satisfies(storeId, rule) ? RankOf(rule) : NoRank) - Voters.Min(RankOf)
-        : 0;
+    public int LeaderRank(ulong storeId, StoreTable stores) =>
+        PreferLeaders
+            ? Voters.Min(rule => stores.Satisfies(storeId, rule) ? RankOf(rule) : NoRank) - Voters.Min(RankOf)
+            : 0;
 }

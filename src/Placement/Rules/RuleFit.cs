@@ -26,7 +26,8 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
     public IReadOnlyList<string> Locations => LocationsOf(Array.Find(rules, r => r.LocationLabels.Count > 0));
 
     /// <summary>A text such as "placement rules a, b".</summary>
-    public string Names => $"placement rule{(rules.Length == 1 ? "" : "s")} {string.Join(", ", rules.Select(r => r.Name))}";
+    public string Names =>
+        $"placement rule{(rules.Length == 1 ? "" : "s")} {string.Join(", ", rules.Select(r => r.Name))}";
 
     public bool HasConstraints => Array.Exists(rules, r => r.Constraints.Count > 0);
 
@@ -38,13 +39,19 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
         $"is in the {IsolationLevel} of another replica, and isolation-level allows only one in each {IsolationLevel}";
 
     /// <summary>Returns the constraints as a text that follows "stores with"; empty if there are none.</summary>
-    public static string Describe(PlacementRule rule) => string.Join(" and ", rule.Constraints.Select(c => c.Operator switch
-    {
-        LabelOperator.In => $"{c.Key}={string.Join('|', c.Values)}",
-        LabelOperator.NotIn => $"{c.Key} other than {string.Join('|', c.Values)}",
-        LabelOperator.Exists => $"a label {c.Key}",
-        _ => $"no label {c.Key}",
-    }));
+    public static string Describe(PlacementRule rule) =>
+        string.Join(
+            " and ",
+            rule.Constraints.Select(c =>
+                c.Operator switch
+                {
+                    LabelOperator.In => $"{c.Key}={string.Join('|', c.Values)}",
+                    LabelOperator.NotIn => $"{c.Key} other than {string.Join('|', c.Values)}",
+                    LabelOperator.Exists => $"a label {c.Key}",
+                    _ => $"no label {c.Key}",
+                }
+            )
+        );
 
     /// <summary>
     /// Returns the stores whose replicas may stay; earlier ones are preferred. Replicas that are not isolated stay until there is a better
@@ -60,8 +67,12 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
         rules is [var only] ? stores.Satisfies(storeId, only) : Keep(others.Append(storeId)).Contains(storeId);
 
     /// <summary>Like <see cref="HasRoom"/>, but the new replica must be isolated, too.</summary>
-    public bool Takes(ulong storeId, IEnumerable<ulong> others) => HasRoom(storeId, others)
-        && ((rules is [var only] && IsolationOf(only).Length == 0) || Match(others.Append(storeId), isolates: true).Contains(storeId));
+    public bool Takes(ulong storeId, IEnumerable<ulong> others) =>
+        HasRoom(storeId, others)
+        && (
+            (rules is [var only] && IsolationOf(only).Length == 0)
+            || Match(others.Append(storeId), isolates: true).Contains(storeId)
+        );
 
     /// <summary>Returns why <see cref="HasRoom"/> is false; empty if it is true.</summary>
     public string WhyNoRoom(ulong storeId, IEnumerable<ulong> others) =>
@@ -102,7 +113,8 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
     private IReadOnlyList<string> LocationsOf(PlacementRule? rule) =>
         rule is { LocationLabels.Count: > 0 } ? rule.LocationLabels : config.LocationLabels;
 
-    private string IsolationOf(PlacementRule rule) => rule.LocationLabels.Count > 0 ? rule.IsolationLevel : config.IsolationLevel;
+    private string IsolationOf(PlacementRule rule) =>
+        rule.LocationLabels.Count > 0 ? rule.IsolationLevel : config.IsolationLevel;
 
     private int CommonUnits(ulong a, ulong b, IReadOnlyList<string> labels)
     {

@@ -57,7 +57,12 @@ internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnati
     public PdDecision BeginRun(TimeSpan uptime, long wall)
     {
         var answer = new AdvanceTxnSafePointResponse { Header = cluster.OkHeader() };
-        if (!incarnations.IsServing || !cluster.IsBootstrapped || !cluster.HasTransactions || NextTarget(uptime, wall) is not { } target)
+        if (
+            !incarnations.IsServing
+            || !cluster.IsBootstrapped
+            || !cluster.HasTransactions
+            || NextTarget(uptime, wall) is not { } target
+        )
             return PdDecision.Reply(answer);
 
         var decision = points.AdvanceTxn(Math.Max(target, points.Txn), wall);

@@ -10,7 +10,12 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.SafePoints;
 
 /// <summary>Answers requests for safe points and barriers, in the newer and the older API (docs/internals/architecture.md).</summary>
-internal sealed class SafePointService(SafePointTable points, KeyspaceTable keyspaces, Incarnations incarnations, GcPlanner gc)
+internal sealed class SafePointService(
+    SafePointTable points,
+    KeyspaceTable keyspaces,
+    Incarnations incarnations,
+    GcPlanner gc
+)
 {
     private const uint AllKeyspaces = uint.MaxValue;
 
@@ -28,7 +33,9 @@ internal sealed class SafePointService(SafePointTable points, KeyspaceTable keys
     {
         call.Response.GcStates.Add(SharedState(request.ExcludeGcBarriers, call.Wall));
         var enabled = keyspaces.All.Where(k => k.State == KeyspaceState.Enabled);
-        call.Response.GcStates.AddRange(enabled.Select(k => new GCState { KeyspaceScope = new KeyspaceScope { KeyspaceId = k.Id } }));
+        call.Response.GcStates.AddRange(
+            enabled.Select(k => new GCState { KeyspaceScope = new KeyspaceScope { KeyspaceId = k.Id } })
+        );
     }
 
     public void AdvanceTxn(AdvanceTxnSafePointRequest request, PdCall<AdvanceTxnSafePointResponse> call)
@@ -71,13 +78,17 @@ internal sealed class SafePointService(SafePointTable points, KeyspaceTable keys
 
     // ---- The older API
 
-    public void GetGcSafePoint(GetGCSafePointRequest request, PdCall<GetGCSafePointResponse> call) => call.Response.SafePoint = points.Gc;
+    public void GetGcSafePoint(GetGCSafePointRequest request, PdCall<GetGCSafePointResponse> call) =>
+        call.Response.SafePoint = points.Gc;
 
     public void UpdateGcSafePoint(UpdateGCSafePointRequest request, PdCall<UpdateGCSafePointResponse> call)
     {
-        var decision = RefuseFuture(request.SafePoint, call.Wall) ?? (gc.FinishesRunsOfTidb
-            ? points.AdvanceTxn(Math.Max(request.SafePoint, points.Txn), call.Wall)
-            : points.AdvanceBoth(request.SafePoint, call.Wall));
+        var decision = RefuseFuture(request.SafePoint, call.Wall)
+            ?? (
+                gc.FinishesRunsOfTidb
+                    ? points.AdvanceTxn(Math.Max(request.SafePoint, points.Txn), call.Wall)
+                    : points.AdvanceBoth(request.SafePoint, call.Wall)
+            );
         if (Record(decision, call))
             call.Response.NewSafePoint = decision.Gc;
     }
@@ -93,8 +104,9 @@ internal sealed class SafePointService(SafePointTable points, KeyspaceTable keys
         var decision = id switch
         {
             _ when ByteString.CopyFromUtf8(id) != request.ServiceId => points.Refuse("a service's id must be UTF-8"),
-            SafePointTable.GcWorker when request.TTL != long.MaxValue =>
-                points.Refuse($"the safe point of {id} never expires: its TTL must be {long.MaxValue}, not {request.TTL}"),
+            SafePointTable.GcWorker when request.TTL != long.MaxValue => points.Refuse(
+                $"the safe point of {id} never expires: its TTL must be {long.MaxValue}, not {request.TTL}"
+            ),
             SafePointTable.GcWorker => RefuseFuture(target, wall) ?? points.AdvanceTxn(target, wall),
             _ when request.TTL <= 0 => points.RemoveBarrier(id),
             _ when request.SafePoint < points.Txn => new SafePointDecision(points.Txn, points.Gc),
@@ -104,7 +116,12 @@ internal sealed class SafePointService(SafePointTable points, KeyspaceTable keys
             return;
         var lowest = decision.Blocker is { } blocker
             ? InfoOf(blocker, wall)
-            : new GCBarrierInfo { BarrierId = SafePointTable.GcWorker, BarrierTs = decision.Txn, TtlSeconds = long.MaxValue };
+            : new GCBarrierInfo
+            {
+                BarrierId = SafePointTable.GcWorker,
+                BarrierTs = decision.Txn,
+                TtlSeconds = long.MaxValue,
+            };
         call.Response.ServiceId = ByteString.CopyFromUtf8(lowest.BarrierId);
         (call.Response.TTL, call.Response.MinSafePoint) = (lowest.TtlSeconds, lowest.BarrierTs);
     }
@@ -123,7 +140,10 @@ internal sealed class SafePointService(SafePointTable points, KeyspaceTable keys
         if (keyspaces.Find(scope.KeyspaceId) is not { } keyspace)
             call.FailNoKeyspace(scope.KeyspaceId);
         else if (advances)
-            call.Fail(ErrorType.Unknown, $"keyspace {keyspace.Name} has no safe points of its own: all keyspaces share them");
+            call.Fail(
+                ErrorType.Unknown,
+                $"keyspace {keyspace.Name} has no safe points of its own: all keyspaces share them"
+            );
         return !call.HasFailed;
     }
 
@@ -133,9 +153,15 @@ internal sealed class SafePointService(SafePointTable points, KeyspaceTable keys
     /// <returns>Null if the target is not in the future.</returns>
     private SafePointDecision? RefuseFuture(ulong target, long wall)
     {
-        var end = Math.Max(points.Txn, (ulong)TimestampLayout.Compose(Math.Max(incarnations.TimestampWindowEnd, wall), 0));
-        return target <= end ? null : points.Refuse(
-            $"safe point {target} is beyond every timestamp that PD has issued (up to {end}): no transaction could begin any more");
+        var end = Math.Max(
+            points.Txn,
+            (ulong)TimestampLayout.Compose(Math.Max(incarnations.TimestampWindowEnd, wall), 0)
+        );
+        return target <= end
+            ? null
+            : points.Refuse(
+                $"safe point {target} is beyond every timestamp that PD has issued (up to {end}): no transaction could begin any more"
+            );
     }
 
     /// <summary>Adds the decision's event to the call, or fails the call. The safe points change only when the event is applied.</summary>
@@ -163,9 +189,18 @@ internal sealed class SafePointService(SafePointTable points, KeyspaceTable keys
     }
 
     private static GCBarrierInfo InfoOf(GcBarrier barrier, long wall) =>
-        new() { BarrierId = barrier.Id, BarrierTs = barrier.Ts, TtlSeconds = SafePointTable.TtlSeconds(barrier, wall) };
+        new()
+        {
+            BarrierId = barrier.Id,
+            BarrierTs = barrier.Ts,
+            TtlSeconds = SafePointTable.TtlSeconds(barrier, wall),
+        };
 
     private static string Describe(GcBarrier barrier, long wall) =>
         $"barrier {barrier.Id} at {barrier.Ts}, "
-        + (barrier.ExpiresAt == 0 ? "which never expires" : $"which expires in {SafePointTable.TtlSeconds(barrier, wall)} s");
+        + (
+            barrier.ExpiresAt == 0
+                ? "which never expires"
+                : $"which expires in {SafePointTable.TtlSeconds(barrier, wall)} s"
+        );
 }

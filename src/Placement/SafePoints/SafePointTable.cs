@@ -8,7 +8,12 @@ namespace TiKvActors.Placement.SafePoints;
 /// <param name="Blocker">The barrier that keeps the transaction safe point below the target; null if there is none.</param>
 /// <param name="Refusal">Why the request is invalid; null if it is valid.</param>
 internal readonly record struct SafePointDecision(
-    ulong Txn, ulong Gc, SafePointsChanged? Event = null, GcBarrier? Blocker = null, string? Refusal = null);
+    ulong Txn,
+    ulong Gc,
+    SafePointsChanged? Event = null,
+    GcBarrier? Blocker = null,
+    string? Refusal = null
+);
 
 /// <summary>
 /// The safe points and barriers that keep old versions readable. No transaction may read below <see cref="Txn"/>. Versions that no read at
@@ -34,7 +39,8 @@ internal sealed class SafePointTable
     public ulong Gc { get; private set; }
 
     /// <summary>Returns the barriers that have not expired, the lowest first.</summary>
-    public IEnumerable<GcBarrier> Barriers(long wall) => _barriers.Values.Where(b => !IsExpired(b, wall)).OrderBy(b => b.Ts);
+    public IEnumerable<GcBarrier> Barriers(long wall) =>
+        _barriers.Values.Where(b => !IsExpired(b, wall)).OrderBy(b => b.Ts);
 
     public GcBarrier? Find(string id) => _barriers.GetValueOrDefault(id);
 
@@ -60,7 +66,9 @@ internal sealed class SafePointTable
         if (target < Gc)
             return Refuse($"the GC safe point cannot decrease from {Gc} to {target}");
         if (target > Txn)
-            return Refuse($"the GC safe point cannot be {target}: it must not be above the transactions' safe point {Txn}");
+            return Refuse(
+                $"the GC safe point cannot be {target}: it must not be above the transactions' safe point {Txn}"
+            );
         return new(Txn, target, target > Gc ? Changed(Txn, target) : null);
     }
 
@@ -73,7 +81,12 @@ internal sealed class SafePointTable
         var gc = Math.Max(Gc, Math.Min(target, advance.Txn));
         if (gc == Gc)
             return new(Txn, Gc, Blocker: advance.Blocker);
-        return new(advance.Txn, gc, Changed(advance.Txn, gc, removed: advance.Event?.RemovedBarrierIds), advance.Blocker);
+        return new(
+            advance.Txn,
+            gc,
+            Changed(advance.Txn, gc, removed: advance.Event?.RemovedBarrierIds),
+            advance.Blocker
+        );
     }
 
     /// <summary>
@@ -88,7 +101,12 @@ internal sealed class SafePointTable
             return Refuse($"barrier {id} has a TTL of {ttlSeconds} s, which must be positive");
         if (ts < Txn)
             return Refuse($"barrier {id} at {ts} would be below the transactions' safe point {Txn}");
-        var barrier = new GcBarrier { Id = id, Ts = ts, ExpiresAt = ttlSeconds < MaxTtlSeconds ? wall + (ttlSeconds * 1000) : 0 };
+        var barrier = new GcBarrier
+        {
+            Id = id,
+            Ts = ts,
+            ExpiresAt = ttlSeconds < MaxTtlSeconds ? wall + (ttlSeconds * 1000) : 0,
+        };
         return new(Txn, Gc, Changed(Txn, Gc, barrier, Expired(wall)));
     }
 
@@ -107,23 +125,39 @@ internal sealed class SafePointTable
 
     /// <returns>One event that leads from an empty state to the current one.</returns>
     public SafePointsChanged ToSnapshot() =>
-        new() { TxnSafePoint = Txn, GcSafePoint = Gc, Barriers = { _barriers.Values } };
+        new()
+        {
+            TxnSafePoint = Txn,
+            GcSafePoint = Gc,
+            Barriers = { _barriers.Values },
+        };
 
     private List<string> Expired(long wall) => [.. _barriers.Values.Where(b => IsExpired(b, wall)).Select(b => b.Id)];
 
     private static bool IsExpired(GcBarrier barrier, long wall) => barrier.ExpiresAt != 0 && wall > barrier.ExpiresAt;
 
-    private static string? WhyInvalidBarrierId(string id) => id switch
-    {
-        "" => "a barrier needs an id",
-        GcWorker => $"a barrier cannot have the id {GcWorker}, which stands for the transactions' safe point",
-        { Length: > MaxIdLength } => $"the barrier's id has {id.Length} characters, the limit is {MaxIdLength}",
-        _ => null,
-    };
+    private static string? WhyInvalidBarrierId(string id) =>
+        id switch
+        {
+            "" => "a barrier needs an id",
+            GcWorker => $"a barrier cannot have the id {GcWorker}, which stands for the transactions' safe point",
+            { Length: > MaxIdLength } => $"the barrier's id has {id.Length} characters, the limit is {MaxIdLength}",
+            _ => null,
+        };
 
-    private static SafePointsChanged Changed(ulong txn, ulong gc, GcBarrier? set = null, IEnumerable<string>? removed = null)
+    private static SafePointsChanged Changed(
+        ulong txn,
+        ulong gc,
+        GcBarrier? set = null,
+        IEnumerable<string>? removed = null
+    )
     {
-        var change = new SafePointsChanged { TxnSafePoint = txn, GcSafePoint = gc, RemovedBarrierIds = { removed ?? [] } };
+        var change = new SafePointsChanged
+        {
+            TxnSafePoint = txn,
+            GcSafePoint = gc,
+            RemovedBarrierIds = { removed ?? [] },
+        };
         if (set is not null)
             change.Barriers.Add(set);
         return change;

@@ -23,9 +23,11 @@ internal sealed class BalanceLeader : IScheduler
     public Proposal Next(ClusterView view, Random random)
     {
         // A store with the weight 0 that leads nothing would seem to lack leaders.
-        var stores = view.UpStores.Where(id => !view.Rules.Granted.Contains(id) && !view.Rules.Evicted.ContainsKey(id))
+        var stores = view
+            .UpStores.Where(id => !view.Rules.Granted.Contains(id) && !view.Rules.Evicted.ContainsKey(id))
             .Where(id => view.Stores.PolicyOf(id).LeaderWeight > 0 || view.LeaderScore(id) > 0)
-            .OrderByDescending(id => view.LeaderScore(id)).ToList();
+            .OrderByDescending(id => view.LeaderScore(id))
+            .ToList();
         if (stores.Count < 2)
             return Proposal.Nothing("fewer than two stores can lead regions");
         for (var i = 0; i < Math.Min(stores.Count, MaxStores); i++)
@@ -41,11 +43,14 @@ internal sealed class BalanceLeader : IScheduler
                 return new Proposal(goal, goal.Reason);
         }
 
-        var scores = $"store {stores[0]} has the highest score, {view.LeaderScore(stores[0]):0.#}, and store {stores[^1]} the lowest, "
+        var scores =
+            $"store {stores[0]} has the highest score, {view.LeaderScore(stores[0]):0.#}, and store {stores[^1]} the lowest, "
             + $"{view.LeaderScore(stores[^1]):0.#}";
-        return Proposal.Nothing(IsWorthIt(view, stores[0], stores[^1])
-            ? $"not balanced: {scores}. {view.ExplainLeader(stores[0], "it has enough leaders or load")}"
-            : $"balanced: {scores}");
+        return Proposal.Nothing(
+            IsWorthIt(view, stores[0], stores[^1])
+                ? $"not balanced: {scores}. {view.ExplainLeader(stores[0], "it has enough leaders or load")}"
+                : $"balanced: {scores}"
+        );
     }
 
     /// <summary>Returns the goal that a leader of the store moves to another one; null if there is none.</summary>
@@ -58,19 +63,27 @@ internal sealed class BalanceLeader : IScheduler
     private RegionGoal? MoveLeaderTo(ClusterView view, ulong target, Random random) =>
         view.PickLeaders(view.Regions.On(target).Peers, random)
             .Where(info => info.Leader!.StoreId != target && view.WhyCannotLead(target, info).Length == 0)
-            .Select(info => Propose(view, info, info.Leader!.StoreId, target)).FirstOrDefault(g => g is not null);
+            .Select(info => Propose(view, info, info.Leader!.StoreId, target))
+            .FirstOrDefault(g => g is not null);
 
     /// <summary>Returns whether a leader should move. All leave a store whose weight is 0.</summary>
     public static bool IsWorthIt(ClusterView view, ulong source, ulong target) =>
         view.LeaderScore(source) >= ClusterView.HighestScore
-        || (view.LeaderScore(source, -1) >= view.LeaderScore(target, 1)
-            && view.LeaderScore(source) > view.LeaderScore(target) + Tolerance * view.MeanLeaderScore);
+        || (
+            view.LeaderScore(source, -1) >= view.LeaderScore(target, 1)
+            && view.LeaderScore(source) > view.LeaderScore(target) + Tolerance * view.MeanLeaderScore
+        );
 
     private RegionGoal? Propose(ClusterView view, RegionInfo info, ulong source, ulong target) =>
-        view.Rules.Granted.Contains(source) || view.Rules.Granted.Contains(target) || !IsWorthIt(view, source, target)
+        view.Rules.Granted.Contains(source)
+        || view.Rules.Granted.Contains(target)
+        || !IsWorthIt(view, source, target)
         || HotRegions.WhyTooBusy(view, info, source, target, areReads: true).Length > 0
             ? null
             : this.TransferGoal(
-                Name, info, target,
-                $"store {source} has the score {view.LeaderScore(source):0.#}, and store {target} has {view.LeaderScore(target):0.#}");
+                Name,
+                info,
+                target,
+                $"store {source} has the score {view.LeaderScore(source):0.#}, and store {target} has {view.LeaderScore(target):0.#}"
+            );
 }

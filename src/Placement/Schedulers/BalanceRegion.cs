@@ -19,7 +19,10 @@ internal sealed class BalanceRegion : IScheduler
 
     public Proposal Next(ClusterView view, Random random)
     {
-        var stores = view.UpStores.Select(id => (Id: id, Score: view.RegionScore(id))).OrderByDescending(s => s.Score).ToList();
+        var stores = view
+            .UpStores.Select(id => (Id: id, Score: view.RegionScore(id)))
+            .OrderByDescending(s => s.Score)
+            .ToList();
         if (stores.Count < 2)
             return Proposal.Nothing("fewer than two stores are up");
         var tolerance = ToleranceOf(view);
@@ -30,46 +33,69 @@ internal sealed class BalanceRegion : IScheduler
         foreach (var (source, score) in stores.TakeWhile(s => s.Score > lowest.Score + tolerance))
         {
             // A follower moves without an interruption.
-            foreach (var info in view.Pick(view.Regions.On(source).Peers, random).OrderBy(r => r.Leader!.StoreId == source))
+            foreach (
+                var info in view.Pick(view.Regions.On(source).Peers, random).OrderBy(r => r.Leader!.StoreId == source)
+            )
             {
                 var cost = StoreLimits.CostOf(info.BalancedSize);
                 if (!open.TryGetValue(cost, out var lower))
                     open[cost] = lower = UnthrottledTargets(view, targets, info.BalancedSize);
-                var target = lower.TakeWhile(s => score > s.Score + tolerance).Select(s => s.Id)
-                    .FirstOrDefault(id => WhyCannotMove(view, info, source, id).Length == 0
-                        && HotRegions.WhyTooBusy(view, info, source, id, areReads: false).Length == 0);
+                var target = lower
+                    .TakeWhile(s => score > s.Score + tolerance)
+                    .Select(s => s.Id)
+                    .FirstOrDefault(id =>
+                        WhyCannotMove(view, info, source, id).Length == 0
+                        && HotRegions.WhyTooBusy(view, info, source, id, areReads: false).Length == 0
+                    );
                 if (target == 0 || !IsWorthIt(view, info, source, target, tolerance))
                     continue;
                 var goal = this.MoveGoal(
-                    Name, info, source, target,
-                    $"store {source} has the score {score:0}, and store {target} has {view.RegionScore(target):0}");
+                    Name,
+                    info,
+                    source,
+                    target,
+                    $"store {source} has the score {score:0}, and store {target} has {view.RegionScore(target):0}"
+                );
                 return new Proposal(goal, goal.Reason);
             }
         }
 
         // A store with the weight 0 is meant to be empty.
         lowest = stores.LastOrDefault(s => view.Stores.PolicyOf(s.Id).RegionWeight > 0, lowest);
-        var scores = $"store {highest.Id} has the highest score, {highest.Score:0}, and store {lowest.Id} the lowest, {lowest.Score:0}";
-        return Proposal.Nothing(FindObstacle(view, highest.Id, lowest.Id, tolerance) is { } obstacle
-            ? $"not balanced: {scores}. {obstacle}"
-            : $"balanced: {scores}");
+        var scores =
+            $"store {highest.Id} has the highest score, {highest.Score:0}, and store {lowest.Id} the lowest, {lowest.Score:0}";
+        return Proposal.Nothing(
+            FindObstacle(view, highest.Id, lowest.Id, tolerance) is { } obstacle
+                ? $"not balanced: {scores}. {obstacle}"
+                : $"balanced: {scores}"
+        );
     }
 
     /// <summary>Returns a sentence about a region that should move from one store to the other, but can't; null if none is found.</summary>
     private static string? FindObstacle(ClusterView view, ulong source, ulong target, double tolerance) =>
-        view.Regions.On(source).Peers.All.Take(SchedulerExtensions.Samples).Select(id => view.Regions.Find(id)!)
-            .Where(info => info.Region.Peers.All(p => p.StoreId != target) && IsWorthIt(view, info, source, target, tolerance))
+        view
+            .Regions.On(source)
+            .Peers.All.Take(SchedulerExtensions.Samples)
+            .Select(id => view.Regions.Find(id)!)
+            .Where(info =>
+                info.Region.Peers.All(p => p.StoreId != target) && IsWorthIt(view, info, source, target, tolerance)
+            )
             .Select(info =>
                 view.WhyNotMovable(info) is { Length: > 0 } stays ? $"Region {info.Region.Id}: {stays}"
                 : WhyCannotMove(view, info, source, target) is { Length: > 0 } why
                     ? $"Store {target} cannot take region {info.Region.Id}: {why}"
                 : HotRegions.WhyTooBusy(view, info, source, target, areReads: false) is { Length: > 0 } busy
                     ? $"Store {target} cannot take region {info.Region.Id}: {busy}"
-                : null)
+                : null
+            )
             .FirstOrDefault(obstacle => obstacle is not null);
 
     /// <summary>Returns the stores that can get a peer of this size now.</summary>
-    private static List<(ulong Id, double Score)> UnthrottledTargets(ClusterView view, List<(ulong Id, double Score)> targets, ulong size)
+    private static List<(ulong Id, double Score)> UnthrottledTargets(
+        ClusterView view,
+        List<(ulong Id, double Score)> targets,
+        ulong size
+    )
     {
         var open = new List<(ulong Id, double Score)>();
         var waits = false;
@@ -92,9 +118,11 @@ internal sealed class BalanceRegion : IScheduler
     /// <summary>Returns whether a peer should move. All leave a store whose weight is 0.</summary>
     public static bool IsWorthIt(ClusterView view, RegionInfo info, ulong source, ulong target, double tolerance) =>
         view.RegionScore(source) >= ClusterView.HighestScore
-        || (view.RegionScore(source, -(double)info.BalancedSize) >= view.RegionScore(target, info.BalancedSize)
+        || (
+            view.RegionScore(source, -(double)info.BalancedSize) >= view.RegionScore(target, info.BalancedSize)
             && view.RegionScore(source) > view.RegionScore(target) + tolerance
-            && (!IsSmall(view, info) || view.PeerScore(source, -1) >= view.PeerScore(target, 1)));
+            && (!IsSmall(view, info) || view.PeerScore(source, -1) >= view.PeerScore(target, 1))
+        );
 
     /// <summary>
     /// A small region moves only to a store with fewer peers. Otherwise PD would move dozens of small regions to balance one large region,

@@ -22,8 +22,10 @@ internal sealed class HotRegions(bool areReads) : IScheduler
     public Proposal Next(ClusterView view, Random random)
     {
         // The leaders of a store with grant-leader would come back at once.
-        var stores = view.UpStores.Where(id => !areReads || !view.Rules.Granted.Contains(id))
-            .OrderByDescending(id => LoadOf(view, id)).ToList();
+        var stores = view
+            .UpStores.Where(id => !areReads || !view.Rules.Granted.Contains(id))
+            .OrderByDescending(id => LoadOf(view, id))
+            .ToList();
         if (stores.Count < 2)
             return Proposal.Nothing("fewer than two stores are up");
         // The effect of a move shows only in later heartbeats.
@@ -32,8 +34,12 @@ internal sealed class HotRegions(bool areReads) : IScheduler
         if (!view.Regions.Busy.Any())
             return Proposal.Nothing("no region is busy");
         var source = stores[0];
-        foreach (var (info, load) in view.Regions.Busy.Select(r => (Info: r, Load: areReads ? r.ReadLoad : r.WriteLoad))
-            .Where(r => r.Load >= RegionTable.SmallestLoad && IsOn(r.Info, source)).OrderByDescending(r => r.Load))
+        foreach (
+            var (info, load) in view
+                .Regions.Busy.Select(r => (Info: r, Load: areReads ? r.ReadLoad : r.WriteLoad))
+                .Where(r => r.Load >= RegionTable.SmallestLoad && IsOn(r.Info, source))
+                .OrderByDescending(r => r.Load)
+        )
         {
             var isMovable = areReads ? view.IsLeaderMovable(info) : view.IsMovable(info);
             if (!isMovable || TargetOf(view, info, source, stores) is not { } target)
@@ -42,14 +48,18 @@ internal sealed class HotRegions(bool areReads) : IScheduler
             var difference = LoadOf(view, source) - LoadOf(view, target);
             if (difference < Tolerance * LoadOf(view, source) || load > difference * (1 - Tolerance))
                 continue;
-            var reason = $"store {source} has {LoadOf(view, source) / 1024:0} KiB/s of {(areReads ? "reads" : "writes")}, "
+            var reason =
+                $"store {source} has {LoadOf(view, source) / 1024:0} KiB/s of {(areReads ? "reads" : "writes")}, "
                 + $"and store {target} has {LoadOf(view, target) / 1024:0}";
-            var goal = areReads ? this.TransferGoal(Kind, info, target, reason) : this.MoveGoal(Kind, info, source, target, reason);
+            var goal = areReads
+                ? this.TransferGoal(Kind, info, target, reason)
+                : this.MoveGoal(Kind, info, source, target, reason);
             return new Proposal(goal, reason);
         }
 
         return Proposal.Nothing(
-            $"store {source} has the highest load, but none of its busy regions can move to a store where the load would be lower");
+            $"store {source} has the highest load, but none of its busy regions can move to a store where the load would be lower"
+        );
     }
 
     /// <summary>
@@ -61,7 +71,9 @@ internal sealed class HotRegions(bool areReads) : IScheduler
     {
         var load = areReads ? info.ReadLoad : info.WriteLoad;
         var mustLeave = (areReads ? view.LeaderScore(source) : view.RegionScore(source)) >= ClusterView.HighestScore;
-        return !mustLeave && load >= RegionTable.SmallestLoad
+        return
+            !mustLeave
+            && load >= RegionTable.SmallestLoad
             && LoadOf(view, target, areReads) + load > LoadOf(view, source, areReads) * (1 + Tolerance / 2)
             ? $"the region has many {(areReads ? "reads" : "writes")}, and the store would be busier than store {source}"
             : "";
@@ -75,8 +87,14 @@ internal sealed class HotRegions(bool areReads) : IScheduler
     private bool IsOn(RegionInfo info, ulong storeId) =>
         areReads ? info.Leader?.StoreId == storeId : info.Region.Peers.Any(p => p.StoreId == storeId);
 
-    private ulong? TargetOf(ClusterView view, RegionInfo info, ulong source, List<ulong> stores) => stores
-        .Where(id => id != source
-            && (areReads ? view.WhyCannotLead(id, info) : BalanceRegion.WhyCannotMove(view, info, source, id)).Length == 0)
-        .Select(id => (ulong?)id).MinBy(id => LoadOf(view, id!.Value));
+    private ulong? TargetOf(ClusterView view, RegionInfo info, ulong source, List<ulong> stores) =>
+        stores
+            .Where(id =>
+                id != source
+                && (
+                    areReads ? view.WhyCannotLead(id, info) : BalanceRegion.WhyCannotMove(view, info, source, id)
+                ).Length == 0
+            )
+            .Select(id => (ulong?)id)
+            .MinBy(id => LoadOf(view, id!.Value));
 }

@@ -25,8 +25,12 @@ internal static class SchedulerExtensions
 
     /// <summary>Returns some regions whose leaders can move now, in random order.</summary>
     /// <param name="samples">How many regions are looked at.</param>
-    public static IEnumerable<RegionInfo> PickLeaders(this ClusterView view, RandomIdSet regions, Random random, int samples = Samples) =>
-        regions.Pick(random, samples).Select(id => view.Regions.Find(id)!).Where(view.IsLeaderMovable);
+    public static IEnumerable<RegionInfo> PickLeaders(
+        this ClusterView view,
+        RandomIdSet regions,
+        Random random,
+        int samples = Samples
+    ) => regions.Pick(random, samples).Select(id => view.Regions.Find(id)!).Where(view.IsLeaderMovable);
 
     /// <summary>Returns a sentence about why one of the store's regions keeps its leader; empty if the store leads none.</summary>
     /// <param name="otherwise">The obstacle of a store that could lead the region.</param>
@@ -34,21 +38,38 @@ internal static class SchedulerExtensions
     {
         if (view.Regions.On(storeId).Leaders.All.Select(view.Regions.Find).FirstOrDefault() is not { } info)
             return "";
-        var obstacles = info.Region.Peers.Select(p => p.StoreId).Where(id => id != storeId)
-            .Select(id => $"store {id}: {(view.WhyCannotLead(id, info) is { Length: > 0 } obstacle ? obstacle : otherwise)}")
+        var obstacles = info
+            .Region.Peers.Select(p => p.StoreId)
+            .Where(id => id != storeId)
+            .Select(id =>
+                $"store {id}: {(view.WhyCannotLead(id, info) is { Length: > 0 } obstacle ? obstacle : otherwise)}"
+            )
             .DefaultIfEmpty("it has no other replica");
         return $"Region {info.Region.Id}: {(view.WhyLeaderStays(info) is { Length: > 0 } why ? why : string.Join("; ", obstacles))}";
     }
 
     /// <summary>Returns the store with the fewest leaders that can take over the region; null if there is none.</summary>
-    public static ulong? BestLeader(this ClusterView view, RegionInfo info) => info.Region.Peers.Select(p => (ulong?)p.StoreId)
-        .Where(id => id != info.Leader!.StoreId && view.WhyCannotLead(id!.Value, info).Length == 0)
-        .MinBy(id => view.LeaderScore(id!.Value));
+    public static ulong? BestLeader(this ClusterView view, RegionInfo info) =>
+        info
+            .Region.Peers.Select(p => (ulong?)p.StoreId)
+            .Where(id => id != info.Leader!.StoreId && view.WhyCannotLead(id!.Value, info).Length == 0)
+            .MinBy(id => view.LeaderScore(id!.Value));
 
-    public static RegionGoal TransferGoal(this IScheduler scheduler, string kind, RegionInfo info, ulong storeId, string reason) =>
-        new(info.Region.Id, kind, reason, scheduler.Limit) { Leader = storeId };
+    public static RegionGoal TransferGoal(
+        this IScheduler scheduler,
+        string kind,
+        RegionInfo info,
+        ulong storeId,
+        string reason
+    ) => new(info.Region.Id, kind, reason, scheduler.Limit) { Leader = storeId };
 
     /// <summary>Returns the goal that the region's peer moves from one store to another.</summary>
-    public static RegionGoal MoveGoal(this IScheduler scheduler, string kind, RegionInfo info, ulong from, ulong to, string reason) =>
-        new RegionGoal(info.Region.Id, kind, reason, scheduler.Limit).Moving(info, from, to);
+    public static RegionGoal MoveGoal(
+        this IScheduler scheduler,
+        string kind,
+        RegionInfo info,
+        ulong from,
+        ulong to,
+        string reason
+    ) => new RegionGoal(info.Region.Id, kind, reason, scheduler.Limit).Moving(info, from, to);
 }

@@ -24,9 +24,11 @@ internal sealed class EvictLeader(string kind, Func<ClusterView, ulong?> choose)
             }
         }
 
-        return Proposal.Nothing(leaders.Count == 0
-            ? $"store {storeId} leads no region"
-            : $"store {storeId} leads {leaders.Count} regions, and none can move now. {view.ExplainLeader(storeId, "it could lead")}");
+        return Proposal.Nothing(
+            leaders.Count == 0
+                ? $"store {storeId} leads no region"
+                : $"store {storeId} leads {leaders.Count} regions, and none can move now. {view.ExplainLeader(storeId, "it could lead")}"
+        );
     }
 }
 
@@ -92,8 +94,15 @@ internal sealed class ShuffleRegion : IScheduler
         {
             foreach (var info in view.Pick(view.Regions.On(source).Peers, random))
             {
-                if (Array.Find(stores, id => BalanceRegion.WhyCannotMove(view, info, source, id).Length == 0) is not 0 and var target)
-                    return new Proposal(this.MoveGoal(Name, info, source, target, "chance"), "it moves peers at random");
+                if (
+                    Array.Find(stores, id => BalanceRegion.WhyCannotMove(view, info, source, id).Length == 0)
+                    is not 0
+                        and var target
+                )
+                    return new Proposal(
+                        this.MoveGoal(Name, info, source, target, "chance"),
+                        "it moves peers at random"
+                    );
             }
         }
 

@@ -18,10 +18,16 @@ internal sealed class RandomMerge : IScheduler
     {
         var stores = view.UpStores.ToArray();
         random.Shuffle(stores);
-        foreach (var source in stores.SelectMany(id => view.Pick(view.Regions.On(id).Leaders, random)).Where(info => IsHealthy(view, info)))
+        foreach (
+            var source in stores
+                .SelectMany(id => view.Pick(view.Regions.On(id).Leaders, random))
+                .Where(info => IsHealthy(view, info))
+        )
         {
             var region = source.Region;
-            var targets = Neighbours(view, source).Where(t => IsHealthy(view, t) && view.WhyNoSpace(region, t.Region).Length == 0).ToList();
+            var targets = Neighbours(view, source)
+                .Where(t => IsHealthy(view, t) && view.WhyNoSpace(region, t.Region).Length == 0)
+                .ToList();
             if (targets.Count == 0)
                 continue;
             var goal = new RegionGoal(region.Id, Name, "chance", Limit)
@@ -46,5 +52,7 @@ internal sealed class RandomMerge : IScheduler
     }
 
     private static bool IsHealthy(ClusterView view, RegionInfo info) =>
-        view.IsMovable(info) && info.Region.Peers.All(p => view.IsUp(p.StoreId)) && new ReplicaChecker(view).Check(info) is null;
+        view.IsMovable(info)
+        && info.Region.Peers.All(p => view.IsUp(p.StoreId))
+        && new ReplicaChecker(view).Check(info) is null;
 }

@@ -30,16 +30,30 @@ internal sealed class Scatterer
         var chosen = new List<ulong>();
         while (chosen.Count < before.Count)
         {
-            var next = view.UpStores
-                .Where(id => !chosen.Contains(id) && fit.Takes(id, chosen)
-                    && (before.Contains(id) || view.WhyCannotAddPeer(id, info.Region, info.BalancedSize).Length == 0))
+            var next = view
+                .UpStores.Where(id =>
+                    !chosen.Contains(id)
+                    && fit.Takes(id, chosen)
+                    && (before.Contains(id) || view.WhyCannotAddPeer(id, info.Region, info.BalancedSize).Length == 0)
+                )
                 .Select(id => (ulong?)id)
-                .MinBy(id => (-fit.Distance(id!.Value, chosen), _peers.GetValueOrDefault(id.Value), !before.Contains(id.Value), id.Value));
+                .MinBy(id =>
+                    (
+                        -fit.Distance(id!.Value, chosen),
+                        _peers.GetValueOrDefault(id.Value),
+                        !before.Contains(id.Value),
+                        id.Value
+                    )
+                );
             chosen.Add(next ?? before.Except(chosen).MaxBy(id => fit.HasRoom(id, chosen)));
         }
 
-        var leader = chosen.Where(id => view.IsUp(id) && !view.Rules.Evicted.ContainsKey(id)).DefaultIfEmpty(info.Leader!.StoreId)
-            .MinBy(id => (view.LeaderRank(id, rules), _leaders.GetValueOrDefault(id), _peers.GetValueOrDefault(id), id));
+        var leader = chosen
+            .Where(id => view.IsUp(id) && !view.Rules.Evicted.ContainsKey(id))
+            .DefaultIfEmpty(info.Leader!.StoreId)
+            .MinBy(id =>
+                (view.LeaderRank(id, rules), _leaders.GetValueOrDefault(id), _peers.GetValueOrDefault(id), id)
+            );
         foreach (var id in chosen)
             _peers[id] = _peers.GetValueOrDefault(id) + 1;
         _leaders[leader] = _leaders.GetValueOrDefault(leader) + 1;
@@ -73,32 +87,51 @@ internal sealed class ScatterRange(Google.Protobuf.ByteString startKey, Google.P
         foreach (var info in regions.Where(view.IsLeaderMovable))
         {
             // Once the range is scattered, this leaves nothing to compare.
-            foreach (var source in info.Region.Peers.Select(p => p.StoreId).Where(id => peers[id] >= fewest + 2 && view.IsMovable(info)))
+            foreach (
+                var source in info
+                    .Region.Peers.Select(p => p.StoreId)
+                    .Where(id => peers[id] >= fewest + 2 && view.IsMovable(info))
+            )
             {
-                var target = view.UpStores.Where(id => BalanceRegion.WhyCannotMove(view, info, source, id).Length == 0)
-                    .Select(id => (ulong?)id).MinBy(id => peers.GetValueOrDefault(id!.Value));
+                var target = view
+                    .UpStores.Where(id => BalanceRegion.WhyCannotMove(view, info, source, id).Length == 0)
+                    .Select(id => (ulong?)id)
+                    .MinBy(id => peers.GetValueOrDefault(id!.Value));
                 if (target is { } to && peers[source] >= peers.GetValueOrDefault(to) + 2)
-                    return new Proposal(this.MoveGoal(Name, info, source, to, "the range is scattered"), "peers of the range are moving");
+                    return new Proposal(
+                        this.MoveGoal(Name, info, source, to, "the range is scattered"),
+                        "peers of the range are moving"
+                    );
             }
 
             // The leaders of a store with grant-leader would come back at once.
             if (view.Rules.Granted.Contains(info.Leader!.StoreId))
                 continue;
-            var leader = info.Region.Peers.Select(p => p.StoreId).Where(id => view.WhyCannotLead(id, info).Length == 0)
-                .Select(id => (ulong?)id).MinBy(id => leaders.GetValueOrDefault(id!.Value));
+            var leader = info
+                .Region.Peers.Select(p => p.StoreId)
+                .Where(id => view.WhyCannotLead(id, info).Length == 0)
+                .Select(id => (ulong?)id)
+                .MinBy(id => leaders.GetValueOrDefault(id!.Value));
             if (leader is { } next && leaders[info.Leader.StoreId] >= leaders.GetValueOrDefault(next) + 2)
-                return new Proposal(this.TransferGoal(Name, info, next, "the range is scattered"), "leaders of the range are moving");
+                return new Proposal(
+                    this.TransferGoal(Name, info, next, "the range is scattered"),
+                    "leaders of the range are moving"
+                );
         }
 
         if (regions.FindAll(r => !view.IsMovable(r)) is [var first, ..] stuck)
         {
-            return Proposal.Nothing($"{stuck.Count} of the {regions.Count} regions of the range cannot move now. "
-                + $"Region {first.Region.Id}: {view.WhyNotMovable(first)}");
+            return Proposal.Nothing(
+                $"{stuck.Count} of the {regions.Count} regions of the range cannot move now. "
+                    + $"Region {first.Region.Id}: {view.WhyNotMovable(first)}"
+            );
         }
 
-        return Proposal.Nothing(regions.Count < MaxRegions
-            ? $"the {regions.Count} regions of the range are scattered"
-            : $"the first {MaxRegions} regions of the range are scattered, and no others are looked at: "
-                + "add the rest as a range of its own");
+        return Proposal.Nothing(
+            regions.Count < MaxRegions
+                ? $"the {regions.Count} regions of the range are scattered"
+                : $"the first {MaxRegions} regions of the range are scattered, and no others are looked at: "
+                    + "add the rest as a range of its own"
+        );
     }
 }

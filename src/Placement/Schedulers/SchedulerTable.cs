@@ -32,8 +32,9 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
     public void RecordRun(string finding, bool foundSomething, TimeSpan now)
     {
         Finding = finding;
-        _pause =
-            foundSomething ? TimeSpan.Zero : TimeSpan.FromTicks(Math.Clamp(_pause.Ticks * 2, _shortestPause.Ticks, _longestPause.Ticks));
+        _pause = foundSomething
+            ? TimeSpan.Zero
+            : TimeSpan.FromTicks(Math.Clamp(_pause.Ticks * 2, _shortestPause.Ticks, _longestPause.Ticks));
         DueAt = now + _pause;
     }
 }
@@ -48,14 +49,23 @@ internal sealed class SchedulerTable
     /// <summary>The names of all schedulers, in the order in which they run.</summary>
     public static IReadOnlyList<string> Names { get; } =
     [
-        EvictLeader.Name, EvictSlowStore, GrantLeader.Name, HotRegions.Reads, HotRegions.Writes, BalanceLeader.Name,
-        BalanceRegion.Name, ScatterRange.Name,
+        EvictLeader.Name,
+        EvictSlowStore,
+        GrantLeader.Name,
+        HotRegions.Reads,
+        HotRegions.Writes,
+        BalanceLeader.Name,
+        BalanceRegion.Name,
+        ScatterRange.Name,
         // A merge needs two regions without an operator, and the shuffles would leave it none.
-        RandomMerge.Name, ShuffleLeader.Name, ShuffleRegion.Name,
+        RandomMerge.Name,
+        ShuffleLeader.Name,
+        ShuffleRegion.Name,
     ];
 
     /// <summary>The names of the schedulers that need no arguments. The configuration file can name them.</summary>
-    public static IReadOnlyList<string> Initial { get; } = [.. Names.Except([EvictLeader.Name, GrantLeader.Name, ScatterRange.Name])];
+    public static IReadOnlyList<string> Initial { get; } =
+    [.. Names.Except([EvictLeader.Name, GrantLeader.Name, ScatterRange.Name])];
 
     private readonly Dictionary<Scheduler, ActiveScheduler> _active = [];
     private readonly Dictionary<Scheduler, SchedulerChanged> _changes = [];
@@ -98,31 +108,34 @@ internal sealed class SchedulerTable
         return active;
     }
 
-    private static IScheduler New(Scheduler description) => description.Name switch
-    {
-        BalanceLeader.Name => new BalanceLeader(),
-        BalanceRegion.Name => new BalanceRegion(),
-        HotRegions.Reads => new HotRegions(areReads: true),
-        HotRegions.Writes => new HotRegions(areReads: false),
-        EvictLeader.Name => new EvictLeader(EvictLeader.Name, _ => description.StoreId),
-        EvictSlowStore => new EvictLeader(EvictSlowStore, view => view.Rules.SlowStore),
-        GrantLeader.Name => new GrantLeader(description.StoreId),
-        ScatterRange.Name => new ScatterRange(description.StartKey, description.EndKey),
-        RandomMerge.Name => new RandomMerge(),
-        ShuffleLeader.Name => new ShuffleLeader(),
-        ShuffleRegion.Name => new ShuffleRegion(),
-        var name => throw new ArgumentException($"there is no scheduler {name}: use {string.Join(", ", Names)}"),
-    };
+    private static IScheduler New(Scheduler description) =>
+        description.Name switch
+        {
+            BalanceLeader.Name => new BalanceLeader(),
+            BalanceRegion.Name => new BalanceRegion(),
+            HotRegions.Reads => new HotRegions(areReads: true),
+            HotRegions.Writes => new HotRegions(areReads: false),
+            EvictLeader.Name => new EvictLeader(EvictLeader.Name, _ => description.StoreId),
+            EvictSlowStore => new EvictLeader(EvictSlowStore, view => view.Rules.SlowStore),
+            GrantLeader.Name => new GrantLeader(description.StoreId),
+            ScatterRange.Name => new ScatterRange(description.StartKey, description.EndKey),
+            RandomMerge.Name => new RandomMerge(),
+            ShuffleLeader.Name => new ShuffleLeader(),
+            ShuffleRegion.Name => new ShuffleRegion(),
+            var name => throw new ArgumentException($"there is no scheduler {name}: use {string.Join(", ", Names)}"),
+        };
 
     /// <returns>Why the scheduler can't be added; null if it can.</returns>
     public static string? WhyInvalid(Scheduler? scheduler, Func<ulong, bool> isStore) =>
-        scheduler is null || !Names.Contains(scheduler.Name) ? $"there is no scheduler {scheduler?.Name}: use {string.Join(", ", Names)}"
+        scheduler is null || !Names.Contains(scheduler.Name)
+            ? $"there is no scheduler {scheduler?.Name}: use {string.Join(", ", Names)}"
         : scheduler.Name is EvictLeader.Name or GrantLeader.Name != (scheduler.StoreId != 0)
             ? $"{scheduler.Name} {(scheduler.StoreId == 0 ? "needs a" : "takes no")} store"
         : scheduler.StoreId != 0 && !isStore(scheduler.StoreId) ? $"there is no store {scheduler.StoreId}"
         : scheduler.Name != ScatterRange.Name && !(scheduler.StartKey.IsEmpty && scheduler.EndKey.IsEmpty)
             ? $"{scheduler.Name} takes no key range"
-        : !scheduler.EndKey.IsEmpty && KeyRanges.Compare(scheduler.StartKey, scheduler.EndKey) >= 0 ? "the key range ends before it begins"
+        : !scheduler.EndKey.IsEmpty && KeyRanges.Compare(scheduler.StartKey, scheduler.EndKey) >= 0
+            ? "the key range ends before it begins"
         : null;
 
     /// <summary>Returns the leaders' rules that follow from the schedulers that are not paused.</summary>

@@ -7,8 +7,14 @@ namespace TiKvActors.Placement.Scheduling;
 
 /// <summary>Creates the <see cref="ClusterView"/> for each decision, and keeps what lasts from one view to the next. Not durable.</summary>
 internal sealed class ClusterViews(
-    StoreTable stores, RegionTable regions, OperatorTable operators, RuntimeSettings settings, PlacementRules placement,
-    RegionBorders borders, ReplicaHealth health)
+    StoreTable stores,
+    RegionTable regions,
+    OperatorTable operators,
+    RuntimeSettings settings,
+    PlacementRules placement,
+    RegionBorders borders,
+    ReplicaHealth health
+)
 {
     private readonly StoreLimits _limits = new();
 
@@ -34,5 +40,18 @@ internal sealed class ClusterViews(
     public void ForgetWellPlaced() => _wellPlaced.Clear();
 
     private ClusterView Create(TimeSpan now, ExpectedChanges? expected) =>
-        new(stores, regions, operators, _limits, settings.Current, placement, borders, health, LeaderRules, _wellPlaced, now, expected);
+        new(
+            stores,
+            regions,
+            operators,
+            _limits,
+            settings.Current,
+            placement,
+            borders,
+            health,
+            LeaderRules,
+            _wellPlaced,
+            now,
+            expected
+        );
 }

@@ -7,8 +7,14 @@ namespace TiKvActors.Placement.Scheduling;
 
 /// <summary>Does PD's periodic work: ends operators that take too long, and runs the patrol and the schedulers that are due.</summary>
 internal sealed class Coordinator(
-    StoreTable stores, RegionTable regions, OperatorTable operators, SchedulerTable schedulers, ClusterViews views,
-    OperatorController controller, Patrol patrol)
+    StoreTable stores,
+    RegionTable regions,
+    OperatorTable operators,
+    SchedulerTable schedulers,
+    ClusterViews views,
+    OperatorController controller,
+    Patrol patrol
+)
 {
     /// <summary>The maximum number of operators that a scheduler begins in one run.</summary>
     private const int MaxOperatorsPerRun = 64;
@@ -88,7 +94,10 @@ internal sealed class Coordinator(
             var (setting, limit) = LimitOf(scheduler.Algorithm.Limit, view.Config);
             if (operators.Count(scheduler.Algorithm.Limit) >= limit)
             {
-                finding = limit == 0 ? $"it moves nothing, because {setting} is 0" : $"{limit} operators are running, as {setting} allows";
+                finding =
+                    limit == 0
+                        ? $"it moves nothing, because {setting} is 0"
+                        : $"{limit} operators are running, as {setting} allows";
                 break;
             }
 
@@ -102,13 +111,14 @@ internal sealed class Coordinator(
         scheduler.RecordRun(finding, begun > 0, now);
     }
 
-    private static (string Setting, int Limit) LimitOf(OperatorLimit limit, SchedulingConfig config) => limit switch
-    {
-        OperatorLimit.Leader => ("leader-schedule-limit", config.LeaderScheduleLimit),
-        OperatorLimit.Region => ("region-schedule-limit", config.RegionScheduleLimit),
-        OperatorLimit.Replica => ("replica-schedule-limit", config.ReplicaScheduleLimit),
-        OperatorLimit.Hot => ("hot-region-schedule-limit", config.HotRegionScheduleLimit),
-        OperatorLimit.Merge => ("merge-schedule-limit", config.MergeScheduleLimit),
-        _ => ("", int.MaxValue),
-    };
+    private static (string Setting, int Limit) LimitOf(OperatorLimit limit, SchedulingConfig config) =>
+        limit switch
+        {
+            OperatorLimit.Leader => ("leader-schedule-limit", config.LeaderScheduleLimit),
+            OperatorLimit.Region => ("region-schedule-limit", config.RegionScheduleLimit),
+            OperatorLimit.Replica => ("replica-schedule-limit", config.ReplicaScheduleLimit),
+            OperatorLimit.Hot => ("hot-region-schedule-limit", config.HotRegionScheduleLimit),
+            OperatorLimit.Merge => ("merge-schedule-limit", config.MergeScheduleLimit),
+            _ => ("", int.MaxValue),
+        };
 }

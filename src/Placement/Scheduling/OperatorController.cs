@@ -20,8 +20,15 @@ internal sealed record PdPush(string Address, RegionHeartbeatsResponse Steps);
 /// sent at once. The step may also begin a repair, or end an operator.
 /// </summary>
 internal sealed class OperatorController(
-    ClusterInfo cluster, IdAllocator ids, StoreTable stores, RegionTable regions, OperatorTable operators, ClusterViews views,
-    RegionBorders borders, MergeChecker merges)
+    ClusterInfo cluster,
+    IdAllocator ids,
+    StoreTable stores,
+    RegionTable regions,
+    OperatorTable operators,
+    ClusterViews views,
+    RegionBorders borders,
+    MergeChecker merges
+)
 {
     /// <summary>Steps that wait until the events of their decision are durable.</summary>
     private readonly List<(ulong StoreId, RegionHeartbeatResponse Step)> _unsent = [];
@@ -78,9 +85,13 @@ internal sealed class OperatorController(
     {
         if (_unsent.Count == 0)
             return [];
-        var pushes = _unsent.GroupBy(s => s.StoreId, s => s.Step).Where(g => stores.Find(g.Key) is not null)
+        var pushes = _unsent
+            .GroupBy(s => s.StoreId, s => s.Step)
+            .Where(g => stores.Find(g.Key) is not null)
             .Select(g => new PdPush(
-                stores.Find(g.Key)!.Address, new RegionHeartbeatsResponse { Header = cluster.OkHeader(), Steps = { g } }))
+                stores.Find(g.Key)!.Address,
+                new RegionHeartbeatsResponse { Header = cluster.OkHeader(), Steps = { g } }
+            ))
             .ToList();
         _unsent.Clear();
         return pushes;
@@ -91,7 +102,11 @@ internal sealed class OperatorController(
     {
         if (!info.Region.IsMajority(p => stores.IsAlive(p.StoreId, now)))
         {
-            var silent = info.Region.Peers.Select(p => p.StoreId).Where(id => !stores.IsAlive(id, now)).Order().ToList();
+            var silent = info
+                .Region.Peers.Select(p => p.StoreId)
+                .Where(id => !stores.IsAlive(id, now))
+                .Order()
+                .ToList();
             return $"region {info.Region.Id}: it has no majority while "
                 + (silent is [var only] ? $"store {only} is silent" : $"stores {string.Join(", ", silent)} are silent");
         }
@@ -102,12 +117,19 @@ internal sealed class OperatorController(
         if (new ReplicaChecker(view).Check(info) is not { } goal)
             return "";
         var running = operators.Find(info.Region.Id);
-        var step = PlannerFor(info, view).Next(
-            info.Region, leader, info.Pending, goal,
-            id => running is null && view.Config.ReplicaScheduleLimit == 0
-                ? "PD repairs no regions, because replica-schedule-limit is 0"
-                : WhyThrottled(id, info, running, view),
-            () => 0, now);
+        var step = PlannerFor(info, view)
+            .Next(
+                info.Region,
+                leader,
+                info.Pending,
+                goal,
+                id =>
+                    running is null && view.Config.ReplicaScheduleLimit == 0
+                        ? "PD repairs no regions, because replica-schedule-limit is 0"
+                        : WhyThrottled(id, info, running, view),
+                () => 0,
+                now
+            );
         var waits = step.IsDone ? goal.WaitReason : step.WaitReason;
         return waits.Length > 0 ? $"region {info.Region.Id}: {waits}" : "";
     }
@@ -116,18 +138,25 @@ internal sealed class OperatorController(
         running?.CountedStore == storeId ? "" : view.WhyThrottled(storeId, info.BalancedSize);
 
     private static bool HasStep(RegionHeartbeatResponse answer) =>
-        answer.TransferLeader is not null || answer.ChangePeerV2 is not null || answer.SplitRegion is not null || answer.Merge is not null;
+        answer.TransferLeader is not null
+        || answer.ChangePeerV2 is not null
+        || answer.SplitRegion is not null
+        || answer.Merge is not null;
 
-    private RegionPlanner PlannerFor(RegionInfo info, ClusterView view) => new(
-        stores, view.Config.RemoveExtraReplica,
-        id => view.Rules.Evicted.ContainsKey(id) ? RegionRules.NoRank + 1 : view.LeaderRank(id, view.RulesOf(info.Region)));
+    private RegionPlanner PlannerFor(RegionInfo info, ClusterView view) =>
+        new(stores, view.Config.RemoveExtraReplica, id =>
+            view.Rules.Evicted.ContainsKey(id) ? RegionRules.NoRank + 1 : view.LeaderRank(id, view.RulesOf(info.Region))
+        );
 
     private RegionStep Advance(RegionInfo info, List<IMessage> events, TimeSpan now)
     {
         var region = info.Region;
         var running = operators.Find(region.Id);
         running?.SeenAt = now;
-        if (info.Leader is not { } leader || region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+        if (
+            info.Leader is not { } leader
+            || region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter)
+        )
             return RegionStep.None;
         var view = views.Cached(now);
         var repair = new ReplicaChecker(view).Check(info);
@@ -138,7 +167,13 @@ internal sealed class OperatorController(
         }
 
         if (running is { Goal.IsRepair: true })
-            running.Goal = repair!.IsUrgent ? repair : repair with { Kind = running.Goal.Kind, Reason = running.Goal.Reason };
+            running.Goal = repair!.IsUrgent
+                ? repair
+                : repair with
+                {
+                    Kind = running.Goal.Kind,
+                    Reason = running.Goal.Reason,
+                };
         if ((running?.Goal ?? repair) is not { } goal)
             return _leaders.Next(info, null, view) ?? RegionStep.None;
         var target = regions.Find(goal.MergeInto)?.Region;
@@ -153,12 +188,20 @@ internal sealed class OperatorController(
         }
 
         // Improvements of locations leave half of the limit to regions that lack a replica.
-        var limit = goal.IsUrgent ? view.Config.ReplicaScheduleLimit : (int)((view.Config.ReplicaScheduleLimit + 1L) / 2);
+        var limit = goal.IsUrgent
+            ? view.Config.ReplicaScheduleLimit
+            : (int)((view.Config.ReplicaScheduleLimit + 1L) / 2);
         var mayBegin = running is not null || operators.Count(OperatorLimit.Replica) < limit;
-        var step = PlannerFor(info, view).Next(
-            region, leader, info.Pending, goal,
-            id => !mayBegin ? "other regions come first" : WhyThrottled(id, info, running, view),
-            () => ids.Take(1, events), now);
+        var step = PlannerFor(info, view)
+            .Next(
+                region,
+                leader,
+                info.Pending,
+                goal,
+                id => !mayBegin ? "other regions come first" : WhyThrottled(id, info, running, view),
+                () => ids.Take(1, events),
+                now
+            );
         if (running is null && limit == 0 && step.Change is not null)
             step = RegionStep.Wait("replica-schedule-limit is 0");
         // A replica in the same site might be the wrong one.
@@ -189,7 +232,12 @@ internal sealed class OperatorController(
     }
 
     /// <summary>Returns why a running operator has to end before its region's next step; null if it goes on.</summary>
-    private (OperatorStatus Status, string Why)? WhyMustEnd(RegionOperator running, RegionGoal? repair, Region region, ClusterView view)
+    private (OperatorStatus Status, string Why)? WhyMustEnd(
+        RegionOperator running,
+        RegionGoal? repair,
+        Region region,
+        ClusterView view
+    )
     {
         var goal = running.Goal;
         // What is left to do may have a goal that doesn't change with each step. It gets an operator and a deadline of its own.
@@ -205,8 +253,11 @@ internal sealed class OperatorController(
         // The disk may have filled up since the operator began.
         if (view.WhyNoSpace(region, goal.Stores.Concat(goal.Learners)) is { Length: > 0 } full)
             return (OperatorStatus.Cancel, full);
-        var silent = goal.Stores.Where(id => region.Peers.All(p => p.StoreId != id || p.Role == PeerRole.Learner)).Append(goal.Leader)
-            .Concat(goal.MovesLearner ? goal.Learners : []).FirstOrDefault(id => id != 0 && !view.IsUp(id));
+        var silent = goal
+            .Stores.Where(id => region.Peers.All(p => p.StoreId != id || p.Role == PeerRole.Learner))
+            .Append(goal.Leader)
+            .Concat(goal.MovesLearner ? goal.Learners : [])
+            .FirstOrDefault(id => id != 0 && !view.IsUp(id));
         return silent != 0 ? (OperatorStatus.Cancel, $"store {silent} is not up") : null;
     }
 
@@ -230,7 +281,13 @@ internal sealed class OperatorController(
     }
 
     /// <summary>Updates the region's operator after a step. A repair becomes an operator when it changes the region's peers.</summary>
-    private void UpdateOperator(RegionInfo info, RegionOperator? running, RegionGoal goal, RegionStep step, ClusterView view)
+    private void UpdateOperator(
+        RegionInfo info,
+        RegionOperator? running,
+        RegionGoal goal,
+        RegionStep step,
+        ClusterView view
+    )
     {
         var region = info.Region;
         if (step.IsDone)
@@ -242,7 +299,9 @@ internal sealed class OperatorController(
         }
 
         // PD may have restarted after a repair had added its learner.
-        var isUnderWay = goal.IsRepair && step.WaitReason.Length > 0
+        var isUnderWay =
+            goal.IsRepair
+            && step.WaitReason.Length > 0
             && region.Peers.Any(p => p.Role == PeerRole.Learner && goal.Stores.Contains(p.StoreId));
         if (running is null && (step.Change is not null || isUnderWay))
         {
@@ -253,7 +312,8 @@ internal sealed class OperatorController(
         if (running is null)
             return;
         running.Detail = step.WaitReason;
-        var added = step.Change?.Changes.FirstOrDefault(c => region.Peers.All(p => p.Id != c.Peer.Id))?.Peer.StoreId ?? 0;
+        var added = step.Change?.Changes.FirstOrDefault(c => region.Peers.All(p => p.Id != c.Peer.Id))?.Peer.StoreId
+            ?? 0;
         if (added == 0 || running.CountedStore == added)
             return;
         view.CountNewPeer(added, info.BalancedSize);

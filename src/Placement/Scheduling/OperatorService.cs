@@ -10,17 +10,28 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Scheduling;
 
 /// <summary>Lists, begins and cancels operators for administrators and clients.</summary>
-internal sealed class OperatorService(RegionTable regions, OperatorTable operators, ClusterViews views, OperatorController controller)
+internal sealed class OperatorService(
+    RegionTable regions,
+    OperatorTable operators,
+    ClusterViews views,
+    OperatorController controller
+)
 {
     private readonly Scatterer _scatterer = new();
 
-    public void List(ListOperatorsRequest request, PdCall<ListOperatorsResponse> call) => call.Response.Operators.AddRange(
-        operators.Running.OrderByDescending(o => o.Began).Concat(request.WithEnded ? operators.Ended : [])
-            .Where(o => request.RegionId == 0 || o.Goal.RegionId == request.RegionId).Select(o => o.Describe(call.Now)));
+    public void List(ListOperatorsRequest request, PdCall<ListOperatorsResponse> call) =>
+        call.Response.Operators.AddRange(
+            operators
+                .Running.OrderByDescending(o => o.Began)
+                .Concat(request.WithEnded ? operators.Ended : [])
+                .Where(o => request.RegionId == 0 || o.Goal.RegionId == request.RegionId)
+                .Select(o => o.Describe(call.Now))
+        );
 
     public void Get(GetOperatorRequest request, PdCall<GetOperatorResponse> call)
     {
-        var found = operators.Find(request.RegionId) ?? operators.Ended.FirstOrDefault(o => o.Goal.RegionId == request.RegionId);
+        var found = operators.Find(request.RegionId)
+            ?? operators.Ended.FirstOrDefault(o => o.Goal.RegionId == request.RegionId);
         if (found is null)
         {
             call.Fail(ErrorType.RegionNotFound, $"PD has no operator for region {request.RegionId}");
@@ -58,7 +69,10 @@ internal sealed class OperatorService(RegionTable regions, OperatorTable operato
 
     public void Cancel(CancelOperatorRequest request, PdCall<CancelOperatorResponse> call)
     {
-        if (operators.End(request.RegionId, OperatorStatus.Cancel, "an administrator has cancelled it", call.Now) is { } ended)
+        if (
+            operators.End(request.RegionId, OperatorStatus.Cancel, "an administrator has cancelled it", call.Now) is
+            { } ended
+        )
             call.Response.Operator = ended.Describe(call.Now);
         else
             call.Fail(ErrorType.EntryNotFound, $"region {request.RegionId} has no running operator");
@@ -81,7 +95,11 @@ internal sealed class OperatorService(RegionTable regions, OperatorTable operato
 
             // A region that is changing already, or whose leader is unknown, stays where it is.
             if (views.Exact(call.Now) is var view && view.IsMovable(info))
-                controller.Begin(_scatterer.Place(view, info, Scatterer.Kind, OperatorLimit.Region), call.Events, call.Now);
+                controller.Begin(
+                    _scatterer.Place(view, info, Scatterer.Kind, OperatorLimit.Region),
+                    call.Events,
+                    call.Now
+                );
         }
 
         if (failed.Count == ids.Count)
@@ -121,7 +139,9 @@ internal sealed class OperatorService(RegionTable regions, OperatorTable operato
     }
 
     private static string? WhyCannotTransfer(RegionInfo info, ulong storeId, ClusterView view) =>
-        view.WhyCannotLead(storeId, info) is { Length: > 0 } why ? $"store {storeId} cannot lead region {info.Region.Id}: {why}" : null;
+        view.WhyCannotLead(storeId, info) is { Length: > 0 } why
+            ? $"store {storeId} cannot lead region {info.Region.Id}: {why}"
+            : null;
 
     private static string? WhyCannotMove(RegionInfo info, ulong from, ulong to, ClusterView view) =>
         !info.Voters.Concat(view.WantedLearners(info)).Contains(from)
@@ -129,7 +149,8 @@ internal sealed class OperatorService(RegionTable regions, OperatorTable operato
         : info.Region.Peers.Any(p => p.StoreId == to) ? $"region {info.Region.Id} already has a peer on store {to}"
         : !view.IsUp(to) ? $"store {to} is not up"
         : view.WhyNoSpace(info.Region, [to]) is { Length: > 0 } full ? full
-        : view.RoleOf(info, from) is var (fit, others) && fit.WhyNoRoom(to, others) is { Length: > 0 } forbidden ? forbidden
+        : view.RoleOf(info, from) is var (fit, others) && fit.WhyNoRoom(to, others) is { Length: > 0 } forbidden
+            ? forbidden
         : !fit.Takes(to, others) ? $"store {to} {fit.IsolationConflict}"
         : null;
 
@@ -142,6 +163,8 @@ internal sealed class OperatorService(RegionTable regions, OperatorTable operato
             return $"{refusal}: {incompatible}";
         if (view.WhyNoSpace(info.Region, target.Region) is { Length: > 0 } full)
             return $"{refusal}: {full}";
-        return view.WhyNotMovable(target) is { Length: > 0 } why ? $"{refusal} while that region is not ready: {why}" : null;
+        return view.WhyNotMovable(target) is { Length: > 0 } why
+            ? $"{refusal} while that region is not ready: {why}"
+            : null;
     }
 }

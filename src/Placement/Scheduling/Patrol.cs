@@ -9,7 +9,12 @@ namespace TiKvActors.Placement.Scheduling;
 /// Walks through all regions, a slice at a time. Finds those that need a repair without waiting for their heartbeats, and small ones that
 /// can merge. Not durable.
 /// </summary>
-internal sealed class Patrol(ClusterViews views, OperatorController controller, MergeChecker merges, PlacementRuleService rules)
+internal sealed class Patrol(
+    ClusterViews views,
+    OperatorController controller,
+    MergeChecker merges,
+    PlacementRuleService rules
+)
 {
     /// <summary>The number of regions that are checked in one run.</summary>
     private const int SliceSize = 1024;
@@ -59,7 +64,11 @@ internal sealed class Patrol(ClusterViews views, OperatorController controller, 
                 _incompleteInRound++;
             }
 
-            if (info.Leader is null || !view.Stores.IsAlive(info.Leader.StoreId, now) || view.Operators.Find(info.Region.Id) is not null)
+            if (
+                info.Leader is null
+                || !view.Stores.IsAlive(info.Leader.StoreId, now)
+                || view.Operators.Find(info.Region.Id) is not null
+            )
                 continue;
             var mayMerge = mergesRegions && view.Operators.Count(OperatorLimit.Merge) < view.Config.MergeScheduleLimit;
             if (repairs.Check(info) is not null || LeaderChecker.FindBetter(info, view).Count > 0)

@@ -9,15 +9,23 @@ namespace TiKvActors.Placement.Scheduling;
 
 /// <summary>Reports whether the regions have the replicas that they should, and warns if the loss of one node would do harm.</summary>
 internal sealed class ReplicationMonitor(
-    ClusterInfo cluster, PdMembers members, StoreTable stores, RegionTable regions, PlacementRuleService rules,
-    Patrol patrol, OperatorController controller)
+    ClusterInfo cluster,
+    PdMembers members,
+    StoreTable stores,
+    RegionTable regions,
+    PlacementRuleService rules,
+    Patrol patrol,
+    OperatorController controller
+)
 {
     /// <summary>The number of regions that are searched for one that lacks a replica.</summary>
     private const int MaxExamined = 4096;
 
     public Replication StatusAt(TimeSpan now)
     {
-        var incomplete = rules.AreVoterCountsEqual ? regions.CountWithFewerVoters(rules.GeneralVoters) : patrol.IncompleteRegions;
+        var incomplete = rules.AreVoterCountsEqual
+            ? regions.CountWithFewerVoters(rules.GeneralVoters)
+            : patrol.IncompleteRegions;
         var status = new Replication
         {
             Replicas = rules.GeneralVoters,
@@ -30,8 +38,10 @@ internal sealed class ReplicationMonitor(
     }
 
     /// <summary>Returns a region that lacks a replica; null if none is among the first ones, and the patrol has found none.</summary>
-    private RegionInfo? FindIncomplete() => new[] { regions.Find(patrol.LastIncompleteRegion) }.Concat(regions.All.Take(MaxExamined))
-        .FirstOrDefault(r => r is not null && rules.LacksVoters(r));
+    private RegionInfo? FindIncomplete() =>
+        new[] { regions.Find(patrol.LastIncompleteRegion) }
+            .Concat(regions.All.Take(MaxExamined))
+            .FirstOrDefault(r => r is not null && rules.LacksVoters(r));
 
     private IEnumerable<string> Warnings(Replication status)
     {
@@ -45,7 +55,11 @@ internal sealed class ReplicationMonitor(
         else if (cluster.IsBootstrapped && status.Replicas < safe && up > status.Replicas)
         {
             yield return $"each region has only {ReplicaCount.Describe(status.Replicas)}, though there are {up} stores: "
-                + (status.Replicas == 1 ? "if a store is lost, so is its data" : "a region stops serving if one of its stores is lost")
+                + (
+                    status.Replicas == 1
+                        ? "if a store is lost, so is its data"
+                        : "a region stops serving if one of its stores is lost"
+                )
                 + $". {(up < safe ? $"Start {safe - up} more, then run" : "Run")} AdminApi.SetReplicasAsync({safe})";
         }
 

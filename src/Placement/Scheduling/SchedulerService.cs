@@ -15,14 +15,16 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
     public void List(ListSchedulersRequest request, PdCall<ListSchedulersResponse> call)
     {
         call.Response.Names.AddRange(SchedulerTable.Names);
-        call.Response.Schedulers.AddRange(schedulers.All.Select(s => new SchedulerStatus
-        {
-            Scheduler = s.Description,
-            PausedMillis = (ulong)Math.Max(0, s.PausedUntil - call.Wall),
-            RunningOperators = (uint)operators.Running.Count(o => o.Goal.Kind == s.Description.Name),
-            Finding = s.Finding,
-            RangeName = s.RangeName,
-        }));
+        call.Response.Schedulers.AddRange(
+            schedulers.All.Select(s => new SchedulerStatus
+            {
+                Scheduler = s.Description,
+                PausedMillis = (ulong)Math.Max(0, s.PausedUntil - call.Wall),
+                RunningOperators = (uint)operators.Running.Count(o => o.Goal.Kind == s.Description.Name),
+                Finding = s.Finding,
+                RangeName = s.RangeName,
+            })
+        );
     }
 
     public void Change(ChangeSchedulerRequest request, PdCall<ChangeSchedulerResponse> call)
@@ -31,8 +33,16 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
         var pauses = request.Change == SchedulerChange.Pause;
         var why = SchedulerTable.WhyInvalid(request.Scheduler, id => stores.Find(id) is not null)
             ?? (Enum.IsDefined(request.Change) ? null : "a scheduler can be added, removed, paused or resumed")
-            ?? (request.Change != SchedulerChange.Add && active is null ? $"{request.Scheduler!.Name} was not added" : null)
-            ?? (pauses && request.PauseMillis is 0 or > MaxPauseMillis ? "the pause must be between 1 ms and 10 years" : null)
+            ?? (
+                request.Change != SchedulerChange.Add && active is null
+                    ? $"{request.Scheduler!.Name} was not added"
+                    : null
+            )
+            ?? (
+                pauses && request.PauseMillis is 0 or > MaxPauseMillis
+                    ? "the pause must be between 1 ms and 10 years"
+                    : null
+            )
             ?? WhyInvalidRangeName(request, active);
         if (why is not null)
         {
@@ -47,7 +57,12 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
             PausedUntil = pauses ? call.Wall + (long)request.PauseMillis : 0,
             RangeName = request.RangeName.Length > 0 ? request.RangeName : active?.RangeName ?? "",
         };
-        if (active is null || changed.Removed || active.PausedUntil != changed.PausedUntil || active.RangeName != changed.RangeName)
+        if (
+            active is null
+            || changed.Removed
+            || active.PausedUntil != changed.PausedUntil
+            || active.RangeName != changed.RangeName
+        )
             call.Events.Add(changed);
     }
 
@@ -55,6 +70,7 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
     private string? WhyInvalidRangeName(ChangeSchedulerRequest request, ActiveScheduler? active) =>
         request.RangeName.Length == 0 ? null
         : request.Scheduler.Name != ScatterRange.Name ? $"{request.Scheduler.Name} has no key range to name"
-        : schedulers.All.Any(s => s != active && s.RangeName == request.RangeName) ? $"another range has the name {request.RangeName}"
+        : schedulers.All.Any(s => s != active && s.RangeName == request.RangeName)
+            ? $"another range has the name {request.RangeName}"
         : null;
 }

@@ -55,7 +55,8 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
             call.Fail(
                 ErrorType.InvalidValue,
                 $"{Describe(replicas)} need as many stores, but only {up} of {stores.All.Count(s => s.State == StoreState.Up)} are up: "
-                    + "start more nodes first (AdminApi.ListStoreStatusAsync())");
+                    + "start more nodes first (AdminApi.ListStoreStatusAsync())"
+            );
         }
         else if (replicas != Explicit)
         {

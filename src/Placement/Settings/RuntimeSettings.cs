@@ -19,7 +19,12 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
 
     /// <summary>The events that lead from the configuration file to the current settings.</summary>
     public IEnumerable<SettingChanged> Changes =>
-        _values.Select(s => new SettingChanged { StoreId = s.Key.StoreId, Name = s.Key.Name, Value = s.Value });
+        _values.Select(s => new SettingChanged
+        {
+            StoreId = s.Key.StoreId,
+            Name = s.Key.Name,
+            Value = s.Value,
+        });
 
     public void Apply(SettingChanged changed)
     {
@@ -56,7 +61,10 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
         if (request.StoreId == 0 && request.Name == SchedulingSettings.MaxReplicas)
         {
             // An empty value is the one of the configuration file, as for every setting.
-            if (uint.TryParse(request.Value.Length > 0 ? request.Value : $"{replicas.Initial}", out var count) && count > 0)
+            if (
+                uint.TryParse(request.Value.Length > 0 ? request.Value : $"{replicas.Initial}", out var count)
+                && count > 0
+            )
                 replicas.Set(count, call);
             else
                 call.Fail(ErrorType.InvalidValue, $"{request.Value} is not valid: it must be a number, at least 1");
@@ -71,7 +79,14 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
         }
         else if (_values.GetValueOrDefault((request.StoreId, request.Name), "") != request.Value)
         {
-            call.Events.Add(new SettingChanged { StoreId = request.StoreId, Name = request.Name, Value = request.Value });
+            call.Events.Add(
+                new SettingChanged
+                {
+                    StoreId = request.StoreId,
+                    Name = request.Name,
+                    Value = request.Value,
+                }
+            );
         }
     }
 
@@ -98,41 +113,53 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
         ValuesWith(0, name, value).Aggregate(initial, (c, s) => SchedulingSettings.Change(c, s.Name, s.Value));
 
     private StorePolicy PolicyWith(ulong storeId, string name, string value) =>
-        ValuesWith(storeId, name, value).Aggregate(StorePolicy.Default, (p, s) => SchedulingSettings.Change(p, s.Name, s.Value));
+        ValuesWith(storeId, name, value)
+            .Aggregate(StorePolicy.Default, (p, s) => SchedulingSettings.Change(p, s.Name, s.Value));
 
     private IEnumerable<(string Name, string Value)> ValuesWith(ulong storeId, string name, string value)
     {
-        var values = _values.Where(s => s.Key.StoreId == storeId && s.Key.Name != name).Select(s => (s.Key.Name, s.Value));
+        var values = _values
+            .Where(s => s.Key.StoreId == storeId && s.Key.Name != name)
+            .Select(s => (s.Key.Name, s.Value));
         return value.Length == 0 ? values : values.Append((name, value));
     }
 
-    private IEnumerable<PdSetting> DescribePd() => SchedulingSettings.OfPd.Select(s => Describe(s, Current, initial)).Prepend(new PdSetting
-    {
-        Name = SchedulingSettings.MaxReplicas,
-        Value = $"{replicas.Current}",
-        InitialValue = $"{replicas.Initial}",
-        Description = "voters of each region",
-    });
+    private IEnumerable<PdSetting> DescribePd() =>
+        SchedulingSettings
+            .OfPd.Select(s => Describe(s, Current, initial))
+            .Prepend(
+                new PdSetting
+                {
+                    Name = SchedulingSettings.MaxReplicas,
+                    Value = $"{replicas.Current}",
+                    InitialValue = $"{replicas.Initial}",
+                    Description = "voters of each region",
+                }
+            );
 
     private IEnumerable<PdSetting> DescribeStore(Store store)
     {
         var policy = stores.PolicyOf(store.Id);
         var own = store.Labels.DistinctBy(l => l.Key).ToDictionary(l => l.Key, l => l.Value);
-        var labels = own.Keys.Union(policy.Labels.Keys).Order(StringComparer.Ordinal).Select(key => new PdSetting
-        {
-            Name = SchedulingSettings.LabelName(key),
-            Value = stores.LabelOf(store.Id, key),
-            InitialValue = own.GetValueOrDefault(key, ""),
-            Description = "a label of the store",
-        });
+        var labels = own
+            .Keys.Union(policy.Labels.Keys)
+            .Order(StringComparer.Ordinal)
+            .Select(key => new PdSetting
+            {
+                Name = SchedulingSettings.LabelName(key),
+                Value = stores.LabelOf(store.Id, key),
+                InitialValue = own.GetValueOrDefault(key, ""),
+                Description = "a label of the store",
+            });
         return SchedulingSettings.OfStore.Select(s => Describe(s, policy, StorePolicy.Default)).Concat(labels);
     }
 
-    private static PdSetting Describe<T>(SchedulingSetting<T> setting, T current, T initial) => new()
-    {
-        Name = setting.Name,
-        Value = setting.Read(current),
-        InitialValue = setting.Read(initial),
-        Description = setting.Description,
-    };
+    private static PdSetting Describe<T>(SchedulingSetting<T> setting, T current, T initial) =>
+        new()
+        {
+            Name = setting.Name,
+            Value = setting.Read(current),
+            InitialValue = setting.Read(initial),
+            Description = setting.Description,
+        };
 }

@@ -8,7 +8,11 @@ namespace TiKvActors.Placement.Stores;
 
 /// <summary>Describes the stores for administrators: their condition, their scores, and the progress of removals.</summary>
 internal sealed class StoreInspector(
-    ClusterViews views, StoreRemoval removal, ReplicationMonitor replication, ReplicaReplacement replacement)
+    ClusterViews views,
+    StoreRemoval removal,
+    ReplicationMonitor replication,
+    ReplicaReplacement replacement
+)
 {
     public void GetStatus(GetStoreStatusRequest request, PdCall<GetStoreStatusResponse> call)
     {
@@ -19,21 +23,23 @@ internal sealed class StoreInspector(
         foreach (var store in view.Stores.All.Where(s => request.StoreId == 0 || s.Id == request.StoreId))
         {
             var load = view.Regions.On(store.Id);
-            call.Response.Stores.Add(new StoreStatus
-            {
-                Store = view.Stores.WithLabels(store),
-                Condition = view.Stores.ConditionOf(store, now),
-                SilentMillis = (ulong)Math.Max(0, view.Stores.SilenceOf(store.Id, now).TotalMilliseconds),
-                Regions = (uint)load.Peers.Count,
-                Leaders = (uint)load.Leaders.Count,
-                WaitsFor = store.State == StoreState.Offline ? removal.WhyWaits(store, now) : "",
-                RemainingMillis = (ulong)removal.RemainingTime(store.Id, now).TotalMilliseconds,
-                LeaderScore = store.State == StoreState.Up ? view.LeaderScore(store.Id) : 0,
-                RegionScore = store.State == StoreState.Up ? view.RegionScore(store.Id) : 0,
-                RegionsSize = (ulong)load.Size,
-                LeadersSize = (ulong)load.LeadersSize,
-                Damage = view.Stores.StatsOf(store.Id)?.Damage ?? "",
-            });
+            call.Response.Stores.Add(
+                new StoreStatus
+                {
+                    Store = view.Stores.WithLabels(store),
+                    Condition = view.Stores.ConditionOf(store, now),
+                    SilentMillis = (ulong)Math.Max(0, view.Stores.SilenceOf(store.Id, now).TotalMilliseconds),
+                    Regions = (uint)load.Peers.Count,
+                    Leaders = (uint)load.Leaders.Count,
+                    WaitsFor = store.State == StoreState.Offline ? removal.WhyWaits(store, now) : "",
+                    RemainingMillis = (ulong)removal.RemainingTime(store.Id, now).TotalMilliseconds,
+                    LeaderScore = store.State == StoreState.Up ? view.LeaderScore(store.Id) : 0,
+                    RegionScore = store.State == StoreState.Up ? view.RegionScore(store.Id) : 0,
+                    RegionsSize = (ulong)load.Size,
+                    LeadersSize = (ulong)load.LeadersSize,
+                    Damage = view.Stores.StatsOf(store.Id)?.Damage ?? "",
+                }
+            );
         }
     }
 }

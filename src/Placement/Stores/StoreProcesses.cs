@@ -34,7 +34,14 @@ internal sealed class StoreProcesses(TimeSpan timeout)
     /// <param name="lastSeenAt">The last sign of life from the registered process; null if there was none since PD started.</param>
     /// <param name="isSilent">Whether the registered process has been silent for so long that it counts as gone.</param>
     public StoreClaim Claim(
-        Store? registered, ulong storeId, string address, ulong incarnation, TimeSpan? lastSeenAt, bool isSilent, TimeSpan now)
+        Store? registered,
+        ulong storeId,
+        string address,
+        ulong incarnation,
+        TimeSpan? lastSeenAt,
+        bool isSilent,
+        TimeSpan now
+    )
     {
         _lastStoreAt[address] = storeId;
         if (registered is null || registered.Address == address || incarnation == 0)

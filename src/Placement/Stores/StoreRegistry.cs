@@ -12,7 +12,12 @@ namespace TiKvActors.Placement.Stores;
 
 /// <summary>Registers stores, takes their heartbeats, and creates the first region once the initial stores have registered.</summary>
 internal sealed class StoreRegistry(
-    ClusterInfo cluster, IdAllocator ids, StoreTable stores, StoreRemoval removal, ReplicaReplacement replacement)
+    ClusterInfo cluster,
+    IdAllocator ids,
+    StoreTable stores,
+    StoreRemoval removal,
+    ReplicaReplacement replacement
+)
 {
     /// <summary>How long a store that was started at a new address has to wait for a sign of life from its old address.</summary>
     private static readonly TimeSpan _moveTime = TimeSpan.FromSeconds(3);
@@ -33,8 +38,10 @@ internal sealed class StoreRegistry(
             FailUnknown(call, request.StoreId);
     }
 
-    public void GetAll(GetAllStoresRequest request, PdCall<GetAllStoresResponse> call) => call.Response.Stores.AddRange(
-        stores.All.Where(s => !request.ExcludeTombstoneStores || s.State != StoreState.Tombstone).Select(Describe));
+    public void GetAll(GetAllStoresRequest request, PdCall<GetAllStoresResponse> call) =>
+        call.Response.Stores.AddRange(
+            stores.All.Where(s => !request.ExcludeTombstoneStores || s.State != StoreState.Tombstone).Select(Describe)
+        );
 
     public void Put(PutStoreRequest request, PdCall<PutStoreResponse> call)
     {
@@ -47,7 +54,10 @@ internal sealed class StoreRegistry(
 
         if (NetworkAddress.Split(store.Address) is null)
         {
-            call.Fail(ErrorType.InvalidValue, $"the address of store {store.Id} must be HOST:PORT, not \"{store.Address}\"");
+            call.Fail(
+                ErrorType.InvalidValue,
+                $"the address of store {store.Id} must be HOST:PORT, not \"{store.Address}\""
+            );
             return;
         }
 
@@ -73,7 +83,8 @@ internal sealed class StoreRegistry(
         {
             call.Fail(
                 ErrorType.DuplicatedEntry,
-                $"store {id} is registered at {store.Address}, not at {request.Address}: it must register again");
+                $"store {id} is registered at {store.Address}, not at {request.Address}: it must register again"
+            );
         }
         else
         {
@@ -96,7 +107,15 @@ internal sealed class StoreRegistry(
     private bool IsOnlyProcess(Store store, Store? known, ulong incarnation, PdCall<PutStoreResponse> call)
     {
         var isSilent = !stores.IsAlive(store.Id, call.Now);
-        var claim = _processes.Claim(known, store.Id, store.Address, incarnation, stores.LastSeenAt(store.Id), isSilent, call.Now);
+        var claim = _processes.Claim(
+            known,
+            store.Id,
+            store.Address,
+            incarnation,
+            stores.LastSeenAt(store.Id),
+            isSilent,
+            call.Now
+        );
         if (claim == StoreClaim.Accepted)
             return true;
         var registeredAt = known!.Address;
@@ -104,7 +123,9 @@ internal sealed class StoreRegistry(
         {
             _moving.Remove(store.Id);
             call.Fail(
-                ErrorType.DuplicatedEntry, $"store {store.Id} of cluster {cluster.Id} is served by another process, at {registeredAt}");
+                ErrorType.DuplicatedEntry,
+                $"store {store.Id} of cluster {cluster.Id} is served by another process, at {registeredAt}"
+            );
             call.Response.ServedAt = registeredAt;
             return false;
         }
@@ -114,7 +135,8 @@ internal sealed class StoreRegistry(
         call.Fail(
             ErrorType.NotBootstrapped,
             $"store {store.Id} is registered at {registeredAt}: before PD registers it at {store.Address}, "
-                + "it checks that the store no longer runs at the old address");
+                + "it checks that the store no longer runs at the old address"
+        );
         call.StoreToProbe = registeredAt;
         return false;
     }
@@ -122,8 +144,9 @@ internal sealed class StoreRegistry(
     /// <summary>Returns whether no other store has the store's address. Otherwise fails the call.</summary>
     private bool IsAddressFree(Store store, Store? known, PdCall call)
     {
-        var other = stores.All.FirstOrDefault(
-            s => s.Id != store.Id && s.Address == store.Address && !StoreTable.IsGone(s) && !_moving.Contains(s.Id));
+        var other = stores.All.FirstOrDefault(s =>
+            s.Id != store.Id && s.Address == store.Address && !StoreTable.IsGone(s) && !_moving.Contains(s.Id)
+        );
         if (other is null)
             return true;
         if (known is not null && known.Address != store.Address)
@@ -132,7 +155,8 @@ internal sealed class StoreRegistry(
             ErrorType.DuplicatedEntry,
             $"duplicated store address {store.Address}: it belongs to store {other.Id}, this is store {store.Id}. "
                 + $"If the node's data directory was emptied or replaced, remove the old store: "
-                + $"AdminApi.RemoveStoreAsync({other.Id}, physicallyDestroyed: true)");
+                + $"AdminApi.RemoveStoreAsync({other.Id}, physicallyDestroyed: true)"
+        );
         return false;
     }
 
@@ -141,11 +165,17 @@ internal sealed class StoreRegistry(
         _moving.Remove(store.Id);
         // A store can't change its own state: keep what PD has decided.
         var registered = store.Clone();
-        (registered.State, registered.NodeState) = known is null ? (StoreState.Up, NodeState.Serving) : (known.State, known.NodeState);
+        (registered.State, registered.NodeState) = known is null
+            ? (StoreState.Up, NodeState.Serving)
+            : (known.State, known.NodeState);
         registered.PhysicallyDestroyed = false;
         if (!registered.Equals(known))
             call.Events.Add(new StoreTableChanged { Store = registered });
-        var up = stores.All.Where(s => s.Id != store.Id).Append(registered).Where(s => s.State == StoreState.Up).ToList();
+        var up = stores
+            .All.Where(s => s.Id != store.Id)
+            .Append(registered)
+            .Where(s => s.State == StoreState.Up)
+            .ToList();
         if (!cluster.IsBootstrapped && up.Count >= cluster.InitialStores)
             call.Events.Add(new ClusterBootstrapped { FirstRegion = NewFirstRegion(up, call.Events) });
         stores.NoteAlive(store.Id, call.Now);
@@ -155,16 +185,27 @@ internal sealed class StoreRegistry(
     {
         var chosen = up.OrderBy(s => s.Id).Take(cluster.InitialStores).ToList();
         var regionId = ids.Take(1 + (uint)chosen.Count, events);
-        var region = new Region { Id = regionId, RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 } };
-        region.Peers.AddRange(chosen.Select((store, i) => new Peer { Id = regionId + 1 + (ulong)i, StoreId = store.Id }));
+        var region = new Region
+        {
+            Id = regionId,
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
+        };
+        region.Peers.AddRange(
+            chosen.Select((store, i) => new Peer { Id = regionId + 1 + (ulong)i, StoreId = store.Id })
+        );
         return region;
     }
 
     // Clients match this text.
-    private static void FailUnknown(PdCall call, ulong id) => call.Fail(ErrorType.Unknown, $"invalid store ID {id}, not found");
+    private static void FailUnknown(PdCall call, ulong id) =>
+        call.Fail(ErrorType.Unknown, $"invalid store ID {id}, not found");
 
-    private void FailRemoved(PdCall call, Store store) => call.Fail(
-        ErrorType.StoreTombstone, $"store {store.Id} at {store.Address} has been removed from cluster {cluster.Id} and cannot return");
+    private void FailRemoved(PdCall call, Store store) =>
+        call.Fail(
+            ErrorType.StoreTombstone,
+            $"store {store.Id} at {store.Address} has been removed from cluster {cluster.Id} and cannot return"
+        );
 
-    private Store Describe(Store store) => new(stores.WithLabels(store)) { StartTimestamp = stores.StatsOf(store.Id)?.StartTime ?? 0 };
+    private Store Describe(Store store) =>
+        new(stores.WithLabels(store)) { StartTimestamp = stores.StatsOf(store.Id)?.StartTime ?? 0 };
 }

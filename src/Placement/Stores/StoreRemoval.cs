@@ -14,8 +14,15 @@ namespace TiKvActors.Placement.Stores;
 
 /// <summary>Begins and cancels the removal of stores, follows its progress, and turns a store into a tombstone once it is empty.</summary>
 internal sealed class StoreRemoval(
-    ClusterInfo cluster, PdMembers members, StoreTable stores, RegionTable regions, ReplicaCount replicas, PlacementRuleService rules,
-    ClusterViews views, OperatorController controller)
+    ClusterInfo cluster,
+    PdMembers members,
+    StoreTable stores,
+    RegionTable regions,
+    ReplicaCount replicas,
+    PlacementRuleService rules,
+    ClusterViews views,
+    OperatorController controller
+)
 {
     /// <summary>The number of regions that are examined to explain why a removal has to wait.</summary>
     private const int MaxExamined = 100;
@@ -60,7 +67,8 @@ internal sealed class StoreRemoval(
             call.Fail(
                 ErrorType.InvalidValue,
                 $"store {store.Id} cannot come back: "
-                    + $"it has been removed{(store.State == StoreState.Tombstone ? "" : " with physicallyDestroyed")}");
+                    + $"it has been removed{(store.State == StoreState.Tombstone ? "" : " with physicallyDestroyed")}"
+            );
             return;
         }
 
@@ -73,7 +81,9 @@ internal sealed class StoreRemoval(
     /// <summary>Returns events that turn removed stores into tombstones once they have no peers. Their nodes may then stop.</summary>
     public IEnumerable<StoreTableChanged> NewTombstones()
     {
-        var empty = stores.All.Where(s => s.State == StoreState.Offline && regions.PeersOn(s.Id) == 0 && MetaMemberOn(s) is null).ToList();
+        var empty = stores
+            .All.Where(s => s.State == StoreState.Offline && regions.PeersOn(s.Id) == 0 && MetaMemberOn(s) is null)
+            .ToList();
         if (empty.Count == 0 || AreRegionsMissing)
             yield break;
         foreach (var store in empty)
@@ -164,7 +174,10 @@ internal sealed class StoreRemoval(
         if (view.Config.IsolationLevel is not { Length: > 0 } level)
             return null;
         var checker = new ReplicaChecker(view);
-        return regions.On(storeId).Peers.All.FirstOrDefault(id => checker.IsolationNeeds(regions.Find(id)!, storeId)) is not 0 and var stuck
+        return
+            regions.On(storeId).Peers.All.FirstOrDefault(id => checker.IsolationNeeds(regions.Find(id)!, storeId))
+                is not 0
+                    and var stuck
             ? $"every store that could take its replica of region {stuck} {view.VoterFit(regions.Find(stuck)!.Region).IsolationConflict}. "
                 + $"First start a store in the same {level} as store {storeId}, or in a new one"
             : null;
@@ -174,9 +187,14 @@ internal sealed class StoreRemoval(
     /// Returns a region that would lose its majority for good if the store were destroyed; null if there is none. Only stores that may
     /// come back count towards the majority.
     /// </summary>
-    private Region? FindRegionLosingMajority(ulong storeId) => regions.On(storeId).Peers.All.Select(id => regions.Find(id)!.Region)
-        .FirstOrDefault(r => r.Peers.Any(p => p.StoreId == storeId && p.Role != PeerRole.Learner)
-            && !r.IsMajority(p => p.StoreId != storeId && stores.Find(p.StoreId) is { } s && !StoreTable.IsGone(s)));
+    private Region? FindRegionLosingMajority(ulong storeId) =>
+        regions
+            .On(storeId)
+            .Peers.All.Select(id => regions.Find(id)!.Region)
+            .FirstOrDefault(r =>
+                r.Peers.Any(p => p.StoreId == storeId && p.Role != PeerRole.Learner)
+                && !r.IsMajority(p => p.StoreId != storeId && stores.Find(p.StoreId) is { } s && !StoreTable.IsGone(s))
+            );
 
     /// <summary>
     /// Returns the id of the meta group's member on the store's node; null if there is none. Such a store must not become a tombstone: its

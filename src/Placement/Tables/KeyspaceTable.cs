@@ -43,7 +43,9 @@ internal sealed class KeyspaceTable
     {
         _byId[keyspace.Id] = _byName[keyspace.Name] = keyspace;
         var id = new KeyspaceId(keyspace.Id);
-        foreach (var keys in (ReadOnlySpan<KeySpace>)[new RawKeySpace(APIVersion.V2, id), new TxnKeySpace(APIVersion.V2, id)])
+        foreach (
+            var keys in (ReadOnlySpan<KeySpace>)[new RawKeySpace(APIVersion.V2, id), new TxnKeySpace(APIVersion.V2, id)]
+        )
         {
             _bounds.Add(keys.ToRegionKey(keys.ToRequestStart([])));
             _bounds.Add(keys.ToRegionKey(keys.ToRequestEnd([])));
@@ -87,7 +89,15 @@ internal sealed class KeyspaceTable
     public KeyspaceMeta? New(string name, long unixSeconds)
     {
         var id = _byId.Keys.Last() + 1;
-        return id > KeyspaceId.MaxValue ? null : new() { Id = id, Name = name, CreatedAt = unixSeconds, StateChangedAt = unixSeconds };
+        return id > KeyspaceId.MaxValue
+            ? null
+            : new()
+            {
+                Id = id,
+                Name = name,
+                CreatedAt = unixSeconds,
+                StateChangedAt = unixSeconds,
+            };
     }
 
     /// <returns>Null if the keyspace may change to this state or has it already; otherwise the error message.</returns>
@@ -96,9 +106,17 @@ internal sealed class KeyspaceTable
         var from = keyspace.State;
         if (keyspace.Id == KeyspaceId.Default.Value)
             return $"the state of keyspace {DefaultName} cannot change";
-        var may = from == to || (from, to) is
-            (KeyspaceState.Enabled, KeyspaceState.Disabled) or (KeyspaceState.Disabled, KeyspaceState.Enabled)
-            or (KeyspaceState.Disabled, KeyspaceState.Archived) or (KeyspaceState.Archived, KeyspaceState.Tombstone);
+        var may =
+            from == to
+            || (from, to)
+                is
+                    (KeyspaceState.Enabled, KeyspaceState.Disabled)
+                    or
+                    (KeyspaceState.Disabled, KeyspaceState.Enabled)
+                    or
+                    (KeyspaceState.Disabled, KeyspaceState.Archived)
+                    or
+                    (KeyspaceState.Archived, KeyspaceState.Tombstone);
         return may ? null : $"keyspace {keyspace.Name} is {from}: it cannot become {to}";
     }
 }

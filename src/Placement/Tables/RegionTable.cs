@@ -130,7 +130,8 @@ internal sealed class RegionTable
 
     /// <summary>Whether every key belongs to a known region. If not, some regions have not reported yet.</summary>
     public bool CoversAllKeys =>
-        _byStart is { First.Region.StartKey.IsEmpty: true, Last.Region.EndKey.IsEmpty: true } && _adjacentPairs == _byStart.Count - 1;
+        _byStart is { First.Region.StartKey.IsEmpty: true, Last.Region.EndKey.IsEmpty: true }
+        && _adjacentPairs == _byStart.Count - 1;
 
     public RegionInfo? Find(ulong regionId) => _byId.GetValueOrDefault(regionId);
 
@@ -139,11 +140,15 @@ internal sealed class RegionTable
 
     /// <summary>The region left of the one that holds <paramref name="key"/>; null if there is none or a gap.</summary>
     public RegionInfo? FindPrevious(ByteString key) =>
-        FindByKey(key) is { } info && _byStart.Before(info.Region.StartKey) is { } left && Adjacency(left, info) == 1 ? left : null;
+        FindByKey(key) is { } info && _byStart.Before(info.Region.StartKey) is { } left && Adjacency(left, info) == 1
+            ? left
+            : null;
 
     /// <summary>Returns the region that holds the key, and all after it.</summary>
     public IEnumerable<RegionInfo> From(ByteString key) =>
-        _byStart.From(key).SkipWhile(info => !info.Region.EndKey.IsEmpty && KeyRanges.Compare(info.Region.EndKey, key) <= 0);
+        _byStart
+            .From(key)
+            .SkipWhile(info => !info.Region.EndKey.IsEmpty && KeyRanges.Compare(info.Region.EndKey, key) <= 0);
 
     /// <param name="endKey">Exclusive; empty means unbounded.</param>
     /// <param name="limit">0 or less means all.</param>
@@ -152,7 +157,10 @@ internal sealed class RegionTable
         var found = new List<RegionInfo>();
         foreach (var info in From(startKey))
         {
-            if ((!endKey.IsEmpty && KeyRanges.Compare(info.Region.StartKey, endKey) >= 0) || (limit > 0 && found.Count == limit))
+            if (
+                (!endKey.IsEmpty && KeyRanges.Compare(info.Region.StartKey, endKey) >= 0)
+                || (limit > 0 && found.Count == limit)
+            )
                 break;
             found.Add(info);
         }
@@ -215,7 +223,13 @@ internal sealed class RegionTable
     }
 
     /// <param name="statistics">Null: nothing new is known.</param>
-    public void Report(ulong regionId, Peer leader, ulong term, RegionStatistics? statistics = null, IReadOnlyList<Peer>? pending = null)
+    public void Report(
+        ulong regionId,
+        Peer leader,
+        ulong term,
+        RegionStatistics? statistics = null,
+        IReadOnlyList<Peer>? pending = null
+    )
     {
         var known = _byId[regionId];
         if (term < known.Term)
@@ -232,7 +246,11 @@ internal sealed class RegionTable
             known.Statistics = statistics;
             known.MeasuredVersion = known.Region.RegionEpoch.Version;
             known.ReadLoad = Smooth(known.ReadLoad, statistics.ReadBytes + 1024.0 * statistics.ReadRequests, seconds);
-            known.WriteLoad = Smooth(known.WriteLoad, statistics.WrittenBytes + 1024.0 * statistics.WriteRequests, seconds);
+            known.WriteLoad = Smooth(
+                known.WriteLoad,
+                statistics.WrittenBytes + 1024.0 * statistics.WriteRequests,
+                seconds
+            );
         }
 
         if (moves)
@@ -263,7 +281,12 @@ internal sealed class RegionTable
 
     /// <summary>Returns 1 if the second region begins where the first one ends; otherwise 0.</summary>
     private static int Adjacency(RegionInfo? left, RegionInfo? right) =>
-        left is not null && right is not null && !left.Region.EndKey.IsEmpty && left.Region.EndKey.Equals(right.Region.StartKey) ? 1 : 0;
+        left is not null
+        && right is not null
+        && !left.Region.EndKey.IsEmpty
+        && left.Region.EndKey.Equals(right.Region.StartKey)
+            ? 1
+            : 0;
 
     private void Add(RegionInfo info)
     {

@@ -41,9 +41,15 @@ internal static class RegionValidation
             return invalid;
         if (regions.DistinctBy(r => r.Id).Count() < regions.Count)
             return "two regions have the same id";
-        var sorted = regions.Order(Comparer<Region>.Create((a, b) => KeyRanges.Compare(a.StartKey, b.StartKey))).ToList();
-        return sorted.Zip(sorted.Skip(1))
-            .Where(pair => KeyRanges.Overlaps(pair.First.StartKey, pair.First.EndKey, pair.Second.StartKey, pair.Second.EndKey))
-            .Select(pair => $"regions {pair.First.Id} and {pair.Second.Id} overlap").FirstOrDefault();
+        var sorted = regions
+            .Order(Comparer<Region>.Create((a, b) => KeyRanges.Compare(a.StartKey, b.StartKey)))
+            .ToList();
+        return sorted
+            .Zip(sorted.Skip(1))
+            .Where(pair =>
+                KeyRanges.Overlaps(pair.First.StartKey, pair.First.EndKey, pair.Second.StartKey, pair.Second.EndKey)
+            )
+            .Select(pair => $"regions {pair.First.Id} and {pair.Second.Id} overlap")
+            .FirstOrDefault();
     }
 }

@@ -32,7 +32,8 @@ internal sealed class ReplicaHealth
     public int DifferentRegions => _different;
 
     /// <summary>The findings, ascending by region.</summary>
-    public IEnumerable<VerdictChanged> Findings => _findings.Select(f => new VerdictChanged { RegionId = f.Key, Verification = f.Value });
+    public IEnumerable<VerdictChanged> Findings =>
+        _findings.Select(f => new VerdictChanged { RegionId = f.Key, Verification = f.Value });
 
     /// <summary>The ids of the regions with an unfit replica.</summary>
     public IEnumerable<ulong> WithUnfit => _unfit.Values.Select(u => u.RegionId).Distinct();
@@ -60,9 +61,11 @@ internal sealed class ReplicaHealth
             return;
         foreach (var region in changed.Regions)
         {
-            var inherited = _findings.Values
-                .Where(f => f.Region.RegionEpoch.Version < region.RegionEpoch.Version
-                    && KeyRanges.Overlaps(f.Region.StartKey, f.Region.EndKey, region.StartKey, region.EndKey))
+            var inherited = _findings
+                .Values.Where(f =>
+                    f.Region.RegionEpoch.Version < region.RegionEpoch.Version
+                    && KeyRanges.Overlaps(f.Region.StartKey, f.Region.EndKey, region.StartKey, region.EndKey)
+                )
                 .MaxBy(f => f.Verdict);
             if (inherited is not null)
                 _findings.TryAdd(region.Id, inherited);
@@ -80,7 +83,10 @@ internal sealed class ReplicaHealth
     {
         if (finding.Verdict != Verdict.Different)
             return $"its replica cannot be read on {Stores(finding.Replicas.Where(r => r.IsUnreadable))}";
-        var groups = finding.Replicas.Where(r => r.Problem.Length == 0).GroupBy(r => r.Hash).OrderByDescending(g => g.Count());
+        var groups = finding
+            .Replicas.Where(r => r.Problem.Length == 0)
+            .GroupBy(r => r.Hash)
+            .OrderByDescending(g => g.Count());
         return $"its replicas differ: {string.Join(" against ", groups.Select(Stores))}";
 
         static string Stores(IEnumerable<ReplicaHash> replicas) =>
@@ -136,7 +142,8 @@ internal sealed class ReplicaHealth
 
     // ---- The last verification
 
-    public (RegionVerification Result, TimeSpan EndedAt)? LastOf(ulong regionId) => _last.TryGetValue(regionId, out var last) ? last : null;
+    public (RegionVerification Result, TimeSpan EndedAt)? LastOf(ulong regionId) =>
+        _last.TryGetValue(regionId, out var last) ? last : null;
 
     public void NoteVerified(RegionVerification result, TimeSpan now) => _last[result.Region.Id] = (result, now);
 

@@ -5,7 +5,12 @@ namespace TiKvActors.Placement.Tables;
 
 /// <summary>One setting that can be changed at run time.</summary>
 /// <param name="Change">Returns the configuration with another value.</param>
-internal sealed record SchedulingSetting<T>(string Name, string Description, Func<T, string> Read, Func<T, string, T> Change);
+internal sealed record SchedulingSetting<T>(
+    string Name,
+    string Description,
+    Func<T, string> Read,
+    Func<T, string, T> Change
+);
 
 /// <summary>The settings that can be changed at run time. Names and values are those of the configuration file.</summary>
 internal static partial class SchedulingSettings
@@ -16,64 +21,118 @@ internal static partial class SchedulingSettings
     public static IReadOnlyList<SchedulingSetting<SchedulingConfig>> OfPd { get; } =
     [
         new(
-            "leader-schedule-limit", "operators that transfer leaders at the same time",
-            c => Text(c.LeaderScheduleLimit), (c, v) => c with { LeaderScheduleLimit = Count(v) }),
+            "leader-schedule-limit",
+            "operators that transfer leaders at the same time",
+            c => Text(c.LeaderScheduleLimit),
+            (c, v) => c with { LeaderScheduleLimit = Count(v) }
+        ),
         new(
-            "region-schedule-limit", "operators that balance regions at the same time",
-            c => Text(c.RegionScheduleLimit), (c, v) => c with { RegionScheduleLimit = Count(v) }),
+            "region-schedule-limit",
+            "operators that balance regions at the same time",
+            c => Text(c.RegionScheduleLimit),
+            (c, v) => c with { RegionScheduleLimit = Count(v) }
+        ),
         new(
-            "replica-schedule-limit", "operators that replace peers at the same time",
-            c => Text(c.ReplicaScheduleLimit), (c, v) => c with { ReplicaScheduleLimit = Count(v) }),
+            "replica-schedule-limit",
+            "operators that replace peers at the same time",
+            c => Text(c.ReplicaScheduleLimit),
+            (c, v) => c with { ReplicaScheduleLimit = Count(v) }
+        ),
         new(
-            "hot-region-schedule-limit", "operators that move busy regions at the same time",
-            c => Text(c.HotRegionScheduleLimit), (c, v) => c with { HotRegionScheduleLimit = Count(v) }),
+            "hot-region-schedule-limit",
+            "operators that move busy regions at the same time",
+            c => Text(c.HotRegionScheduleLimit),
+            (c, v) => c with { HotRegionScheduleLimit = Count(v) }
+        ),
         new(
-            "merge-schedule-limit", "merges of small regions at the same time; 0: PD begins none",
-            c => Text(c.MergeScheduleLimit), (c, v) => c with { MergeScheduleLimit = Count(v) }),
+            "merge-schedule-limit",
+            "merges of small regions at the same time; 0: PD begins none",
+            c => Text(c.MergeScheduleLimit),
+            (c, v) => c with { MergeScheduleLimit = Count(v) }
+        ),
         new(
-            "max-merge-region-size", "the largest size of a region that PD merges into a neighbour",
-            c => Size(c.MaxMergeRegionSize), (c, v) => c with { MaxMergeRegionSize = Size(v) }),
+            "max-merge-region-size",
+            "the largest size of a region that PD merges into a neighbour",
+            c => Size(c.MaxMergeRegionSize),
+            (c, v) => c with { MaxMergeRegionSize = Size(v) }
+        ),
         new(
-            "max-merge-region-keys", "the largest number of keys of such a region",
-            c => Text(c.MaxMergeRegionKeys), (c, v) => c with { MaxMergeRegionKeys = Count(v) }),
+            "max-merge-region-keys",
+            "the largest number of keys of such a region",
+            c => Text(c.MaxMergeRegionKeys),
+            (c, v) => c with { MaxMergeRegionKeys = Count(v) }
+        ),
         new(
-            "split-merge-interval", "how long regions don't merge after they were split, and after PD has started",
-            c => Text(c.SplitMergeInterval), (c, v) => c with { SplitMergeInterval = Time(v) }),
+            "split-merge-interval",
+            "how long regions don't merge after they were split, and after PD has started",
+            c => Text(c.SplitMergeInterval),
+            (c, v) => c with { SplitMergeInterval = Time(v) }
+        ),
         new(
-            "store-limit", "new peers that a store gets in a minute",
-            c => Text(c.StoreLimit), (c, v) => c with { StoreLimit = Positive(v) }),
+            "store-limit",
+            "new peers that a store gets in a minute",
+            c => Text(c.StoreLimit),
+            (c, v) => c with { StoreLimit = Positive(v) }
+        ),
         new(
-            "max-store-down-time", "silence after which a store's peers are replaced",
-            c => Text(c.MaxStoreDownTime), (c, v) => c with { MaxStoreDownTime = Time(v) }),
+            "max-store-down-time",
+            "silence after which a store's peers are replaced",
+            c => Text(c.MaxStoreDownTime),
+            (c, v) => c with { MaxStoreDownTime = Time(v) }
+        ),
         new(
-            "location-labels", "labels of stores that tell where they are, the largest unit first",
-            c => string.Join(',', c.LocationLabels), (c, v) => c with { LocationLabels = List(v) }),
+            "location-labels",
+            "labels of stores that tell where they are, the largest unit first",
+            c => string.Join(',', c.LocationLabels),
+            (c, v) => c with { LocationLabels = List(v) }
+        ),
         new(
-            "isolation-level", "the location label in which the replicas of a region must differ",
-            c => c.IsolationLevel, (c, v) => c with { IsolationLevel = v }),
+            "isolation-level",
+            "the location label in which the replicas of a region must differ",
+            c => c.IsolationLevel,
+            (c, v) => c with { IsolationLevel = v }
+        ),
         new(
-            "low-space-ratio", "the used part of its capacity above which a store gets no peers for balance",
-            c => Text(c.LowSpaceRatio), (c, v) => c with { LowSpaceRatio = Ratio(v) }),
+            "low-space-ratio",
+            "the used part of its capacity above which a store gets no peers for balance",
+            c => Text(c.LowSpaceRatio),
+            (c, v) => c with { LowSpaceRatio = Ratio(v) }
+        ),
         new(
-            "verify-interval", "the pause between two regions whose replicas PD compares; 0: only suspect regions",
-            c => Text(c.VerifyInterval), (c, v) => c with { VerifyInterval = v is "0" or "0s" ? TimeSpan.Zero : Time(v) }),
+            "verify-interval",
+            "the pause between two regions whose replicas PD compares; 0: only suspect regions",
+            c => Text(c.VerifyInterval),
+            (c, v) => c with { VerifyInterval = v is "0" or "0s" ? TimeSpan.Zero : Time(v) }
+        ),
         new(
-            "remove-extra-replica", "whether PD removes peers that a region does not need",
-            c => c.RemoveExtraReplica ? "on" : "off", (c, v) => c with { RemoveExtraReplica = Switch(v) }),
+            "remove-extra-replica",
+            "whether PD removes peers that a region does not need",
+            c => c.RemoveExtraReplica ? "on" : "off",
+            (c, v) => c with { RemoveExtraReplica = Switch(v) }
+        ),
     ];
 
     /// <summary>The settings of one store, except its labels.</summary>
     public static IReadOnlyList<SchedulingSetting<StorePolicy>> OfStore { get; } =
     [
         new(
-            "leader-weight", "the store's share of the leaders, in proportion to the other stores",
-            p => Text(p.LeaderWeight), (p, v) => p with { LeaderWeight = Weight(v) }),
+            "leader-weight",
+            "the store's share of the leaders, in proportion to the other stores",
+            p => Text(p.LeaderWeight),
+            (p, v) => p with { LeaderWeight = Weight(v) }
+        ),
         new(
-            "region-weight", "the store's share of the data, in proportion to the other stores",
-            p => Text(p.RegionWeight), (p, v) => p with { RegionWeight = Weight(v) }),
+            "region-weight",
+            "the store's share of the data, in proportion to the other stores",
+            p => Text(p.RegionWeight),
+            (p, v) => p with { RegionWeight = Weight(v) }
+        ),
         new(
-            "limit", "new peers that the store gets in a minute, in place of store-limit",
-            p => p.Limit is { } limit ? Text(limit) : "", (p, v) => p with { Limit = Positive(v) }),
+            "limit",
+            "new peers that the store gets in a minute, in place of store-limit",
+            p => p.Limit is { } limit ? Text(limit) : "",
+            (p, v) => p with { Limit = Positive(v) }
+        ),
     ];
 
     public static string LabelName(string key) => LabelPrefix + key;
@@ -83,8 +142,9 @@ internal static partial class SchedulingSettings
     {
         if (isOfStore && name.Length > LabelPrefix.Length && name.StartsWith(LabelPrefix, StringComparison.Ordinal))
             return;
-        var names =
-            isOfStore ? OfStore.Select(s => s.Name).Append($"{LabelPrefix}KEY").ToList() : [MaxReplicas, .. OfPd.Select(s => s.Name)];
+        var names = isOfStore
+            ? OfStore.Select(s => s.Name).Append($"{LabelPrefix}KEY").ToList()
+            : [MaxReplicas, .. OfPd.Select(s => s.Name)];
         if (!names.Contains(name))
             throw new ArgumentException($"there is no setting {name}: use {string.Join(", ", names)}");
     }
@@ -100,13 +160,15 @@ internal static partial class SchedulingSettings
         {
             throw new ArgumentException(
                 $"max-store-down-time {Text(config.MaxStoreDownTime)} is less than store-disconnect-time, {Text(disconnectTime)}: "
-                    + "stores would lose their peers between two heartbeats");
+                    + "stores would lose their peers between two heartbeats"
+            );
         }
 
         return config.IsolationLevel.Length == 0 || config.LocationLabels.Contains(config.IsolationLevel)
             ? config
             : throw new ArgumentException(
-                $"isolation-level {config.IsolationLevel} is not one of location-labels ({string.Join(", ", config.LocationLabels)})");
+                $"isolation-level {config.IsolationLevel} is not one of location-labels ({string.Join(", ", config.LocationLabels)})"
+            );
     }
 
     /// <returns>The same configuration if this version doesn't know the setting: the journal may contain those of a newer one.</returns>
@@ -117,12 +179,16 @@ internal static partial class SchedulingSettings
     /// <inheritdoc cref="Change(SchedulingConfig, string, string)"/>
     public static StorePolicy Change(StorePolicy policy, string name, string value) =>
         name.StartsWith(LabelPrefix, StringComparison.Ordinal)
-            ? policy with { Labels = new Dictionary<string, string>(policy.Labels) { [name[LabelPrefix.Length..]] = value } }
+            ? policy with
+            {
+                Labels = new Dictionary<string, string>(policy.Labels) { [name[LabelPrefix.Length..]] = value },
+            }
             : OfStore.FirstOrDefault(s => s.Name == name)?.Change(policy, value) ?? policy;
 
     // ---- Values
 
-    private static ArgumentException Invalid(string value, string wanted) => new($"{value} is not valid: it must be {wanted}");
+    private static ArgumentException Invalid(string value, string wanted) =>
+        new($"{value} is not valid: it must be {wanted}");
 
     private static string Text(double value) => value.ToString(CultureInfo.InvariantCulture);
 
@@ -133,7 +199,8 @@ internal static partial class SchedulingSettings
 
     private static double Number(string value, Func<double, bool> isValid, string wanted) =>
         double.TryParse(value, NumberStyles.Float, CultureInfo.InvariantCulture, out var number)
-            && double.IsFinite(number) && isValid(number)
+        && double.IsFinite(number)
+        && isValid(number)
             ? number
             : throw Invalid(value, wanted);
 
@@ -143,16 +210,24 @@ internal static partial class SchedulingSettings
 
     private static double Ratio(string value) => Number(value, n => n is > 0 and <= 1, "above 0, and at most 1");
 
-    private static bool Switch(string value) => value switch
-    {
-        "on" or "true" => true,
-        "off" or "false" => false,
-        _ => throw Invalid(value, "on or off"),
-    };
+    private static bool Switch(string value) =>
+        value switch
+        {
+            "on" or "true" => true,
+            "off" or "false" => false,
+            _ => throw Invalid(value, "on or off"),
+        };
 
-    private static string[] List(string value) => value.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+    private static string[] List(string value) =>
+        value.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
 
-    private static readonly (string Unit, long Bytes)[] _sizes = [("GiB", 1L << 30), ("MiB", 1L << 20), ("KiB", 1L << 10), ("B", 1)];
+    private static readonly (string Unit, long Bytes)[] _sizes =
+    [
+        ("GiB", 1L << 30),
+        ("MiB", 1L << 20),
+        ("KiB", 1L << 10),
+        ("B", 1),
+    ];
 
     private static string Size(long bytes)
     {
@@ -163,15 +238,24 @@ internal static partial class SchedulingSettings
     private static long Size(string value)
     {
         var (unit, size) = _sizes.FirstOrDefault(u => value.EndsWith(u.Unit, StringComparison.Ordinal));
-        return unit is not null
-            && uint.TryParse(value[..^unit.Length].TrimEnd(), NumberStyles.None, CultureInfo.InvariantCulture, out var count)
+        return
+            unit is not null
+            && uint.TryParse(
+                value[..^unit.Length].TrimEnd(),
+                NumberStyles.None,
+                CultureInfo.InvariantCulture,
+                out var count
+            )
             ? size * count
             : throw Invalid(value, "a size such as 20MiB");
     }
 
     private static readonly (string Unit, TimeSpan Length)[] _units =
     [
-        ("ms", TimeSpan.FromMilliseconds(1)), ("s", TimeSpan.FromSeconds(1)), ("m", TimeSpan.FromMinutes(1)), ("h", TimeSpan.FromHours(1)),
+        ("ms", TimeSpan.FromMilliseconds(1)),
+        ("s", TimeSpan.FromSeconds(1)),
+        ("m", TimeSpan.FromMinutes(1)),
+        ("h", TimeSpan.FromHours(1)),
         ("d", TimeSpan.FromDays(1)),
     ];
 
@@ -189,18 +273,21 @@ internal static partial class SchedulingSettings
         if (value == "0")
             return TimeSpan.Zero;
         var match = Duration().Match(value);
-        var ticks = match.Groups["count"].Captures.Zip(match.Groups["unit"].Captures)
+        var ticks = match
+            .Groups["count"]
+            .Captures.Zip(match.Groups["unit"].Captures)
             .Sum(part => double.Parse(part.First.ValueSpan, CultureInfo.InvariantCulture) * TicksOf(part.Second.Value));
         return match.Success && ticks < 1e6 * TimeSpan.TicksPerDay
             ? TimeSpan.FromTicks((long)Math.Round(ticks))
             : throw Invalid(value, "a time such as 30m or 1h30m");
 
-        static double TicksOf(string unit) => unit switch
-        {
-            "ns" => 1.0 / TimeSpan.NanosecondsPerTick,
-            "us" or "µs" => TimeSpan.TicksPerMicrosecond,
-            _ => _units.Single(u => u.Unit == unit).Length.Ticks,
-        };
+        static double TicksOf(string unit) =>
+            unit switch
+            {
+                "ns" => 1.0 / TimeSpan.NanosecondsPerTick,
+                "us" or "µs" => TimeSpan.TicksPerMicrosecond,
+                _ => _units.Single(u => u.Unit == unit).Length.Ticks,
+            };
     }
 
     [GeneratedRegex(@"\A((?<count>[0-9]+(\.[0-9]*)?|\.[0-9]+)\s*(?<unit>ns|us|µs|ms|s|m|h|d))+\z")]

@@ -11,7 +11,10 @@ internal sealed class SortedRegions
     private const int MaxChunk = 1024;
 
     // No chunk is empty, unless there are no regions.
-    private readonly List<List<RegionInfo>> _chunks = [[]];
+    private readonly List<List<RegionInfo>> _chunks =
+    [
+        [],
+    ];
 
     public int Count { get; private set; }
 
@@ -65,7 +68,10 @@ internal sealed class SortedRegions
     public (RegionInfo? Left, RegionInfo? Right) Remove(RegionInfo info)
     {
         var (chunk, end) = EndOf(info.Region.StartKey, isInclusive: true);
-        var left = end > 1 ? _chunks[chunk][end - 2] : chunk > 0 ? _chunks[chunk - 1][^1] : null;
+        var left =
+            end > 1 ? _chunks[chunk][end - 2]
+            : chunk > 0 ? _chunks[chunk - 1][^1]
+            : null;
         var right = At(chunk, end);
         _chunks[chunk].RemoveAt(end - 1);
         if (_chunks[chunk].Count == 0 && _chunks.Count > 1)
@@ -75,7 +81,9 @@ internal sealed class SortedRegions
     }
 
     private RegionInfo? At(int chunk, int index) =>
-        index < _chunks[chunk].Count ? _chunks[chunk][index] : chunk + 1 < _chunks.Count ? _chunks[chunk + 1][0] : null;
+        index < _chunks[chunk].Count ? _chunks[chunk][index]
+        : chunk + 1 < _chunks.Count ? _chunks[chunk + 1][0]
+        : null;
 
     /// <summary>
     /// Returns the position after the last region that starts before the key. The index is 0 only if there is no such region.
@@ -83,7 +91,8 @@ internal sealed class SortedRegions
     /// <param name="isInclusive">Whether a region that starts at the key counts, too.</param>
     private (int Chunk, int Index) EndOf(ByteString key, bool isInclusive)
     {
-        int low = 0, high = _chunks.Count;
+        int low = 0,
+            high = _chunks.Count;
         while (low < high)
         {
             var middle = (low + high) >>> 1;

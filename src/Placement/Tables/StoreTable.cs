@@ -97,7 +97,10 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     /// </summary>
     public ulong MajoritySeconds()
     {
-        var times = All.Where(s => !IsGone(s)).Select(s => StatsOf(s.Id)?.Interval?.EndTimestamp ?? 0).OrderDescending().ToList();
+        var times = All.Where(s => !IsGone(s))
+            .Select(s => StatsOf(s.Id)?.Interval?.EndTimestamp ?? 0)
+            .OrderDescending()
+            .ToList();
         return times.Count == 0 ? 0 : times[times.Count / 2];
     }
 
@@ -105,20 +108,24 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     public void NoteAlive(ulong id, TimeSpan now) => _lastSeenAt[id] = _returnedAt[id] = now;
 
     /// <summary>Returns whether the store has started, or has been heard again after a silence, only moments ago.</summary>
-    public bool HasJustReturned(ulong id, TimeSpan now) => _returnedAt.TryGetValue(id, out var at) && now - at < _settlingTime;
+    public bool HasJustReturned(ulong id, TimeSpan now) =>
+        _returnedAt.TryGetValue(id, out var at) && now - at < _settlingTime;
 
     /// <summary>Returns the time of the store's last sign of life; null if there was none since PD started.</summary>
     public TimeSpan? LastSeenAt(ulong id) => _lastSeenAt.TryGetValue(id, out var at) ? at : null;
 
-    public TimeSpan SilenceOf(ulong id, TimeSpan now) => now - (_lastSeenAt.TryGetValue(id, out var at) ? at : _startedAt ?? now);
+    public TimeSpan SilenceOf(ulong id, TimeSpan now) =>
+        now - (_lastSeenAt.TryGetValue(id, out var at) ? at : _startedAt ?? now);
 
-    public StoreCondition ConditionOf(Store store, TimeSpan now) => store.State switch
-    {
-        StoreState.Offline => StoreCondition.Removing,
-        StoreState.Tombstone => StoreCondition.Tombstone,
-        _ => SilenceOf(store.Id, now) is var silence && silence >= MaxStoreDownTime ? StoreCondition.Down
-            : silence >= disconnectTime ? StoreCondition.Disconnected : StoreCondition.Up,
-    };
+    public StoreCondition ConditionOf(Store store, TimeSpan now) =>
+        store.State switch
+        {
+            StoreState.Offline => StoreCondition.Removing,
+            StoreState.Tombstone => StoreCondition.Tombstone,
+            _ => SilenceOf(store.Id, now) is var silence && silence >= MaxStoreDownTime ? StoreCondition.Down
+            : silence >= disconnectTime ? StoreCondition.Disconnected
+            : StoreCondition.Up,
+        };
 
     /// <summary>Returns whether the store may get new peers and leaders.</summary>
     public bool IsUp(ulong id, TimeSpan now) =>
@@ -166,15 +173,16 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
         return true;
     }
 
-    private static bool IsMet(LabelConstraint constraint, string value) => constraint.Operator switch
-    {
-        LabelOperator.In => constraint.Values.Contains(value),
-        LabelOperator.NotIn => !constraint.Values.Contains(value),
-        LabelOperator.Exists => value.Length > 0,
-        LabelOperator.NotExists => value.Length == 0,
-        // The constraint of a newer version. It does the least harm if the replicas stay where they are.
-        _ => true,
-    };
+    private static bool IsMet(LabelConstraint constraint, string value) =>
+        constraint.Operator switch
+        {
+            LabelOperator.In => constraint.Values.Contains(value),
+            LabelOperator.NotIn => !constraint.Values.Contains(value),
+            LabelOperator.Exists => value.Length > 0,
+            LabelOperator.NotExists => value.Length == 0,
+            // The constraint of a newer version. It does the least harm if the replicas stay where they are.
+            _ => true,
+        };
 
     /// <summary>Returns the store with the labels that count: those that an administrator has set replace its own.</summary>
     public Store WithLabels(Store store)
@@ -186,7 +194,10 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
         labelled.Labels.Clear();
         labelled.Labels.AddRange(store.Labels.Where(l => !labels.ContainsKey(l.Key)));
         labelled.Labels.AddRange(
-            labels.OrderBy(l => l.Key, StringComparer.Ordinal).Select(l => new StoreLabel { Key = l.Key, Value = l.Value }));
+            labels
+                .OrderBy(l => l.Key, StringComparer.Ordinal)
+                .Select(l => new StoreLabel { Key = l.Key, Value = l.Value })
+        );
         return labelled;
     }
 

@@ -14,8 +14,13 @@ namespace TiKvActors.Placement.Verification;
 /// verdict. A running verification is lost when PD restarts. See "Verifying replicas" in docs/internals/architecture.md.
 /// </summary>
 internal sealed class RegionVerifier(
-    ClusterInfo cluster, StoreTable stores, RegionTable regions, ReplicaHealth health, OperatorController controller,
-    TimelineTable timeline)
+    ClusterInfo cluster,
+    StoreTable stores,
+    RegionTable regions,
+    ReplicaHealth health,
+    OperatorController controller,
+    TimelineTable timeline
+)
 {
     /// <summary>The number of ended verifications for which administrators can ask.</summary>
     private const int MaxEnded = 256;
@@ -58,7 +63,11 @@ internal sealed class RegionVerifier(
         if (_ended.FirstOrDefault(v => v.Id == request.VerificationId) is { } ended)
             call.Response.Verification = ended;
         else if (regions.Find(request.RegionId) is { } info)
-            call.Response.Verification = new RegionVerification { Id = Begin(info, call.Now, call.Wall), Region = info.Region };
+            call.Response.Verification = new RegionVerification
+            {
+                Id = Begin(info, call.Now, call.Wall),
+                Region = info.Region,
+            };
         else
             call.FailNoRegion(request.RegionId);
     }
@@ -81,9 +90,12 @@ internal sealed class RegionVerifier(
 
     public void Report(ReportHashRequest request, PdCall<ReportHashResponse> call)
     {
-        if (request is not { Region.RegionEpoch: not null, Replica.Peer: not null }
+        if (
+            request is not { Region.RegionEpoch: not null, Replica.Peer: not null }
             || _running.GetValueOrDefault(request.Region.Id) is not { Result: var result } running
-            || result.Id != request.VerificationId || request.Index < result.Index)
+            || result.Id != request.VerificationId
+            || request.Index < result.Index
+        )
             return;
         // The leader may have proposed the entry again. Only hashes of the same entry can be compared.
         if (request.Index > result.Index)
@@ -120,25 +132,46 @@ internal sealed class RegionVerifier(
     private void AskIfDue(Running running, TimeSpan now)
     {
         var result = running.Result;
-        if (result.Index != 0 || now < running.AskAt || regions.Find(result.Region.Id)?.Leader is not { } leader
-            || stores.Find(leader.StoreId) is not { } store)
+        if (
+            result.Index != 0
+            || now < running.AskAt
+            || regions.Find(result.Region.Id)?.Leader is not { } leader
+            || stores.Find(leader.StoreId) is not { } store
+        )
             return;
         (running.AskAt, running.Pause) = (now + running.Pause, 2 * running.Pause);
-        var wanted = new RegionToVerify { RegionId = result.Region.Id, VerificationId = result.Id, ExpiredAt = running.ExpiredAt };
-        _unsent.Add(new PdPush(store.Address, new RegionHeartbeatsResponse { Header = cluster.OkHeader(), Verifications = { wanted } }));
+        var wanted = new RegionToVerify
+        {
+            RegionId = result.Region.Id,
+            VerificationId = result.Id,
+            ExpiredAt = running.ExpiredAt,
+        };
+        _unsent.Add(
+            new PdPush(
+                store.Address,
+                new RegionHeartbeatsResponse { Header = cluster.OkHeader(), Verifications = { wanted } }
+            )
+        );
     }
 
-    private static ReplicaHash? HashOf(RegionVerification result, Peer peer) => result.Replicas.FirstOrDefault(r => r.Peer.Id == peer.Id);
+    private static ReplicaHash? HashOf(RegionVerification result, Peer peer) =>
+        result.Replicas.FirstOrDefault(r => r.Peer.Id == peer.Id);
 
     private bool EndIfDue(Running running, List<IMessage> events, TimeSpan now)
     {
         var result = running.Result;
         var info = regions.Find(result.Region.Id);
-        if (info is not null && now - running.Began < _timeout && result.Region.Peers.Any(p => HashOf(result, p) is null && IsAwaited(p)))
+        if (
+            info is not null
+            && now - running.Began < _timeout
+            && result.Region.Peers.Any(p => HashOf(result, p) is null && IsAwaited(p))
+        )
             return false;
         _running.Remove(result.Region.Id);
-        var replicas = result.Region.Peers.OrderBy(p => p.StoreId)
-            .Select(p => HashOf(result, p) ?? new ReplicaHash { Peer = p, Problem = WhyMissing(p) }).ToList();
+        var replicas = result
+            .Region.Peers.OrderBy(p => p.StoreId)
+            .Select(p => HashOf(result, p) ?? new ReplicaHash { Peer = p, Problem = WhyMissing(p) })
+            .ToList();
         result.Replicas.Clear();
         result.Replicas.AddRange(replicas);
         result.Verdict = VerdictOf(replicas);
@@ -179,13 +212,20 @@ internal sealed class RegionVerifier(
     }
 
     /// <summary>Returns whether a result changes the region's finding. Only equal hashes of all replicas disprove a difference.</summary>
-    private static bool Replaces(RegionVerification result, RegionVerification? finding, RegionInfo info) => result.Verdict switch
-    {
-        // The region may have got other keys since it was hashed.
-        Verdict.Equal => finding is not null && result.Region.RegionEpoch.Version >= info.Region.RegionEpoch.Version,
-        Verdict.Incomplete => false,
-        _ => finding is null
-            || (result.Verdict >= finding.Verdict
-                && (!result.Region.Equals(finding.Region) || ReplicaHealth.Describe(result) != ReplicaHealth.Describe(finding))),
-    };
+    private static bool Replaces(RegionVerification result, RegionVerification? finding, RegionInfo info) =>
+        result.Verdict switch
+        {
+            // The region may have got other keys since it was hashed.
+            Verdict.Equal => finding is not null
+                && result.Region.RegionEpoch.Version >= info.Region.RegionEpoch.Version,
+            Verdict.Incomplete => false,
+            _ => finding is null
+                || (
+                    result.Verdict >= finding.Verdict
+                    && (
+                        !result.Region.Equals(finding.Region)
+                        || ReplicaHealth.Describe(result) != ReplicaHealth.Describe(finding)
+                    )
+                ),
+        };
 }

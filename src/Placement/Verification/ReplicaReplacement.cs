@@ -9,7 +9,12 @@ using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 namespace TiKvActors.Placement.Verification;
 
 /// <summary>Learns from stores and administrators which replicas are unfit, begins their repair, and warns of all that is wrong.</summary>
-internal sealed class ReplicaReplacement(StoreTable stores, RegionTable regions, ReplicaHealth health, OperatorController controller)
+internal sealed class ReplicaReplacement(
+    StoreTable stores,
+    RegionTable regions,
+    ReplicaHealth health,
+    OperatorController controller
+)
 {
     /// <summary>The number of regions that get a warning of their own.</summary>
     private const int MaxWarnings = 10;
@@ -21,7 +26,12 @@ internal sealed class ReplicaReplacement(StoreTable stores, RegionTable regions,
         var damaged = new List<(ulong, Peer)>();
         foreach (var (regionId, peerId) in stats.DamagedRegionsId.Zip(stats.DamagedPeersId))
         {
-            if (regions.Find(regionId)?.Region.Peers.FirstOrDefault(p => p.Id == peerId && p.StoreId == stats.StoreId) is { } peer)
+            if (
+                regions
+                    .Find(regionId)
+                    ?.Region.Peers.FirstOrDefault(p => p.Id == peerId && p.StoreId == stats.StoreId) is
+                { } peer
+            )
                 damaged.Add((regionId, peer));
         }
 
@@ -76,8 +86,11 @@ internal sealed class ReplicaReplacement(StoreTable stores, RegionTable regions,
             }
         }
 
-        var suspects = health.Suspects.Select(regions.Find).OfType<RegionInfo>()
-            .OrderBy(info => health.FindingOf(info.Region.Id)?.Verdict != Verdict.Different).ToList();
+        var suspects = health
+            .Suspects.Select(regions.Find)
+            .OfType<RegionInfo>()
+            .OrderBy(info => health.FindingOf(info.Region.Id)?.Verdict != Verdict.Different)
+            .ToList();
         foreach (var warning in suspects.Take(MaxWarnings).SelectMany(info => WarningsOf(info, now)))
             yield return warning;
         if (suspects.Count > MaxWarnings)
@@ -97,9 +110,10 @@ internal sealed class ReplicaReplacement(StoreTable stores, RegionTable regions,
     }
 
     /// <summary>Returns what an administrator can do about a finding.</summary>
-    public static string Remedy(ulong regionId, RegionVerification finding) => finding.Verdict == Verdict.Different
-        ? $"Look at them with AdminApi.VerifyRegionAsync({regionId}), "
-            + $"then replace the wrong ones with AdminApi.ReplaceReplicasAsync({regionId}, [STORE])"
-        : "PD replaces it if a file is damaged. Otherwise check the disk, "
-            + $"or replace it with AdminApi.ReplaceReplicasAsync({regionId}, [STORE])";
+    public static string Remedy(ulong regionId, RegionVerification finding) =>
+        finding.Verdict == Verdict.Different
+            ? $"Look at them with AdminApi.VerifyRegionAsync({regionId}), "
+                + $"then replace the wrong ones with AdminApi.ReplaceReplicasAsync({regionId}, [STORE])"
+            : "PD replaces it if a file is damaged. Otherwise check the disk, "
+                + $"or replace it with AdminApi.ReplaceReplicasAsync({regionId}, [STORE])";
 }

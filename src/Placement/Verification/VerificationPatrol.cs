@@ -31,15 +31,24 @@ internal sealed class VerificationPatrol(ClusterViews views, RegionVerifier veri
         view.Health.Prune(view.Regions);
         verifier.Continue(events, now);
         // The events of a verification that has just ended are not applied yet.
-        if (verifier.IsIdle && events.Count == 0 && (NextSuspect(view) ?? NextOnDamagedStore(view) ?? NextInTurn(view, wall)) is { } next)
+        if (
+            verifier.IsIdle
+            && events.Count == 0
+            && (NextSuspect(view) ?? NextOnDamagedStore(view) ?? NextInTurn(view, wall)) is { } next
+        )
             verifier.Begin(next, now, wall);
     }
 
     private static bool HasLeader(RegionInfo info, ClusterView view) =>
         info.Leader is { } leader && view.Stores.IsAlive(leader.StoreId, view.Now);
 
-    private static RegionInfo? NextSuspect(ClusterView view) => view.Health.Suspects.Select(view.Regions.Find).OfType<RegionInfo>()
-        .FirstOrDefault(info => HasLeader(info, view) && view.Operators.Find(info.Region.Id) is null && IsDue(info, view));
+    private static RegionInfo? NextSuspect(ClusterView view) =>
+        view
+            .Health.Suspects.Select(view.Regions.Find)
+            .OfType<RegionInfo>()
+            .FirstOrDefault(info =>
+                HasLeader(info, view) && view.Operators.Find(info.Region.Id) is null && IsDue(info, view)
+            );
 
     private static bool IsDue(RegionInfo suspect, ClusterView view) =>
         view.Health.LastOf(suspect.Region.Id) is not var (last, endedAt)

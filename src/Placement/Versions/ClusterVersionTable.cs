@@ -13,7 +13,11 @@ namespace TiKvActors.Placement.Versions;
 /// <param name="metaMembers">Returns the current members of the meta group.</param>
 /// <param name="clusterMembers">Returns the current members of the Akka cluster.</param>
 internal sealed class ClusterVersionTable(
-    ClusterInfo cluster, StoreTable stores, Func<IReadOnlyList<MetaMember>> metaMembers, Func<IReadOnlyList<ClusterMember>> clusterMembers)
+    ClusterInfo cluster,
+    StoreTable stores,
+    Func<IReadOnlyList<MetaMember>> metaMembers,
+    Func<IReadOnlyList<ClusterMember>> clusterMembers
+)
 {
     /// <summary>The last report of each node that belongs to the cluster, by address.</summary>
     private readonly Dictionary<string, ReportVersionRequest> _reports = [];
@@ -56,16 +60,28 @@ internal sealed class ClusterVersionTable(
         if (version != Version || isHeld != IsHeld)
             call.Events.Add(new ClusterVersionChanged { Version = version, IsHeld = isHeld });
 
-        var next = nodes.Where(node => !node.IsSilent && node.Newest > version).Select(node => node.Newest).DefaultIfEmpty().Max();
+        var next = nodes
+            .Where(node => !node.IsSilent && node.Newest > version)
+            .Select(node => node.Newest)
+            .DefaultIfEmpty()
+            .Max();
         foreach (var node in nodes)
             node.HoldsBack = next > 0 && (node.IsSilent || node.Newest < next);
-        call.Response.Status = new ClusterVersionStatus { Version = version, IsHeld = isHeld, Next = next, Nodes = { nodes } };
+        call.Response.Status = new ClusterVersionStatus
+        {
+            Version = version,
+            IsHeld = isHeld,
+            Next = next,
+            Nodes = { nodes },
+        };
     }
 
     /// <summary>Returns the nodes that belong to the cluster, and forgets the reports of all others.</summary>
     private List<NodeVersion> ListNodes(IReadOnlyList<ClusterMember> members)
     {
-        var addresses = stores.All.Where(store => !StoreTable.IsGone(store)).Select(store => store.Address)
+        var addresses = stores
+            .All.Where(store => !StoreTable.IsGone(store))
+            .Select(store => store.Address)
             .Concat(metaMembers().Select(member => member.Address))
             .Concat(members.Select(member => member.Address))
             .ToHashSet();
@@ -76,15 +92,16 @@ internal sealed class ClusterVersionTable(
     }
 
     /// <param name="systems">The members at the address. While a restarted node replaces its former actor system, there can be two.</param>
-    private NodeVersion Describe(string address, List<ClusterMember> systems) => _reports.TryGetValue(address, out var report)
-        ? new NodeVersion
-        {
-            Address = address,
-            Release = report.Release,
-            Newest = report.Newest,
-            IsSilent = systems is not [{ Status: "Up", Unreachable: false } member] || !IsFrom(report, member),
-        }
-        : new NodeVersion { Address = address, IsSilent = true };
+    private NodeVersion Describe(string address, List<ClusterMember> systems) =>
+        _reports.TryGetValue(address, out var report)
+            ? new NodeVersion
+            {
+                Address = address,
+                Release = report.Release,
+                Newest = report.Newest,
+                IsSilent = systems is not [{ Status: "Up", Unreachable: false } member] || !IsFrom(report, member),
+            }
+            : new NodeVersion { Address = address, IsSilent = true };
 
     private static bool IsFrom(ReportVersionRequest report, ClusterMember member) =>
         member.Address == report.Address && member.Uid == report.Uid;

@@ -27,7 +27,9 @@ public static class RaftCommandCodec
     {
         const byte headerTag = (RaftCmdRequest.HeaderFieldNumber << 3) | (int)WireFormat.WireType.LengthDelimited;
         const byte requestTag = (RaftCmdRequest.RequestsFieldNumber << 3) | (int)WireFormat.WireType.LengthDelimited;
-        return data is [Version, headerTag, < 0x80 and var length, .. var rest] && length < rest.Length && rest[length] == requestTag;
+        return data is [Version, headerTag, < 0x80 and var length, .. var rest]
+            && length < rest.Length
+            && rest[length] == requestTag;
     }
 
     /// <exception cref="UnknownRaftCommandVersionException">A newer program wrote the command. The peer must stop, not skip it.</exception>
@@ -42,7 +44,9 @@ public static class RaftCommandCodec
 
 /// <summary>Thrown for a command with a version that this program doesn't know.</summary>
 /// <param name="version">Null if there is no version byte.</param>
-public sealed class UnknownRaftCommandVersionException(byte? version) : Exception(
-    $"unknown Raft command version {version?.ToString(System.Globalization.CultureInfo.InvariantCulture) ?? "(none)"}, "
-        + $"this program knows version {RaftCommandCodec.Version}: "
-    + "a newer program may have used the data directory");
+public sealed class UnknownRaftCommandVersionException(byte? version)
+    : Exception(
+        $"unknown Raft command version {version?.ToString(System.Globalization.CultureInfo.InvariantCulture) ?? "(none)"}, "
+            + $"this program knows version {RaftCommandCodec.Version}: "
+            + "a newer program may have used the data directory"
+    );

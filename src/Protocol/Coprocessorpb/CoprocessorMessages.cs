@@ -6,5 +6,9 @@ public sealed partial class Request : IRegionRequest;
 
 public sealed partial class Response : IErrorTextResponse
 {
-    string IErrorTextResponse.Error { get => OtherError; set => OtherError = value; }
+    string IErrorTextResponse.Error
+    {
+        get => OtherError;
+        set => OtherError = value;
+    }
 }

@@ -10,8 +10,11 @@ public static class BelowSafePoint
 {
     private const string Beginning = "GC life time is shorter than transaction duration";
 
-    public static string Describe(ulong startTs, ulong safePoint) => string.Create(
-        CultureInfo.InvariantCulture, $"{Beginning}, transaction starts at {startTs}, GC safe point is {safePoint}");
+    public static string Describe(ulong startTs, ulong safePoint) =>
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"{Beginning}, transaction starts at {startTs}, GC safe point is {safePoint}"
+        );
 
     public static bool Is(string message) => message.StartsWith(Beginning, StringComparison.Ordinal);
 }

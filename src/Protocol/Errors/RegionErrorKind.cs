@@ -33,29 +33,30 @@ public enum RegionErrorKind
 /// <summary>Finds the kind of a region error.</summary>
 public static class RegionErrorKinds
 {
-    public static RegionErrorKind Kind(this Error error) => error switch
-    {
-        { NotLeader: not null } => RegionErrorKind.NotLeader,
-        { RegionNotFound: not null } => RegionErrorKind.RegionNotFound,
-        { KeyNotInRegion: not null } => RegionErrorKind.KeyNotInRegion,
-        { EpochNotMatch: not null } => RegionErrorKind.EpochNotMatch,
-        { ServerIsBusy: not null } => RegionErrorKind.ServerIsBusy,
-        { StaleCommand: not null } => RegionErrorKind.StaleCommand,
-        { StoreNotMatch: not null } => RegionErrorKind.StoreNotMatch,
-        { RaftEntryTooLarge: not null } => RegionErrorKind.RaftEntryTooLarge,
-        { MaxTimestampNotSynced: not null } => RegionErrorKind.MaxTimestampNotSynced,
-        { ReadIndexNotReady: not null } => RegionErrorKind.ReadIndexNotReady,
-        { ProposalInMergingMode: not null } => RegionErrorKind.ProposalInMergingMode,
-        { DataIsNotReady: not null } => RegionErrorKind.DataIsNotReady,
-        { RegionNotInitialized: not null } => RegionErrorKind.RegionNotInitialized,
-        { DiskFull: not null } => RegionErrorKind.DiskFull,
-        { RecoveryInProgress: not null } => RegionErrorKind.RecoveryInProgress,
-        { FlashbackInProgress: not null } => RegionErrorKind.FlashbackInProgress,
-        { FlashbackNotPrepared: not null } => RegionErrorKind.FlashbackNotPrepared,
-        { IsWitness: not null } => RegionErrorKind.IsWitness,
-        { MismatchPeerId: not null } => RegionErrorKind.MismatchPeerId,
-        { BucketVersionNotMatch: not null } => RegionErrorKind.BucketVersionNotMatch,
-        { UndeterminedResult: not null } => RegionErrorKind.UndeterminedResult,
-        _ => RegionErrorKind.Unknown,
-    };
+    public static RegionErrorKind Kind(this Error error) =>
+        error switch
+        {
+            { NotLeader: not null } => RegionErrorKind.NotLeader,
+            { RegionNotFound: not null } => RegionErrorKind.RegionNotFound,
+            { KeyNotInRegion: not null } => RegionErrorKind.KeyNotInRegion,
+            { EpochNotMatch: not null } => RegionErrorKind.EpochNotMatch,
+            { ServerIsBusy: not null } => RegionErrorKind.ServerIsBusy,
+            { StaleCommand: not null } => RegionErrorKind.StaleCommand,
+            { StoreNotMatch: not null } => RegionErrorKind.StoreNotMatch,
+            { RaftEntryTooLarge: not null } => RegionErrorKind.RaftEntryTooLarge,
+            { MaxTimestampNotSynced: not null } => RegionErrorKind.MaxTimestampNotSynced,
+            { ReadIndexNotReady: not null } => RegionErrorKind.ReadIndexNotReady,
+            { ProposalInMergingMode: not null } => RegionErrorKind.ProposalInMergingMode,
+            { DataIsNotReady: not null } => RegionErrorKind.DataIsNotReady,
+            { RegionNotInitialized: not null } => RegionErrorKind.RegionNotInitialized,
+            { DiskFull: not null } => RegionErrorKind.DiskFull,
+            { RecoveryInProgress: not null } => RegionErrorKind.RecoveryInProgress,
+            { FlashbackInProgress: not null } => RegionErrorKind.FlashbackInProgress,
+            { FlashbackNotPrepared: not null } => RegionErrorKind.FlashbackNotPrepared,
+            { IsWitness: not null } => RegionErrorKind.IsWitness,
+            { MismatchPeerId: not null } => RegionErrorKind.MismatchPeerId,
+            { BucketVersionNotMatch: not null } => RegionErrorKind.BucketVersionNotMatch,
+            { UndeterminedResult: not null } => RegionErrorKind.UndeterminedResult,
+            _ => RegionErrorKind.Unknown,
+        };
 }

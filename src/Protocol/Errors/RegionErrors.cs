@@ -13,60 +13,77 @@ namespace TiKvActors.Protocol.Errors;
 /// </summary>
 public static class RegionErrors
 {
-    public static Error StoreNotMatch(ulong requested, ulong actual) => new()
-    {
-        Message = Text($"the request is for store {requested}, but this is store {actual}"),
-        StoreNotMatch = new StoreNotMatch { RequestStoreId = requested, ActualStoreId = actual },
-    };
+    public static Error StoreNotMatch(ulong requested, ulong actual) =>
+        new()
+        {
+            Message = Text($"the request is for store {requested}, but this is store {actual}"),
+            StoreNotMatch = new StoreNotMatch { RequestStoreId = requested, ActualStoreId = actual },
+        };
 
-    public static Error RegionNotFound(ulong regionId) => new()
-    {
-        Message = Text($"{Describe(regionId)} not found on this store"),
-        RegionNotFound = new RegionNotFound { RegionId = regionId },
-    };
+    public static Error RegionNotFound(ulong regionId) =>
+        new()
+        {
+            Message = Text($"{Describe(regionId)} not found on this store"),
+            RegionNotFound = new RegionNotFound { RegionId = regionId },
+        };
 
-    public static Error MismatchPeerId(ulong requested, ulong actual) => new()
-    {
-        Message = Text($"the request is for peer {requested}, but this store has peer {actual}"),
-        MismatchPeerId = new MismatchPeerId { RequestPeerId = requested, StorePeerId = actual },
-    };
+    public static Error MismatchPeerId(ulong requested, ulong actual) =>
+        new()
+        {
+            Message = Text($"the request is for peer {requested}, but this store has peer {actual}"),
+            MismatchPeerId = new MismatchPeerId { RequestPeerId = requested, StorePeerId = actual },
+        };
 
     /// <summary>The error for a stale read above the peer's safe timestamp.</summary>
-    public static Error DataIsNotReady(ulong regionId, ulong peerId, ulong safeTs) => new()
-    {
-        Message = Text($"data is not ready: peer {peerId} of {Describe(regionId)} can serve stale reads only up to timestamp {safeTs}"),
-        DataIsNotReady = new DataIsNotReady { RegionId = regionId, PeerId = peerId, SafeTs = safeTs },
-    };
+    public static Error DataIsNotReady(ulong regionId, ulong peerId, ulong safeTs) =>
+        new()
+        {
+            Message = Text(
+                $"data is not ready: peer {peerId} of {Describe(regionId)} can serve stale reads only up to timestamp {safeTs}"
+            ),
+            DataIsNotReady = new DataIsNotReady
+            {
+                RegionId = regionId,
+                PeerId = peerId,
+                SafeTs = safeTs,
+            },
+        };
 
     /// <param name="leader">Null if no leader is known.</param>
-    public static Error NotLeader(ulong regionId, Peer? leader) => new()
-    {
-        Message = leader is null
-            ? Text($"{Describe(regionId)} has no known leader")
-            : Text($"peer is not leader of {Describe(regionId)}; the leader may be peer {leader.Id} on store {leader.StoreId}"),
-        NotLeader = new NotLeader { RegionId = regionId, Leader = leader },
-    };
+    public static Error NotLeader(ulong regionId, Peer? leader) =>
+        new()
+        {
+            Message = leader is null
+                ? Text($"{Describe(regionId)} has no known leader")
+                : Text(
+                    $"peer is not leader of {Describe(regionId)}; the leader may be peer {leader.Id} on store {leader.StoreId}"
+                ),
+            NotLeader = new NotLeader { RegionId = regionId, Leader = leader },
+        };
 
     /// <summary>
     /// The error for a write during a leader transfer. It names no leader, because the leader is known only after the transfer has
     /// succeeded or was abandoned.
     /// </summary>
-    public static Error LeaderTransferring(ulong regionId) => new()
-    {
-        Message = Text($"the leadership of {Describe(regionId)} is being transferred"),
-        NotLeader = new NotLeader { RegionId = regionId },
-    };
+    public static Error LeaderTransferring(ulong regionId) =>
+        new()
+        {
+            Message = Text($"the leadership of {Describe(regionId)} is being transferred"),
+            NotLeader = new NotLeader { RegionId = regionId },
+        };
 
     /// <summary>
     /// The error for a request whose data this store cannot read. It is <c>not_leader</c>, because that makes clients try another replica.
     /// </summary>
-    public static Error Unreadable(ulong regionId, string reason) => new()
-    {
-        Message = Text($"{Describe(regionId)} could not be read: {reason}"),
-        NotLeader = new NotLeader { RegionId = regionId },
-    };
+    public static Error Unreadable(ulong regionId, string reason) =>
+        new()
+        {
+            Message = Text($"{Describe(regionId)} could not be read: {reason}"),
+            NotLeader = new NotLeader { RegionId = regionId },
+        };
 
-    public static Error StaleCommand(string reason) => new() { Message = $"stale command: {reason}", StaleCommand = new StaleCommand() };
+    public static Error StaleCommand(string reason) =>
+        new() { Message = $"stale command: {reason}", StaleCommand = new StaleCommand() };
 
     /// <param name="requested">The epoch in the request; null if it had none.</param>
     /// <param name="current">The regions that now cover the old range, as far as the store knows them; may be empty.</param>
@@ -74,96 +91,133 @@ public static class RegionErrors
     {
         var details = new EpochNotMatch { CurrentRegions = { current } };
         var now = details.CurrentRegions.Select(r => Text($"{Describe(r.Id)} {Show(r.RegionEpoch)}"));
-        return new Error { Message = $"epoch not match: request {Show(requested)}, now {string.Join(", ", now)}", EpochNotMatch = details };
+        return new Error
+        {
+            Message = $"epoch not match: request {Show(requested)}, now {string.Join(", ", now)}",
+            EpochNotMatch = details,
+        };
     }
 
     /// <param name="key">A region key, like the region's boundaries.</param>
-    public static Error KeyNotInRegion(ByteString key, Region region) => new()
-    {
-        Message = Text($"key {KeyText.Brief(key.Span)} is not in region {region.Id} ")
-            + $"[{KeyText.Brief(region.StartKey.Span)}, {KeyText.Brief(region.EndKey.Span)})",
-        KeyNotInRegion = new KeyNotInRegion { Key = key, RegionId = region.Id, StartKey = region.StartKey, EndKey = region.EndKey },
-    };
+    public static Error KeyNotInRegion(ByteString key, Region region) =>
+        new()
+        {
+            Message =
+                Text($"key {KeyText.Brief(key.Span)} is not in region {region.Id} ")
+                + $"[{KeyText.Brief(region.StartKey.Span)}, {KeyText.Brief(region.EndKey.Span)})",
+            KeyNotInRegion = new KeyNotInRegion
+            {
+                Key = key,
+                RegionId = region.Id,
+                StartKey = region.StartKey,
+                EndKey = region.EndKey,
+            },
+        };
 
-    public static Error ServerIsBusy(string reason, TimeSpan backoff) => new()
-    {
-        Message = $"server is busy: {reason}",
-        ServerIsBusy = new ServerIsBusy { Reason = reason, BackoffMs = (ulong)Math.Max(0, backoff.TotalMilliseconds) },
-    };
+    public static Error ServerIsBusy(string reason, TimeSpan backoff) =>
+        new()
+        {
+            Message = $"server is busy: {reason}",
+            ServerIsBusy = new ServerIsBusy
+            {
+                Reason = reason,
+                BackoffMs = (ulong)Math.Max(0, backoff.TotalMilliseconds),
+            },
+        };
 
     /// <summary>The error for a write while the store accepts no more data. Nothing was written.</summary>
-    public static Error DiskFull(ulong storeId, string reason) => new()
-    {
-        Message = Text($"disk full on store {storeId}: {reason}"),
-        DiskFull = new DiskFull { StoreId = { storeId }, Reason = reason },
-    };
+    public static Error DiskFull(ulong storeId, string reason) =>
+        new()
+        {
+            Message = Text($"disk full on store {storeId}: {reason}"),
+            DiskFull = new DiskFull { StoreId = { storeId }, Reason = reason },
+        };
 
-    public static Error RaftEntryTooLarge(ulong regionId, ulong entryBytes, ulong limitBytes) => new()
-    {
-        Message = Text($"raft entry too large: {entryBytes} bytes for {Describe(regionId)}, the limit is {limitBytes}"),
-        RaftEntryTooLarge = new RaftEntryTooLarge { RegionId = regionId, EntrySize = entryBytes },
-    };
+    public static Error RaftEntryTooLarge(ulong regionId, ulong entryBytes, ulong limitBytes) =>
+        new()
+        {
+            Message = Text(
+                $"raft entry too large: {entryBytes} bytes for {Describe(regionId)}, the limit is {limitBytes}"
+            ),
+            RaftEntryTooLarge = new RaftEntryTooLarge { RegionId = regionId, EntrySize = entryBytes },
+        };
 
-    public static Error ReadIndexNotReady(ulong regionId, string reason) => new()
-    {
-        Message = Text($"read index of {Describe(regionId)} not ready: {reason}"),
-        ReadIndexNotReady = new ReadIndexNotReady { RegionId = regionId, Reason = reason },
-    };
+    public static Error ReadIndexNotReady(ulong regionId, string reason) =>
+        new()
+        {
+            Message = Text($"read index of {Describe(regionId)} not ready: {reason}"),
+            ReadIndexNotReady = new ReadIndexNotReady { RegionId = regionId, Reason = reason },
+        };
 
-    public static Error ProposalInMergingMode(ulong regionId) => new()
-    {
-        Message = Text($"{Describe(regionId)} is being merged"),
-        ProposalInMergingMode = new ProposalInMergingMode { RegionId = regionId },
-    };
+    public static Error ProposalInMergingMode(ulong regionId) =>
+        new()
+        {
+            Message = Text($"{Describe(regionId)} is being merged"),
+            ProposalInMergingMode = new ProposalInMergingMode { RegionId = regionId },
+        };
 
     /// <param name="startTs">The start timestamp of the flashback.</param>
-    public static Error FlashbackInProgress(ulong regionId, ulong startTs) => new()
-    {
-        Message = Text($"{Describe(regionId)} is in flashback progress, which began at {startTs}"),
-        FlashbackInProgress = new FlashbackInProgress { RegionId = regionId, FlashbackStartTs = startTs },
-    };
+    public static Error FlashbackInProgress(ulong regionId, ulong startTs) =>
+        new()
+        {
+            Message = Text($"{Describe(regionId)} is in flashback progress, which began at {startTs}"),
+            FlashbackInProgress = new FlashbackInProgress { RegionId = regionId, FlashbackStartTs = startTs },
+        };
 
     /// <summary>Returns the error of a flashback, after which TiKV's clients don't try again, with a message about the import.</summary>
-    public static Error ImportInProgress(ulong regionId, ulong importId) => new()
-    {
-        Message = Text($"region {regionId} is closed until import {importId}, a restore or bulk load, is finished or aborted"),
-        FlashbackInProgress = new FlashbackInProgress { RegionId = regionId, FlashbackStartTs = importId },
-    };
+    public static Error ImportInProgress(ulong regionId, ulong importId) =>
+        new()
+        {
+            Message = Text(
+                $"region {regionId} is closed until import {importId}, a restore or bulk load, is finished or aborted"
+            ),
+            FlashbackInProgress = new FlashbackInProgress { RegionId = regionId, FlashbackStartTs = importId },
+        };
 
-    public static Error ImportEnded(ulong regionId, ulong importId) => new()
-    {
-        Message = Text($"region {regionId} does not accept import {importId}: it has ended, or a later import has used the region")
-            + Text($". After an unsafe recovery, run 'tkv ctl import abort {importId}' and begin again"),
-        FlashbackNotPrepared = new FlashbackNotPrepared { RegionId = regionId },
-    };
+    public static Error ImportEnded(ulong regionId, ulong importId) =>
+        new()
+        {
+            Message =
+                Text(
+                    $"region {regionId} does not accept import {importId}: it has ended, or a later import has used the region"
+                ) + Text($". After an unsafe recovery, run 'tkv ctl import abort {importId}' and begin again"),
+            FlashbackNotPrepared = new FlashbackNotPrepared { RegionId = regionId },
+        };
 
-    public static Error FlashbackNotPrepared(ulong regionId) => new()
-    {
-        Message = Text($"{Describe(regionId)} is not prepared for the flashback"),
-        FlashbackNotPrepared = new FlashbackNotPrepared { RegionId = regionId },
-    };
+    public static Error FlashbackNotPrepared(ulong regionId) =>
+        new()
+        {
+            Message = Text($"{Describe(regionId)} is not prepared for the flashback"),
+            FlashbackNotPrepared = new FlashbackNotPrepared { RegionId = regionId },
+        };
 
-    public static Error RegionNotInitialized(ulong regionId) => new()
-    {
-        Message = Text($"peer of {Describe(regionId)} has no data yet"),
-        RegionNotInitialized = new RegionNotInitialized { RegionId = regionId },
-    };
+    public static Error RegionNotInitialized(ulong regionId) =>
+        new()
+        {
+            Message = Text($"peer of {Describe(regionId)} has no data yet"),
+            RegionNotInitialized = new RegionNotInitialized { RegionId = regionId },
+        };
 
     /// <summary>The error for a write that was proposed, but whose outcome this store can no longer learn.</summary>
     public static Error UndeterminedResult(string reason)
     {
         var text = $"the outcome of the write is unknown: {reason}";
-        return new Error { Message = text, UndeterminedResult = new UndeterminedResult { Message = text } };
+        return new Error
+        {
+            Message = text,
+            UndeterminedResult = new UndeterminedResult { Message = text },
+        };
     }
 
     /// <summary>
     /// The error for a request whose caller has given up. The request was dropped before any work began. Clients compare the text.
     /// </summary>
-    public static Error DeadlineExceeded() => new()
-    {
-        Message = "Deadline is exceeded",
-        ServerIsBusy = new ServerIsBusy { Reason = "deadline is exceeded" },
-    };
+    public static Error DeadlineExceeded() =>
+        new()
+        {
+            Message = "Deadline is exceeded",
+            ServerIsBusy = new ServerIsBusy { Reason = "deadline is exceeded" },
+        };
 
     /// <summary>An error for which there is no field. Only the message describes it.</summary>
     public static Error Other(string message) => new() { Message = message };

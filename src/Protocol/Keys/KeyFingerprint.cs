@@ -15,16 +15,17 @@ public static class KeyFingerprint
     private const ulong Seed = 81;
     private const int BlockBytes = 64;
 
-    public static ulong Of(ReadOnlySpan<byte> key) => key.Length switch
-    {
-        0 => K2,
-        < 4 => Tiny(key),
-        < 8 => Mix((ulong)key.Length + ((ulong)Word32(key) << 3), Word32(key[^4..]), Multiplier(key)),
-        <= 16 => Short(key),
-        <= 32 => Medium(key),
-        <= BlockBytes => OneBlock(key),
-        _ => Blocks(key),
-    };
+    public static ulong Of(ReadOnlySpan<byte> key) =>
+        key.Length switch
+        {
+            0 => K2,
+            < 4 => Tiny(key),
+            < 8 => Mix((ulong)key.Length + ((ulong)Word32(key) << 3), Word32(key[^4..]), Multiplier(key)),
+            <= 16 => Short(key),
+            <= 32 => Medium(key),
+            <= BlockBytes => OneBlock(key),
+            _ => Blocks(key),
+        };
 
     private static ulong Tiny(ReadOnlySpan<byte> key)
     {
@@ -77,7 +78,8 @@ public static class KeyFingerprint
         return Mix(
             Mix(state.V.Low, state.W.Low, multiplier) + Fold(state.Y) * K0 + state.Z,
             Mix(state.V.High, state.W.High, multiplier) + state.X,
-            multiplier);
+            multiplier
+        );
     }
 
     private struct State

@@ -13,8 +13,9 @@ public static class KeyRanges
 
     /// <summary>Whether <paramref name="key"/> can be the exclusive end of a range inside the region.</summary>
     public static bool ContainsAsEnd(Region region, ByteString key) =>
-        key.IsEmpty ? region.EndKey.IsEmpty
-        : Compare(key, region.StartKey) > 0 && (region.EndKey.IsEmpty || Compare(key, region.EndKey) <= 0);
+        key.IsEmpty
+            ? region.EndKey.IsEmpty
+            : Compare(key, region.StartKey) > 0 && (region.EndKey.IsEmpty || Compare(key, region.EndKey) <= 0);
 
     public static bool Overlaps(ByteString startA, ByteString endA, ByteString startB, ByteString endB) =>
         (endB.IsEmpty || Compare(startA, endB) < 0) && (endA.IsEmpty || Compare(startB, endA) < 0);
@@ -40,6 +41,6 @@ public static class KeyRanges
 
     /// <summary>Formats a region's range for messages, for example <c>[6162, +inf)</c>.</summary>
     public static string Describe(Region region) =>
-        $"[{(region.StartKey.IsEmpty ? "-inf" : Convert.ToHexString(region.StartKey.Span))}, " +
-        $"{(region.EndKey.IsEmpty ? "+inf" : Convert.ToHexString(region.EndKey.Span))})";
+        $"[{(region.StartKey.IsEmpty ? "-inf" : Convert.ToHexString(region.StartKey.Span))}, "
+        + $"{(region.EndKey.IsEmpty ? "+inf" : Convert.ToHexString(region.EndKey.Span))})";
 }

@@ -52,7 +52,8 @@ public abstract class KeySpace
     }
 
     /// <summary>Returns the first request key of a range. An empty key means the start of the keyspace.</summary>
-    public ByteString ToRequestStart(ReadOnlySpan<byte> userStart) => userStart.IsEmpty ? _first : ToRequestKey(userStart);
+    public ByteString ToRequestStart(ReadOnlySpan<byte> userStart) =>
+        userStart.IsEmpty ? _first : ToRequestKey(userStart);
 
     /// <summary>Returns the exclusive end of a range as a request key. An empty key means the end of the keyspace.</summary>
     public ByteString ToRequestEnd(ReadOnlySpan<byte> userEnd) => userEnd.IsEmpty ? _end : ToRequestKey(userEnd);
@@ -65,11 +66,13 @@ public abstract class KeySpace
     {
         if (!Contains(requestKey))
             throw new FormatException(
-                $"key {KeyText.Brief(requestKey.Span)} does not begin with {KeyText.Escape(_prefix)} (keyspace {Keyspace})");
+                $"key {KeyText.Brief(requestKey.Span)} does not begin with {KeyText.Escape(_prefix)} (keyspace {Keyspace})"
+            );
         return requestKey.Memory[_prefix.Length..];
     }
 
-    private static byte[] PrefixOf(byte mode, uint keyspace) => [mode, (byte)(keyspace >> 16), (byte)(keyspace >> 8), (byte)keyspace];
+    private static byte[] PrefixOf(byte mode, uint keyspace) =>
+        [mode, (byte)(keyspace >> 16), (byte)(keyspace >> 8), (byte)keyspace];
 
     private static byte[] PrefixAfter(byte mode, KeyspaceId keyspace) =>
         keyspace.Value == KeyspaceId.MaxValue ? [(byte)(mode + 1)] : PrefixOf(mode, keyspace.Value + 1);

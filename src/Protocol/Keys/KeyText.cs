@@ -32,7 +32,9 @@ public static class KeyText
 
     /// <summary>Returns a short form for messages: at most the first 64 bytes, and the total number of bytes if there are more.</summary>
     public static string Brief(ReadOnlySpan<byte> bytes) =>
-        bytes.Length <= BriefBytes ? $"\"{Escape(bytes)}\"" : $"\"{Escape(bytes[..BriefBytes])}\"… ({bytes.Length} bytes)";
+        bytes.Length <= BriefBytes
+            ? $"\"{Escape(bytes)}\""
+            : $"\"{Escape(bytes[..BriefBytes])}\"… ({bytes.Length} bytes)";
 
     /// <exception cref="FormatException">
     /// A backslash begins neither <c>\xNN</c> nor <c>\\</c>, or the text has a lone surrogate.
@@ -40,7 +42,11 @@ public static class KeyText
     public static byte[] Parse(ReadOnlySpan<char> text)
     {
         // Most lines of a large import are plain.
-        if (!text.Contains('\\') && new byte[text.Length] is var ascii && Ascii.FromUtf16(text, ascii, out _) == OperationStatus.Done)
+        if (
+            !text.Contains('\\')
+            && new byte[text.Length] is var ascii
+            && Ascii.FromUtf16(text, ascii, out _) == OperationStatus.Done
+        )
             return ascii;
         var bytes = new ArrayBufferWriter<byte>(Math.Max(1, text.Length));
         var rest = text;
@@ -75,22 +81,41 @@ public static class KeyText
             bytes.Write("\\"u8);
             return 2;
         }
-        if (escape.Length >= 4 && escape[1] == 'x'
-            && byte.TryParse(escape[2..4], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out var value))
+        if (
+            escape.Length >= 4
+            && escape[1] == 'x'
+            && byte.TryParse(escape[2..4], NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out var value)
+        )
         {
             bytes.Write([value]);
             return 4;
         }
         throw new FormatException(
             $"malformed escape at character {position + 1} (\"{escape[..Math.Min(4, escape.Length)]}\"): write \\xNN for a byte, "
-                + "\\\\ for a backslash");
+                + "\\\\ for a backslash"
+        );
     }
 
-    private static readonly UTF8Encoding StrictUtf8 = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+    private static readonly UTF8Encoding StrictUtf8 = new(
+        encoderShouldEmitUTF8Identifier: false,
+        throwOnInvalidBytes: true
+    );
 
     /// <summary>U+FFFD is not printable here, because it would look like bytes that another program has lost.</summary>
-    private static bool IsPrintable(Rune rune) => rune.Value == ' ' || (rune != Rune.ReplacementChar && Rune.GetUnicodeCategory(rune) is not
-        (UnicodeCategory.Control or UnicodeCategory.Format or UnicodeCategory.Surrogate or UnicodeCategory.PrivateUse
-            or UnicodeCategory.OtherNotAssigned
-        or UnicodeCategory.LineSeparator or UnicodeCategory.ParagraphSeparator or UnicodeCategory.SpaceSeparator));
+    private static bool IsPrintable(Rune rune) =>
+        rune.Value == ' '
+        || (
+            rune != Rune.ReplacementChar
+            && Rune.GetUnicodeCategory(rune)
+                is not (
+                    UnicodeCategory.Control
+                    or UnicodeCategory.Format
+                    or UnicodeCategory.Surrogate
+                    or UnicodeCategory.PrivateUse
+                    or UnicodeCategory.OtherNotAssigned
+                    or UnicodeCategory.LineSeparator
+                    or UnicodeCategory.ParagraphSeparator
+                    or UnicodeCategory.SpaceSeparator
+                )
+        );
 }

@@ -27,7 +27,9 @@ public static class Memcomparable
         var length = EncodedLength(key.Length);
         if (destination.Length < length)
             throw new ArgumentException(
-                $"the encoded key needs {length} bytes, the destination has {destination.Length}", nameof(destination));
+                $"the encoded key needs {length} bytes, the destination has {destination.Length}",
+                nameof(destination)
+            );
 
         var group = destination;
         while (key.Length >= GroupBytes)
@@ -61,7 +63,9 @@ public static class Memcomparable
         if (!TryDecode(encoded, out var key, out var consumed))
             throw new FormatException($"not a memcomparable key: {KeyText.Brief(encoded)}");
         if (consumed != encoded.Length)
-            throw new FormatException($"{encoded.Length - consumed} bytes follow the memcomparable key: {KeyText.Brief(encoded)}");
+            throw new FormatException(
+                $"{encoded.Length - consumed} bytes follow the memcomparable key: {KeyText.Brief(encoded)}"
+            );
         return key;
     }
 

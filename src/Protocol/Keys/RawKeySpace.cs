@@ -8,7 +8,8 @@ public sealed class RawKeySpace(APIVersion apiVersion, KeyspaceId keyspace) : Ke
 {
     public const byte RawPrefix = (byte)'r';
 
-    public override ByteString ToRegionKey(ByteString requestKey) => RegionKeys.FromRawRequestKey(ApiVersion, requestKey);
+    public override ByteString ToRegionKey(ByteString requestKey) =>
+        RegionKeys.FromRawRequestKey(ApiVersion, requestKey);
 
     public override ByteString FromRegionKey(ByteString regionKey) => RegionKeys.ToRawRequestKey(ApiVersion, regionKey);
 }

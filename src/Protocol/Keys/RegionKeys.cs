@@ -9,7 +9,8 @@ public static class RegionKeys
     /// <summary>Returns the region key of a raw request key. An empty key stays empty, because an empty boundary means no bound.</summary>
     public static ByteString FromRawRequestKey(APIVersion apiVersion, ByteString requestKey) =>
         apiVersion != APIVersion.V2 || requestKey.IsEmpty
-            ? requestKey : UnsafeByteOperations.UnsafeWrap(Memcomparable.Encode(requestKey.Span));
+            ? requestKey
+            : UnsafeByteOperations.UnsafeWrap(Memcomparable.Encode(requestKey.Span));
 
     /// <summary>
     /// Returns the raw request key of a region key or a region's boundary. The inverse of <see cref="FromRawRequestKey"/>.
@@ -17,7 +18,8 @@ public static class RegionKeys
     /// <exception cref="FormatException">The API mode is V2, but the key is not memcomparable.</exception>
     public static ByteString ToRawRequestKey(APIVersion apiVersion, ByteString regionKey) =>
         apiVersion != APIVersion.V2 || regionKey.IsEmpty
-            ? regionKey : UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(regionKey.Span));
+            ? regionKey
+            : UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(regionKey.Span));
 
     /// <summary>
     /// Returns the region key of a transactional request key, which is the same in every API mode. An empty key stays empty.

@@ -44,15 +44,16 @@ internal sealed class Backoff(Func<double> random)
     }
 
     /// <summary>Returns the first pause, the factor by which pauses grow, and the longest pause. Pauses are in milliseconds.</summary>
-    private static (double First, double Growth, double Cap) Curve(BackoffKind kind) => kind switch
-    {
-        BackoffKind.RegionMiss => (2, 2, 500),
-        // After a split or a transfer, a region serves again within tens of milliseconds. Pauses that double would wait as long again.
-        BackoffKind.NoLeader or BackoffKind.NotReady => (4, 1.5, 500),
-        BackoffKind.ServerIsBusy => (50, 2, 2000),
-        BackoffKind.Unreachable => (20, 2, 1000),
-        BackoffKind.Pd => (50, 2, 1000),
-        BackoffKind.Contention => (4, 2, 500),
-        _ => throw new ArgumentOutOfRangeException(nameof(kind)),
-    };
+    private static (double First, double Growth, double Cap) Curve(BackoffKind kind) =>
+        kind switch
+        {
+            BackoffKind.RegionMiss => (2, 2, 500),
+            // After a split or a transfer, a region serves again within tens of milliseconds. Pauses that double would wait as long again.
+            BackoffKind.NoLeader or BackoffKind.NotReady => (4, 1.5, 500),
+            BackoffKind.ServerIsBusy => (50, 2, 2000),
+            BackoffKind.Unreachable => (20, 2, 1000),
+            BackoffKind.Pd => (50, 2, 1000),
+            BackoffKind.Contention => (4, 2, 500),
+            _ => throw new ArgumentOutOfRangeException(nameof(kind)),
+        };
 }

@@ -35,9 +35,11 @@ internal sealed class CachedRegion
     /// <exception cref="FormatException">The boundaries of the region are not keys of this kind.</exception>
     public static CachedRegion? Create(KeySpace keys, Region region, Peer? leader)
     {
-        var target = region.Peers.FirstOrDefault(p => leader is not null && p.Id == leader.Id) ?? region.Peers.FirstOrDefault(IsVoter);
-        return target is null ? null : new CachedRegion(
-            region, keys.FromRegionKey(region.StartKey), keys.FromRegionKey(region.EndKey), target);
+        var target = region.Peers.FirstOrDefault(p => leader is not null && p.Id == leader.Id)
+            ?? region.Peers.FirstOrDefault(IsVoter);
+        return target is null
+            ? null
+            : new CachedRegion(region, keys.FromRegionKey(region.StartKey), keys.FromRegionKey(region.EndKey), target);
     }
 
     public bool Contains(ByteString requestKey) => RegionKeys.Contains(Start.Span, End.Span, requestKey.Span);
@@ -75,7 +77,9 @@ internal sealed class CachedRegion
         var inTurn = voters.Skip(next).Concat(voters.Take(next)).DefaultIfEmpty(asked).ToList();
         ulong[] tried = [.. _tried, asked.Id];
         _tried = tried = inTurn.TrueForAll(p => tried.Contains(p.Id)) ? [asked.Id] : tried;
-        _target = inTurn.MinBy(p => (tried.Contains(p.Id), siteOf is not null && siteOf(p.StoreId) == siteOf(asked.StoreId)))!;
+        _target = inTurn.MinBy(p =>
+            (tried.Contains(p.Id), siteOf is not null && siteOf(p.StoreId) == siteOf(asked.StoreId))
+        )!;
     }
 
     /// <summary>Counts a failed attempt.</summary>

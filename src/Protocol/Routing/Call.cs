@@ -13,10 +13,14 @@ internal sealed class Call
     private Backoff? _backoff;
     private bool _hadFreeRetry;
 
-    public Call(Operation operation, CallKind kind, TimeSpan timeout, CallEnvironment environment, CancellationToken cancellation)
-        : this(new Shared(operation, timeout, environment.Time.GetTimestamp(), environment, cancellation), kind)
-    {
-    }
+    public Call(
+        Operation operation,
+        CallKind kind,
+        TimeSpan timeout,
+        CallEnvironment environment,
+        CancellationToken cancellation
+    )
+        : this(new Shared(operation, timeout, environment.Time.GetTimestamp(), environment, cancellation), kind) { }
 
     private Call(Shared shared, CallKind kind) => (_shared, _kind) = (shared, kind);
 
@@ -62,8 +66,14 @@ internal sealed class Call
         if (task.IsCompleted)
             return;
         Task ended = task.ContinueWith(
-            static done => done.Exception, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
-        await ended.WaitAsync(Remaining, _shared.Environment.Time, Cancellation).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            static done => done.Exception,
+            CancellationToken.None,
+            TaskContinuationOptions.ExecuteSynchronously,
+            TaskScheduler.Default
+        );
+        await ended
+            .WaitAsync(Remaining, _shared.Environment.Time, Cancellation)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!task.IsCompleted)
             throw Cancellation.IsCancellationRequested ? Cancelled() : TimeoutFailure();
     }
@@ -162,28 +172,44 @@ internal sealed class Call
         _shared.MayHaveHappened ? Undetermined(text) : _shared.Environment.Invalid(_shared.Operation, text);
 
     /// <summary>Returns the error of a cancelled call. Callers take an <see cref="OperationCanceledException"/> for no effect.</summary>
-    public Exception Cancelled() => _shared.MayHaveHappened
-        ? Undetermined("it was cancelled after it was sent")
-        : new OperationCanceledException($"{_shared.Operation} was cancelled", Cancellation);
+    public Exception Cancelled() =>
+        _shared.MayHaveHappened
+            ? Undetermined("it was cancelled after it was sent")
+            : new OperationCanceledException($"{_shared.Operation} was cancelled", Cancellation);
 
-    private Exception Closed() => _shared.MayHaveHappened
-        ? Undetermined("the client was closed") : new ObjectDisposedException(null, $"{_shared.Operation} failed: the client is closed");
+    private Exception Closed() =>
+        _shared.MayHaveHappened
+            ? Undetermined("the client was closed")
+            : new ObjectDisposedException(null, $"{_shared.Operation} failed: the client is closed");
 
     private Exception Undetermined(string text) => _shared.Environment.Undetermined(_shared.Operation, text);
 
     private Exception TimeoutFailure()
     {
-        var limit = string.Create(System.Globalization.CultureInfo.InvariantCulture, $"{_shared.Timeout.TotalSeconds:0.###} s");
+        var limit = string.Create(
+            System.Globalization.CultureInfo.InvariantCulture,
+            $"{_shared.Timeout.TotalSeconds:0.###} s"
+        );
         return _shared.MayHaveHappened
-            ? Undetermined($"no answer within {limit}, {FailedAttemptsText}; last: "
-                + (ReplicaAnswers.LacksQuorum ? ReplicaAnswers.ToString() : _shared.Last.Text))
-            : _shared.Environment.TimedOut(new CallTimeout(_shared.Operation, limit, FailedAttemptsText, _shared.Last, ReplicaAnswers));
+            ? Undetermined(
+                $"no answer within {limit}, {FailedAttemptsText}; last: "
+                    + (ReplicaAnswers.LacksQuorum ? ReplicaAnswers.ToString() : _shared.Last.Text)
+            )
+            : _shared.Environment.TimedOut(
+                new CallTimeout(_shared.Operation, limit, FailedAttemptsText, _shared.Last, ReplicaAnswers)
+            );
     }
 
-    private string FailedAttemptsText => _shared.FailedAttempts == 1 ? "1 failed attempt" : $"{_shared.FailedAttempts} failed attempts";
+    private string FailedAttemptsText =>
+        _shared.FailedAttempts == 1 ? "1 failed attempt" : $"{_shared.FailedAttempts} failed attempts";
 
     private sealed class Shared(
-        Operation operation, TimeSpan timeout, long start, CallEnvironment environment, CancellationToken cancellation)
+        Operation operation,
+        TimeSpan timeout,
+        long start,
+        CallEnvironment environment,
+        CancellationToken cancellation
+    )
     {
         public readonly Operation Operation = operation;
         public readonly TimeSpan Timeout = timeout;

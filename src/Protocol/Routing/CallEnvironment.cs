@@ -30,19 +30,13 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
 
     /// <summary>Called before each request to a store, and may add to its context.</summary>
     /// <param name="address">HOST:PORT of the store.</param>
-    public virtual void OnSending(Context context, string address)
-    {
-    }
+    public virtual void OnSending(Context context, string address) { }
 
     /// <summary>Called when an attempt has failed, whether or not another one follows.</summary>
-    public virtual void OnAttemptFailed(Operation operation, Problem problem, string text)
-    {
-    }
+    public virtual void OnAttemptFailed(Operation operation, Problem problem, string text) { }
 
     /// <summary>Called when the answer to a write was lost, so that the write may have had an effect.</summary>
-    public virtual void OnAnswerLost()
-    {
-    }
+    public virtual void OnAnswerLost() { }
 
     /// <summary>
     /// Returns why a store refused the request itself, so that the call fails; null if it did not. Each response has its own field
@@ -74,15 +68,27 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
 /// <param name="MaxBatchRequests">The maximum number of items in one request of a batch call.</param>
 /// <param name="MaxBatchBytes">The size from which a batch call begins another request.</param>
 internal sealed record RoutingLimits(
-    TimeSpan AttemptTimeout, TimeSpan SlowAttemptTimeout, TimeSpan PdAttemptTimeout, int RegionsPerLoad = 64, int MaxParallelShares = 1,
-    int MaxBatchRequests = int.MaxValue, int MaxBatchBytes = int.MaxValue);
+    TimeSpan AttemptTimeout,
+    TimeSpan SlowAttemptTimeout,
+    TimeSpan PdAttemptTimeout,
+    int RegionsPerLoad = 64,
+    int MaxParallelShares = 1,
+    int MaxBatchRequests = int.MaxValue,
+    int MaxBatchBytes = int.MaxValue
+);
 
 /// <summary>Describes a call that did not finish in time.</summary>
 /// <param name="Limit">The time limit of the call, with its unit.</param>
 /// <param name="Tries">The number of failed attempts, in words.</param>
 /// <param name="Last">The reason why the last attempt failed.</param>
 /// <param name="ReplicaAnswers">What the replicas of the last region answered.</param>
-internal sealed record CallTimeout(Operation Operation, string Limit, string Tries, CallFailure Last, ReplicaAnswers ReplicaAnswers);
+internal sealed record CallTimeout(
+    Operation Operation,
+    string Limit,
+    string Tries,
+    CallFailure Last,
+    ReplicaAnswers ReplicaAnswers
+);
 
 /// <summary>The reason why an attempt failed.</summary>
 /// <param name="Error">The region error, if a store answered with one.</param>

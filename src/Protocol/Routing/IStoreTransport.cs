@@ -23,11 +23,13 @@ internal interface IPdCalls
     ulong ClusterId { get; }
 
     /// <param name="build">Creates the request, without its header.</param>
-    Task<TResponse> AskAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse;
+    Task<TResponse> AskAsync<TResponse>(Call call, Func<IPdRequest> build)
+        where TResponse : class, IPdResponse;
 
     /// <returns>The response. Null if PD does not answer at the first attempt, or if it does not serve yet.</returns>
     /// <inheritdoc cref="AskAsync{TResponse}"/>
-    Task<TResponse?> AskOnceAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse;
+    Task<TResponse?> AskOnceAsync<TResponse>(Call call, Func<IPdRequest> build)
+        where TResponse : class, IPdResponse;
 }
 
 /// <summary>
@@ -55,7 +57,8 @@ internal sealed class Delivery
 }
 
 /// <summary>A store could not be reached, or did not accept a request.</summary>
-internal class StoreUnreachableException(string address, string reason, bool isBusy = false) : Exception($"{address}: {reason}")
+internal class StoreUnreachableException(string address, string reason, bool isBusy = false)
+    : Exception($"{address}: {reason}")
 {
     /// <summary>True if too many requests are already waiting for the store. This says nothing about the network.</summary>
     public bool IsBusy { get; } = isBusy;

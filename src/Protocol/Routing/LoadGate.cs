@@ -5,7 +5,10 @@ namespace TiKvActors.Protocol.Routing;
 /// Thread-safe.
 /// </summary>
 [System.Diagnostics.CodeAnalysis.SuppressMessage(
-    "Design", "CA1001", Justification = "A SemaphoreSlim without wait handle holds nothing, and late calls may still use it.")]
+    "Design",
+    "CA1001",
+    Justification = "A SemaphoreSlim without wait handle holds nothing, and late calls may still use it."
+)]
 internal sealed class LoadGate(CallEnvironment environment)
 {
     private readonly SemaphoreSlim _turn = new(1);
@@ -17,8 +20,7 @@ internal sealed class LoadGate(CallEnvironment environment)
     public async Task<T?> FindOrAskAsync<T>(Call call, Func<T?> find, Func<Task<T?>> ask)
         where T : class
     {
-        do
-            call.ThrowIfEnded();
+        do call.ThrowIfEnded();
         while (!await TryEnterAsync(call).ConfigureAwait(false));
         try
         {

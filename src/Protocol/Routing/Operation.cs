@@ -7,5 +7,7 @@ namespace TiKvActors.Protocol.Routing;
 internal readonly record struct Operation(string What, ReadOnlyMemory<byte>? Key = null, int? Count = null)
 {
     public override string ToString() =>
-        Key is { } key ? $"{What} {KeyText.Brief(key.Span)}" : Count is { } count ? $"{What} {count} key{(count == 1 ? "" : "s")}" : What;
+        Key is { } key ? $"{What} {KeyText.Brief(key.Span)}"
+        : Count is { } count ? $"{What} {count} key{(count == 1 ? "" : "s")}"
+        : What;
 }

@@ -92,12 +92,18 @@ internal sealed class RegionCache
         return (first, end - first);
     }
 
-    private static CachedRegion[] Replace(CachedRegion[] regions, int first, int count, params ReadOnlySpan<CachedRegion> by) =>
-        [.. regions.AsSpan(0, first), .. by, .. regions.AsSpan(first + count)];
+    private static CachedRegion[] Replace(
+        CachedRegion[] regions,
+        int first,
+        int count,
+        params ReadOnlySpan<CachedRegion> by
+    ) => [.. regions.AsSpan(0, first), .. by, .. regions.AsSpan(first + count)];
 
-    private static bool Overlap(CachedRegion a, CachedRegion b) => StartsBefore(a.Start, b.End) && StartsBefore(b.Start, a.End);
+    private static bool Overlap(CachedRegion a, CachedRegion b) =>
+        StartsBefore(a.Start, b.End) && StartsBefore(b.Start, a.End);
 
-    private static bool StartsBefore(ByteString start, ByteString end) => end.IsEmpty || start.Span.SequenceCompareTo(end.Span) < 0;
+    private static bool StartsBefore(ByteString start, ByteString end) =>
+        end.IsEmpty || start.Span.SequenceCompareTo(end.Span) < 0;
 
     /// <summary>
     /// Compares two overlapping regions. Their versions are comparable, because a split gives all resulting regions a higher version than
@@ -106,12 +112,14 @@ internal sealed class RegionCache
     private static bool IsNewer(CachedRegion known, CachedRegion other)
     {
         var (a, b) = (known.Region.RegionEpoch, other.Region.RegionEpoch);
-        return a.Version > b.Version || (known.Region.Id == other.Region.Id && a.Version == b.Version && a.ConfVer > b.ConfVer);
+        return a.Version > b.Version
+            || (known.Region.Id == other.Region.Id && a.Version == b.Version && a.ConfVer > b.ConfVer);
     }
 
     private static int LastStartingAtOrBefore(CachedRegion[] regions, ReadOnlySpan<byte> key)
     {
-        int low = 0, high = regions.Length - 1;
+        int low = 0,
+            high = regions.Length - 1;
         while (low <= high)
         {
             var middle = (low + high) >>> 1;

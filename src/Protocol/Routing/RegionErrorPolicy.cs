@@ -24,7 +24,12 @@ internal enum RegionVerdict
 /// <param name="AtLeast">The pause that the server asks for.</param>
 /// <param name="DropStore">True if the client must also ask PD for the store's address again.</param>
 internal readonly record struct RegionReaction(
-    RegionVerdict Verdict, BackoffKind? Pause, Problem Problem = Problem.Other, TimeSpan AtLeast = default, bool DropStore = false)
+    RegionVerdict Verdict,
+    BackoffKind? Pause,
+    Problem Problem = Problem.Other,
+    TimeSpan AtLeast = default,
+    bool DropStore = false
+)
 {
     public static RegionReaction TryAgain(BackoffKind? pause, Problem problem = Problem.Other) =>
         new(RegionVerdict.TryAgain, pause, problem);
@@ -35,7 +40,12 @@ internal static class RegionErrorPolicy
 {
     /// <param name="asked">The region, as the client knew it when it sent the request.</param>
     public static RegionReaction React(
-        Error error, CachedRegion asked, Protocol.Metapb.Peer askedPeer, RegionCache cache, KeySpace keys)
+        Error error,
+        CachedRegion asked,
+        Protocol.Metapb.Peer askedPeer,
+        RegionCache cache,
+        KeySpace keys
+    )
     {
         switch (error.Kind())
         {
@@ -64,24 +74,33 @@ internal static class RegionErrorPolicy
                 cache.Drop(asked);
                 return RegionReaction.TryAgain(BackoffKind.RegionMiss, Problem.NoLeader);
 
-            case RegionErrorKind.KeyNotInRegion or RegionErrorKind.MismatchPeerId or RegionErrorKind.BucketVersionNotMatch
-                or RegionErrorKind.Unknown:
+            case RegionErrorKind.KeyNotInRegion
+            or RegionErrorKind.MismatchPeerId
+            or RegionErrorKind.BucketVersionNotMatch
+            or RegionErrorKind.Unknown:
                 cache.Drop(asked);
                 return RegionReaction.TryAgain(BackoffKind.RegionMiss);
 
-            case RegionErrorKind.RegionNotInitialized or RegionErrorKind.IsWitness:
+            case RegionErrorKind.RegionNotInitialized
+            or RegionErrorKind.IsWitness:
                 asked.SwitchToNextVoter(askedPeer);
                 return RegionReaction.TryAgain(BackoffKind.NotReady);
 
             case RegionErrorKind.ServerIsBusy:
                 var asksFor = TimeSpan.FromMilliseconds(Math.Min(error.ServerIsBusy.BackoffMs, 60_000));
-                return RegionReaction.TryAgain(BackoffKind.ServerIsBusy, Problem.ServerIsBusy) with { AtLeast = asksFor };
+                return RegionReaction.TryAgain(BackoffKind.ServerIsBusy, Problem.ServerIsBusy) with
+                {
+                    AtLeast = asksFor,
+                };
 
             case RegionErrorKind.DiskFull:
                 return RegionReaction.TryAgain(BackoffKind.ServerIsBusy, Problem.DiskFull);
 
-            case RegionErrorKind.StaleCommand or RegionErrorKind.MaxTimestampNotSynced or RegionErrorKind.ReadIndexNotReady
-                or RegionErrorKind.ProposalInMergingMode or RegionErrorKind.RecoveryInProgress:
+            case RegionErrorKind.StaleCommand
+            or RegionErrorKind.MaxTimestampNotSynced
+            or RegionErrorKind.ReadIndexNotReady
+            or RegionErrorKind.ProposalInMergingMode
+            or RegionErrorKind.RecoveryInProgress:
                 return RegionReaction.TryAgain(BackoffKind.NotReady);
 
             // The replica cannot serve a stale read yet. The next attempt goes to the leader, which has all data.
@@ -91,7 +110,8 @@ internal static class RegionErrorPolicy
             case RegionErrorKind.RaftEntryTooLarge:
                 return new RegionReaction(RegionVerdict.Invalid, null);
 
-            case RegionErrorKind.FlashbackInProgress or RegionErrorKind.FlashbackNotPrepared:
+            case RegionErrorKind.FlashbackInProgress
+            or RegionErrorKind.FlashbackNotPrepared:
                 return new RegionReaction(RegionVerdict.Refused, null);
 
             case RegionErrorKind.UndeterminedResult:
@@ -103,11 +123,16 @@ internal static class RegionErrorPolicy
     }
 
     private static RegionReaction ReactToEpoch(
-        EpochNotMatch error, CachedRegion asked, Protocol.Metapb.Peer askedPeer, RegionCache cache, KeySpace keys)
+        EpochNotMatch error,
+        CachedRegion asked,
+        Protocol.Metapb.Peer askedPeer,
+        RegionCache cache,
+        KeySpace keys
+    )
     {
         var current = error.CurrentRegions;
         if (current.Any(r => r.Id == asked.Region.Id && r.RegionEpoch.Version < asked.Region.RegionEpoch.Version))
-            return RegionReaction.TryAgain(BackoffKind.RegionMiss);     // the store is behind, not the cache
+            return RegionReaction.TryAgain(BackoffKind.RegionMiss); // the store is behind, not the cache
         cache.Drop(asked);
         if (current.Count == 0)
             return RegionReaction.TryAgain(BackoffKind.RegionMiss);

@@ -12,8 +12,9 @@ namespace TiKvActors.Protocol.Routing;
 internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport transport, CallEnvironment environment)
 {
     /// <summary>A key greater than every key and boundary. It is used to ask PD for the last region.</summary>
-    private static readonly ByteString AboveAllKeys =
-        ByteString.CopyFrom(Enumerable.Repeat((byte)0xFF, Protocol.RequestLimits.MaxKeyBytes + 1).ToArray());
+    private static readonly ByteString AboveAllKeys = ByteString.CopyFrom(
+        Enumerable.Repeat((byte)0xFF, Protocol.RequestLimits.MaxKeyBytes + 1).ToArray()
+    );
 
     private readonly StoreTable _stores = new(pd, environment);
     private readonly LoadGate _loads = new(environment);
@@ -26,18 +27,25 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     /// <summary>Returns the region that contains a request key.</summary>
     public ValueTask<CachedRegion> LocateAsync(Call call, ByteString requestKey) =>
         Cache.Find(requestKey) is { } known
-            ? new(known) : LoadAsync(call, () => Cache.Find(requestKey), () => AskForAsync(call, requestKey));
+            ? new(known)
+            : LoadAsync(call, () => Cache.Find(requestKey), () => AskForAsync(call, requestKey));
 
     /// <summary>Returns the region of the keys just below an exclusive end. An empty end is the end of all keys.</summary>
     public ValueTask<CachedRegion> LocateBelowAsync(Call call, ByteString end) =>
-        Cache.FindBelow(end) is { } known ? new(known) : LoadAsync(call, () => Cache.FindBelow(end), () => AskForBelowAsync(call, end));
+        Cache.FindBelow(end) is { } known
+            ? new(known)
+            : LoadAsync(call, () => Cache.FindBelow(end), () => AskForBelowAsync(call, end));
 
     /// <inheritdoc cref="StoreTable.AddressOfAsync"/>
     public ValueTask<string?> AddressOfAsync(Call call, ulong storeId) => _stores.AddressOfAsync(call, storeId);
 
     /// <summary>Sends a request about one key, and repeats it until it is answered.</summary>
     public async Task<TResponse> SendAsync<TResponse>(
-        Call call, ByteString requestKey, Func<IRegionRequest> build, IReplicaChoice? replicas = null)
+        Call call,
+        ByteString requestKey,
+        Func<IRegionRequest> build,
+        IReplicaChoice? replicas = null
+    )
         where TResponse : class, IRegionResponse
     {
         while (true)
@@ -54,14 +62,22 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     /// <param name="build">Creates the request for a part of the range.</param>
     /// <param name="take">Processes the response about a part.</param>
     public async Task ForEachRegionAsync<TResponse>(
-        Call call, ByteString start, ByteString end, Func<ByteString, ByteString, IRegionRequest> build, Action<TResponse> take)
+        Call call,
+        ByteString start,
+        ByteString end,
+        Func<ByteString, ByteString, IRegionRequest> build,
+        Action<TResponse> take
+    )
         where TResponse : class, IRegionResponse
     {
         while (end.IsEmpty || start.Span.SequenceCompareTo(end.Span) < 0)
         {
             var region = await LocateAsync(call, start).ConfigureAwait(false);
             var to = RegionKeys.CompareEnds(end.Span, region.End.Span) <= 0 ? end : region.End;
-            if (await TryAsync<TResponse>(call, region, () => build(start, to)).ConfigureAwait(false) is not { } response)
+            if (
+                await TryAsync<TResponse>(call, region, () => build(start, to)).ConfigureAwait(false)
+                is not { } response
+            )
                 continue;
             take(response);
             if (to.IsEmpty)
@@ -80,7 +96,11 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     /// <param name="replicas">The replicas that may answer. Null: only the leader.</param>
     /// <returns>The response. Null: the caller must locate the region again, which may have been split or merged, and try again.</returns>
     public async Task<TResponse?> TryAsync<TResponse>(
-        Call call, CachedRegion region, Func<IRegionRequest> build, IReplicaChoice? replicas = null)
+        Call call,
+        CachedRegion region,
+        Func<IRegionRequest> build,
+        IReplicaChoice? replicas = null
+    )
         where TResponse : class, IRegionResponse
     {
         call.ThrowIfEnded();
@@ -109,7 +129,16 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         }
         catch (Exception e) when (e is OperationCanceledException or StoreUnreachableException)
         {
-            await OnNoAnswerAsync(call, region, peer, address, delivery, attempt.Timeout, isCutShort: attempt.Timeout < timeout, e)
+            await OnNoAnswerAsync(
+                    call,
+                    region,
+                    peer,
+                    address,
+                    delivery,
+                    attempt.Timeout,
+                    isCutShort: attempt.Timeout < timeout,
+                    e
+                )
                 .ConfigureAwait(false);
             replicas?.Failed();
             return null;
@@ -134,7 +163,13 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     }
 
     /// <param name="timeout">How long the client waits. The store drops the request after that time.</param>
-    private void FillContext(Context context, Call call, CachedRegion region, Protocol.Metapb.Peer peer, TimeSpan timeout)
+    private void FillContext(
+        Context context,
+        Call call,
+        CachedRegion region,
+        Protocol.Metapb.Peer peer,
+        TimeSpan timeout
+    )
     {
         context.RegionId = region.Region.Id;
         context.RegionEpoch = region.Region.RegionEpoch;
@@ -153,8 +188,15 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
 
     /// <param name="isCutShort">True if the attempt ended early, because the time of the whole call was over.</param>
     private async Task OnNoAnswerAsync(
-        Call call, CachedRegion region, Protocol.Metapb.Peer peer, string address, Delivery delivery, TimeSpan timeout, bool isCutShort,
-        Exception why)
+        Call call,
+        CachedRegion region,
+        Protocol.Metapb.Peer peer,
+        string address,
+        Delivery delivery,
+        TimeSpan timeout,
+        bool isCutShort,
+        Exception why
+    )
     {
         string text;
         switch (why)
@@ -167,7 +209,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             case OperationCanceledException when !delivery.MayHaveArrived():
                 // The request was still in this client's queue. That says nothing about the store; requests that were sent show whether
                 // it answers.
-                text = $"the request could not be sent to store {peer.StoreId} at {address} within {timeout.TotalSeconds:0.###} s";
+                text =
+                    $"the request could not be sent to store {peer.StoreId} at {address} within {timeout.TotalSeconds:0.###} s";
                 if (!isCutShort || !call.FailedOnTls)
                     call.Failed(Problem.ServerIsBusy, $"{text}: too many requests are waiting for that store");
                 await call.PauseAsync(BackoffKind.ServerIsBusy).ConfigureAwait(false);
@@ -206,7 +249,12 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         await call.PauseAsync(BackoffKind.Unreachable).ConfigureAwait(false);
     }
 
-    private async Task OnRegionErrorAsync(Call call, Protocol.Errorpb.Error error, CachedRegion region, Protocol.Metapb.Peer peer)
+    private async Task OnRegionErrorAsync(
+        Call call,
+        Protocol.Errorpb.Error error,
+        CachedRegion region,
+        Protocol.Metapb.Peer peer
+    )
     {
         if (Protocol.Errors.PermissionDenied.Is(error.Message))
             throw call.Refused(error.Message);
@@ -231,7 +279,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         if (reaction.Pause is { } pause)
             await call.PauseAsync(pause, reaction.AtLeast).ConfigureAwait(false);
         else if (!call.TakeFreeRetry())
-            await call.PauseAsync(BackoffKind.NoLeader).ConfigureAwait(false);      // two stores may each name the other
+            await call.PauseAsync(BackoffKind.NoLeader).ConfigureAwait(false); // two stores may each name the other
     }
 
     private void NoteFailure(CachedRegion region)
@@ -247,13 +295,23 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     private async Task RefreshAsync(CachedRegion region)
     {
         var call = new Call(
-            new Operation("looking up a region"), CallKind.Read, environment.Limits.PdAttemptTimeout, environment, CancellationToken.None);
+            new Operation("looking up a region"),
+            CallKind.Read,
+            environment.Limits.PdAttemptTimeout,
+            environment,
+            CancellationToken.None
+        );
         try
         {
-            var current = await pd.AskOnceAsync<GetRegionResponse>(call, () => new GetRegionRequest { RegionKey = region.Region.StartKey })
+            var current = await pd.AskOnceAsync<GetRegionResponse>(call, () =>
+                    new GetRegionRequest { RegionKey = region.Region.StartKey }
+                )
                 .ConfigureAwait(false);
             // An older epoch counts, too: the cluster may have been set back.
-            if (current?.Region is { } found && (found.Id != region.Region.Id || !found.RegionEpoch.Equals(region.Region.RegionEpoch)))
+            if (
+                current?.Region is { } found
+                && (found.Id != region.Region.Id || !found.RegionEpoch.Equals(region.Region.RegionEpoch))
+            )
                 Cache.Drop(region);
         }
         catch (Exception)
@@ -266,13 +324,20 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         }
     }
 
-    private TimeSpan TimeoutOf(IRegionRequest request) => request switch
-    {
-        RawScanRequest or RawBatchScanRequest or RawDeleteRangeRequest or RawChecksumRequest or SplitRegionRequest
-            or ScanRequest or ResolveLockRequest or Protocol.IBulkRequest or FlashbackToVersionRequest =>
-            environment.Limits.SlowAttemptTimeout,
-        _ => environment.Limits.AttemptTimeout,
-    };
+    private TimeSpan TimeoutOf(IRegionRequest request) =>
+        request switch
+        {
+            RawScanRequest
+            or RawBatchScanRequest
+            or RawDeleteRangeRequest
+            or RawChecksumRequest
+            or SplitRegionRequest
+            or ScanRequest
+            or ResolveLockRequest
+            or Protocol.IBulkRequest
+            or FlashbackToVersionRequest => environment.Limits.SlowAttemptTimeout,
+            _ => environment.Limits.AttemptTimeout,
+        };
 
     /// <summary>Loads regions from PD until one of them is the wanted one.</summary>
     private async ValueTask<CachedRegion> LoadAsync(Call call, Func<CachedRegion?> find, Func<Task<CachedRegion?>> ask)
@@ -290,8 +355,9 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     {
         var start = keys.ToRegionKey(requestKey);
         var doubted = Cache.FindDoubted(requestKey);
-        var response = await AskAsync<ScanRegionsResponse>(
-            call, doubted, () => new ScanRegionsRequest { StartKey = start, Limit = environment.Limits.RegionsPerLoad })
+        var response = await AskAsync<ScanRegionsResponse>(call, doubted, () =>
+                new ScanRegionsRequest { StartKey = start, Limit = environment.Limits.RegionsPerLoad }
+            )
             .ConfigureAwait(false);
         if (response is null)
             return RestoreToCache(doubted!);
@@ -306,15 +372,19 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     {
         var key = end.IsEmpty ? AboveAllKeys : keys.ToRegionKey(end);
         var doubted = Cache.FindDoubtedBelow(end);
-        var response = await AskAsync<GetRegionResponse>(
-            call, doubted, () => new GetRegionRequest { RegionKey = key }).ConfigureAwait(false);
+        var response = await AskAsync<GetRegionResponse>(call, doubted, () => new GetRegionRequest { RegionKey = key })
+            .ConfigureAwait(false);
         if (response is null)
             return RestoreToCache(doubted!);
         if (AddToCache(call, response.Region, response.Leader) is { } holding && holding.ContainsBelow(end))
             return holding;
-        response = await pd.AskAsync<GetRegionResponse>(call, () => new Protocol.GetPrevRegionRequest { RegionKey = key })
+        response = await pd.AskAsync<GetRegionResponse>(call, () =>
+                new Protocol.GetPrevRegionRequest { RegionKey = key }
+            )
             .ConfigureAwait(false);
-        return AddToCache(call, response.Region, response.Leader) is { } previous && previous.ContainsBelow(end) ? previous : null;
+        return AddToCache(call, response.Region, response.Leader) is { } previous && previous.ContainsBelow(end)
+            ? previous
+            : null;
     }
 
     /// <summary>
@@ -349,7 +419,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         catch (FormatException e)
         {
             throw call.Refused(
-                $"region {region!.Id} begins or ends at a key that is not transactional ({e.Message}): does this cluster store raw keys?");
+                $"region {region!.Id} begins or ends at a key that is not transactional ({e.Message}): does this cluster store raw keys?"
+            );
         }
     }
 }

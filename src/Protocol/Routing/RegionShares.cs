@@ -54,15 +54,28 @@ internal sealed class RegionShares(RegionRouter router, CallEnvironment environm
     /// True if answers may exceed the maximum size. A store refuses such requests with the error that it is busy.
     /// </param>
     public Task RunAsync(
-        Call call, IReadOnlyList<ShareItem> items,
-        Func<Call, CachedRegion, IReadOnlyList<ShareItem>, Task<IReadOnlyList<ShareItem>>> send, bool hasLargeAnswers = false) =>
+        Call call,
+        IReadOnlyList<ShareItem> items,
+        Func<Call, CachedRegion, IReadOnlyList<ShareItem>, Task<IReadOnlyList<ShareItem>>> send,
+        bool hasLargeAnswers = false
+    ) =>
         RunAsync(
-            call, items, send, new SemaphoreSlim(environment.Limits.MaxParallelShares),
-            environment.Limits.MaxBatchRequests, hasLargeAnswers);
+            call,
+            items,
+            send,
+            new SemaphoreSlim(environment.Limits.MaxParallelShares),
+            environment.Limits.MaxBatchRequests,
+            hasLargeAnswers
+        );
 
     private async Task RunAsync(
-        Call call, IReadOnlyList<ShareItem> items, Func<Call, CachedRegion, IReadOnlyList<ShareItem>, Task<IReadOnlyList<ShareItem>>> send,
-        SemaphoreSlim slots, int maxItems, bool hasLargeAnswers)
+        Call call,
+        IReadOnlyList<ShareItem> items,
+        Func<Call, CachedRegion, IReadOnlyList<ShareItem>, Task<IReadOnlyList<ShareItem>>> send,
+        SemaphoreSlim slots,
+        int maxItems,
+        bool hasLargeAnswers
+    )
     {
         var shares = await PlanAsync(call, items, maxItems).ConfigureAwait(false);
         var sends = new Task[shares.Count];
@@ -121,7 +134,10 @@ internal sealed class RegionShares(RegionRouter router, CallEnvironment environm
     }
 
     private async ValueTask<List<(CachedRegion Region, List<ShareItem> Items)>> PlanAsync(
-        Call call, IReadOnlyList<ShareItem> items, int maxItems)
+        Call call,
+        IReadOnlyList<ShareItem> items,
+        int maxItems
+    )
     {
         var shares = new List<(CachedRegion Region, List<ShareItem> Items)>();
         CachedRegion? region = null;
@@ -132,8 +148,7 @@ internal sealed class RegionShares(RegionRouter router, CallEnvironment environm
             var sameRegion = region is not null && region.Contains(item.RequestKey);
             if (!sameRegion)
                 region = await router.LocateAsync(call, item.RequestKey).ConfigureAwait(false);
-            if (!sameRegion || share.Count == maxItems
-                || bytes + item.Bytes > environment.Limits.MaxBatchBytes)
+            if (!sameRegion || share.Count == maxItems || bytes + item.Bytes > environment.Limits.MaxBatchBytes)
             {
                 shares.Add((region!, share = []));
                 bytes = 0;

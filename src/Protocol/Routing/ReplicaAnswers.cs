@@ -48,7 +48,8 @@ internal sealed class ReplicaAnswers
             lock (_gate)
             {
                 var voters = Voters();
-                return voters.Count > 0 && voters.TrueForAll(_answers.ContainsKey)
+                return voters.Count > 0
+                    && voters.TrueForAll(_answers.ContainsKey)
                     && voters.Count(store => _answers[store].Answered) <= voters.Count / 2;
             }
         }
@@ -61,14 +62,19 @@ internal sealed class ReplicaAnswers
         {
             if (_region is null)
                 return "no replica was asked";
-            var replicas = Voters().Select(store => !_answers.TryGetValue(store, out var heard) ? $"store {store} was not asked"
-                : heard.Answered ? $"store {store} answered: {heard.What}"
-                : $"store {store} did not answer: {heard.What}");
+            var replicas = Voters()
+                .Select(store =>
+                    !_answers.TryGetValue(store, out var heard) ? $"store {store} was not asked"
+                    : heard.Answered ? $"store {store} answered: {heard.What}"
+                    : $"store {store} did not answer: {heard.What}"
+                );
             return $"of its {Voters().Count} voters, {string.Join("; ", replicas)}";
         }
     }
 
-    public override string ToString() => $"region {_region?.Id} has no {(LacksQuorum ? "quorum" : "leader that answers")} ({Describe()})";
+    public override string ToString() =>
+        $"region {_region?.Id} has no {(LacksQuorum ? "quorum" : "leader that answers")} ({Describe()})";
 
-    private List<ulong> Voters() => [.. _region?.Peers.Where(p => p.Role != PeerRole.Learner).Select(p => p.StoreId) ?? []];
+    private List<ulong> Voters() =>
+        [.. _region?.Peers.Where(p => p.Role != PeerRole.Learner).Select(p => p.StoreId) ?? []];
 }

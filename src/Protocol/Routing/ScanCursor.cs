@@ -33,7 +33,8 @@ internal sealed class ScanCursor
     /// Limits a request to the remaining range within one region. In a reverse scan, start_key is the exclusive upper bound and end_key the
     /// inclusive lower one.
     /// </summary>
-    public TRequest NextPage<TRequest>(CachedRegion region, TRequest request) where TRequest : IScanRequest
+    public TRequest NextPage<TRequest>(CachedRegion region, TRequest request)
+        where TRequest : IScanRequest
     {
         var start = _start.Span.SequenceCompareTo(region.Start.Span) >= 0 ? _start : region.Start;
         var end = RegionKeys.CompareEnds(_end.Span, region.End.Span) <= 0 ? _end : region.End;
@@ -56,7 +57,9 @@ internal sealed class ScanCursor
     public ByteString? PositionAfter(CachedRegion region)
     {
         var edge = _reverse ? region.Start : region.End;
-        var isInside = _reverse ? edge.Span.SequenceCompareTo(_start.Span) > 0 : RegionKeys.CompareEnds(edge.Span, _end.Span) < 0;
+        var isInside = _reverse
+            ? edge.Span.SequenceCompareTo(_start.Span) > 0
+            : RegionKeys.CompareEnds(edge.Span, _end.Span) < 0;
         return !edge.IsEmpty && isInside ? edge : null;
     }
 

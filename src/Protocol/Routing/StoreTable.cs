@@ -61,7 +61,9 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
 
     private async Task<string?> LoadAsync(Call call, ulong storeId)
     {
-        var response = await pd.AskAsync<GetAllStoresResponse>(call, () => new GetAllStoresRequest { ExcludeTombstoneStores = true })
+        var response = await pd.AskAsync<GetAllStoresResponse>(call, () =>
+                new GetAllStoresRequest { ExcludeTombstoneStores = true }
+            )
             .ConfigureAwait(false);
         foreach (var store in response.Stores)
             (_sites[store.Id], _addresses[store.Id]) = (Protocol.Sites.Of(store.Labels), store.Address);
@@ -73,8 +75,12 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
         try
         {
             var call = new Call(
-                new Operation("looking up the stores"), CallKind.Read, environment.Limits.PdAttemptTimeout, environment,
-                CancellationToken.None);
+                new Operation("looking up the stores"),
+                CallKind.Read,
+                environment.Limits.PdAttemptTimeout,
+                environment,
+                CancellationToken.None
+            );
             await LoadAsync(call, 0).ConfigureAwait(false);
         }
         catch (Exception)

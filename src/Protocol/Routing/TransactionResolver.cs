@@ -8,7 +8,8 @@ namespace TiKvActors.Protocol.Routing;
 internal interface ILockRequests
 {
     /// <summary>Sends a request to the region of a key, and repeats it until it is answered.</summary>
-    Task<T> SendAsync<T>(ByteString key, Func<IRegionRequest> build) where T : class, IRegionResponse;
+    Task<T> SendAsync<T>(ByteString key, Func<IRegionRequest> build)
+        where T : class, IRegionResponse;
 
     /// <summary>Sends requests about keys, grouped by region, and repeats each request until it succeeds.</summary>
     /// <param name="build">Creates a request for some of the keys.</param>
@@ -17,7 +18,10 @@ internal interface ILockRequests
     /// </param>
     /// <exception cref="Exception">A response has a <see cref="KeyError"/>.</exception>
     Task SendAllAsync(
-        IEnumerable<ByteString> keys, Func<IEnumerable<ByteString>, IRegionRequest> build, Action<IRegionResponse, int>? take = null);
+        IEnumerable<ByteString> keys,
+        Func<IEnumerable<ByteString>, IRegionRequest> build,
+        Action<IRegionResponse, int>? take = null
+    );
 
     Exception ToException(KeyError error);
 }
@@ -48,7 +52,9 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     private readonly DecidedTransactions _decided = new();
 
     public static async Task ForEachAsync<TKey>(
-        IEnumerable<IGrouping<TKey, LockInfo>> transactions, Func<IGrouping<TKey, LockInfo>, Task> resolve)
+        IEnumerable<IGrouping<TKey, LockInfo>> transactions,
+        Func<IGrouping<TKey, LockInfo>, Task> resolve
+    )
     {
         foreach (var some in transactions.Chunk(TransactionsAtATime))
             await Task.WhenAll(some.Select(resolve)).ConfigureAwait(false);
@@ -61,19 +67,28 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     /// <summary>Removes the locks of decided transactions.</summary>
     /// <param name="now">A timestamp. Transactions whose locks have expired by then are rolled back.</param>
     /// <returns>The locks that could not be removed, because their transactions are alive.</returns>
-    public async Task<IReadOnlyCollection<LockInfo>> ClearAsync(ILockRequests requests, IReadOnlyList<LockInfo> locks, ulong now)
+    public async Task<IReadOnlyCollection<LockInfo>> ClearAsync(
+        ILockRequests requests,
+        IReadOnlyList<LockInfo> locks,
+        ulong now
+    )
     {
         var alive = new ConcurrentQueue<LockInfo>();
         // Check pessimistic and prewritten locks of a transaction separately: that a pessimistic lock can be removed says nothing about the
         // prewritten ones.
-        await ForEachAsync(locks.GroupBy(l => (l.LockVersion, l.PrimaryLock, l.LockType == Op.PessimisticLock)), async ofOne =>
-        {
-            var status = await StatusAsync(requests, ofOne.First(), callerStartTs: 0, now).ConfigureAwait(false);
-            if (status.IsDecided)
-                await ResolveAsync(requests, [.. ofOne], status).ConfigureAwait(false);
-            else
-                ofOne.ToList().ForEach(alive.Enqueue);
-        }).ConfigureAwait(false);
+        await ForEachAsync(
+                locks.GroupBy(l => (l.LockVersion, l.PrimaryLock, l.LockType == Op.PessimisticLock)),
+                async ofOne =>
+                {
+                    var status = await StatusAsync(requests, ofOne.First(), callerStartTs: 0, now)
+                        .ConfigureAwait(false);
+                    if (status.IsDecided)
+                        await ResolveAsync(requests, [.. ofOne], status).ConfigureAwait(false);
+                    else
+                        ofOne.ToList().ForEach(alive.Enqueue);
+                }
+            )
+            .ConfigureAwait(false);
         return alive;
     }
 
@@ -92,23 +107,31 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     /// <param name="rollBackIfMissing">
     /// True: a transaction without primary lock or record is rolled back, even if the lock has not expired.
     /// </param>
-    public async Task<TxnStatus> CheckAsync(ILockRequests requests, LockInfo met, ulong callerStartTs, ulong now, bool rollBackIfMissing)
+    public async Task<TxnStatus> CheckAsync(
+        ILockRequests requests,
+        LockInfo met,
+        ulong callerStartTs,
+        ulong now,
+        bool rollBackIfMissing
+    )
     {
         var isPessimistic = met.LockType == Op.PessimisticLock;
         var forceSyncCommit = false;
         while (true)
         {
-            var response = await requests.SendAsync<CheckTxnStatusResponse>(met.PrimaryLock, () => new CheckTxnStatusRequest
-            {
-                PrimaryKey = met.PrimaryLock,
-                LockTs = met.LockVersion,
-                CallerStartTs = callerStartTs,
-                CurrentTs = now,
-                RollbackIfNotExist = rollBackIfMissing,
-                ForceSyncCommit = forceSyncCommit,
-                ResolvingPessimisticLock = isPessimistic,
-                VerifyIsPrimary = true,
-            }).ConfigureAwait(false);
+            var response = await requests
+                .SendAsync<CheckTxnStatusResponse>(met.PrimaryLock, () => new CheckTxnStatusRequest
+                    {
+                        PrimaryKey = met.PrimaryLock,
+                        LockTs = met.LockVersion,
+                        CallerStartTs = callerStartTs,
+                        CurrentTs = now,
+                        RollbackIfNotExist = rollBackIfMissing,
+                        ForceSyncCommit = forceSyncCommit,
+                        ResolvingPessimisticLock = isPessimistic,
+                        VerifyIsPrimary = true,
+                    })
+                .ConfigureAwait(false);
             switch (response.Error)
             {
                 case { TxnNotFound: not null } when !rollBackIfMissing:
@@ -122,7 +145,12 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
                     return TxnStatus.RolledBack with { IsForStaleLock = true };
                 case { PrimaryMismatch: not null } when !met.Key.IsEmpty:
                     // No correct client prewrites locks that name different primary keys. Nothing else would ever remove this one.
-                    return HasExpired(met, now) ? TxnStatus.RolledBack with { IsForStaleLock = true } : new TxnStatus(TxnState.Open);
+                    return HasExpired(met, now)
+                        ? TxnStatus.RolledBack with
+                        {
+                            IsForStaleLock = true,
+                        }
+                        : new TxnStatus(TxnState.Open);
                 case { } error:
                     throw requests.ToException(error);
             }
@@ -144,31 +172,43 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
         var first = locks[0];
         var isPessimistic = first.LockType == Op.PessimisticLock;
         // Pessimistic locks do not tell the size of their transaction.
-        var isWhole = !status.IsForStaleLock && (isPessimistic ? resolveLater is not null : first.TxnSize >= LargeTransaction);
+        var isWhole =
+            !status.IsForStaleLock && (isPessimistic ? resolveLater is not null : first.TxnSize >= LargeTransaction);
         return requests.SendAllAsync(locks.Select(l => l.Key), share => isPessimistic
-            ? new PessimisticRollbackRequest
-            {
-                StartVersion = first.LockVersion,
-                ForUpdateTs = isWhole ? ulong.MaxValue : locks.Max(l => l.LockForUpdateTs),
-                Keys = { isWhole ? [] : share },
-            }
-            : new ResolveLockRequest
-            {
-                StartVersion = first.LockVersion,
-                CommitVersion = status.CommitTs,
-                Keys = { isWhole ? [] : share },
-            });
+                ? new PessimisticRollbackRequest
+                {
+                    StartVersion = first.LockVersion,
+                    ForUpdateTs = isWhole ? ulong.MaxValue : locks.Max(l => l.LockForUpdateTs),
+                    Keys = { isWhole ? [] : share },
+                }
+                : new ResolveLockRequest
+                {
+                    StartVersion = first.LockVersion,
+                    CommitVersion = status.CommitTs,
+                    Keys = { isWhole ? [] : share },
+                });
     }
 
     private TxnStatus Read(CheckTxnStatusResponse response, LockInfo met)
     {
         if (response.LockTtl > 0)
-            return new TxnStatus(response.Action == Protocol.Kvrpcpb.Action.MinCommitTspushed ? TxnState.CommitsAfterRead : TxnState.Open);
+            return new TxnStatus(
+                response.Action == Protocol.Kvrpcpb.Action.MinCommitTspushed ? TxnState.CommitsAfterRead : TxnState.Open
+            );
         var status = response.CommitVersion > 0 ? TxnStatus.Committed(response.CommitVersion) : TxnStatus.RolledBack;
         // Remember only what applies to all locks of the transaction. The rollback of a pessimistic lock leaves no record and says nothing
         // about the others. The same is true if a caller has named the primary key, and not a lock: it may be the wrong key.
-        if (status.State == TxnState.Committed || (!met.Key.IsEmpty && response.Action is not
-            (Protocol.Kvrpcpb.Action.TtlexpirePessimisticRollback or Protocol.Kvrpcpb.Action.LockNotExistDoNothing)))
+        if (
+            status.State == TxnState.Committed
+            || (
+                !met.Key.IsEmpty
+                && response.Action
+                    is not (
+                        Protocol.Kvrpcpb.Action.TtlexpirePessimisticRollback
+                        or Protocol.Kvrpcpb.Action.LockNotExistDoNothing
+                    )
+            )
+        )
             _decided.Add(met.LockVersion, met.PrimaryLock, status);
         return status;
     }
@@ -179,33 +219,48 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     {
         var gate = new Lock();
         var (isRolledBack, isTwoPhase, committedAt, minCommitTs) = (false, false, 0ul, primary.MinCommitTs);
-        await requests.SendAllAsync(
-            primary.Secondaries, share => new CheckSecondaryLocksRequest { Keys = { share }, StartVersion = primary.LockVersion },
-            (answer, keys) =>
-            {
-                var response = (CheckSecondaryLocksResponse)answer;
-                lock (gate)
+        await requests
+            .SendAllAsync(
+                primary.Secondaries,
+                share => new CheckSecondaryLocksRequest { Keys = { share }, StartVersion = primary.LockVersion },
+                (answer, keys) =>
                 {
-                    isTwoPhase |= response.Locks.Any(l => !l.UseAsyncCommit);
-                    isRolledBack |= response.CommitTs == 0 && response.Locks.Count < keys;
-                    committedAt = Math.Max(committedAt, response.CommitTs);
-                    minCommitTs = response.Locks.Select(l => l.MinCommitTs).Append(minCommitTs).Max();
+                    var response = (CheckSecondaryLocksResponse)answer;
+                    lock (gate)
+                    {
+                        isTwoPhase |= response.Locks.Any(l => !l.UseAsyncCommit);
+                        isRolledBack |= response.CommitTs == 0 && response.Locks.Count < keys;
+                        committedAt = Math.Max(committedAt, response.CommitTs);
+                        minCommitTs = response.Locks.Select(l => l.MinCommitTs).Append(minCommitTs).Max();
+                    }
                 }
-            }).ConfigureAwait(false);
+            )
+            .ConfigureAwait(false);
         if (isTwoPhase && committedAt == 0 && !isRolledBack)
             return null;
-        var status = committedAt > 0 ? TxnStatus.Committed(committedAt)
-            : isRolledBack ? TxnStatus.RolledBack : TxnStatus.Committed(minCommitTs);
+        var status =
+            committedAt > 0 ? TxnStatus.Committed(committedAt)
+            : isRolledBack ? TxnStatus.RolledBack
+            : TxnStatus.Committed(minCommitTs);
         _decided.Add(primary.LockVersion, primary.PrimaryLock, status);
         resolveLater?.Invoke(
             [
-                .. primary.Secondaries.Append(primary.Key)
-                    .Select(key => new LockInfo { Key = key, LockVersion = primary.LockVersion, TxnSize = 1 }),
+                .. primary
+                    .Secondaries.Append(primary.Key)
+                    .Select(key => new LockInfo
+                    {
+                        Key = key,
+                        LockVersion = primary.LockVersion,
+                        TxnSize = 1,
+                    }),
             ],
-            status);
+            status
+        );
         return status;
     }
 
-    private static bool HasExpired(LockInfo held, ulong now) => now == ulong.MaxValue
-        || TimestampLayout.Physical((long)held.LockVersion) + (long)held.LockTtl < (long)(now >> TimestampLayout.LogicalBits);
+    private static bool HasExpired(LockInfo held, ulong now) =>
+        now == ulong.MaxValue
+        || TimestampLayout.Physical((long)held.LockVersion) + (long)held.LockTtl
+            < (long)(now >> TimestampLayout.LogicalBits);
 }

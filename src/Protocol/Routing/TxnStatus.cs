@@ -26,7 +26,12 @@ internal enum TxnState
 /// True if the state applies only to the lock that was found, because the transaction has another primary key by now.
 /// </param>
 /// <param name="IsOwn">True if this client has committed the transaction, and so has begun to remove its locks.</param>
-internal readonly record struct TxnStatus(TxnState State, ulong CommitTs = 0, bool IsForStaleLock = false, bool IsOwn = false)
+internal readonly record struct TxnStatus(
+    TxnState State,
+    ulong CommitTs = 0,
+    bool IsForStaleLock = false,
+    bool IsOwn = false
+)
 {
     public static readonly TxnStatus RolledBack = new(TxnState.RolledBack);
 

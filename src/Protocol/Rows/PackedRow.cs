@@ -43,7 +43,12 @@ public readonly ref struct PackedRow
     public static Enumerator All(ReadOnlySpan<byte> rows) => new(rows);
 
     /// <summary>Appends a row, and returns it.</summary>
-    public static PackedRow Write(ArrayBufferWriter<byte> rows, ReadOnlySpan<byte> key, ReadOnlySpan<byte> value, long livesUntil)
+    public static PackedRow Write(
+        ArrayBufferWriter<byte> rows,
+        ReadOnlySpan<byte> key,
+        ReadOnlySpan<byte> value,
+        long livesUntil
+    )
     {
         var row = rows.GetSpan(MaxHeaderBytes + key.Length + value.Length);
         var at = 0;

@@ -7,7 +7,8 @@ namespace TiKvActors.Protocol.Rows;
 /// <param name="Checksum">The sum of the XXH3 hashes of the packed rows, modulo 2^64.</param>
 public readonly record struct RowSum(long Keys, long Bytes, ulong Checksum)
 {
-    public static RowSum Of(PackedRow row) => new(1, row.Key.Length + row.Value.Length, XxHash3.HashToUInt64(row.Bytes));
+    public static RowSum Of(PackedRow row) =>
+        new(1, row.Key.Length + row.Value.Length, XxHash3.HashToUInt64(row.Bytes));
 
     public static RowSum Of(ExportRowsResponse page) => new((long)page.RowCount, (long)page.RowBytes, page.Checksum);
 

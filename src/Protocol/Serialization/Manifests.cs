@@ -104,7 +104,6 @@ public static class Manifests
         ("STr", StoreSafeTSResponse.Descriptor),
         ("HF", GetHealthFeedbackRequest.Descriptor),
         ("HFr", GetHealthFeedbackResponse.Descriptor),
-
         ("pCI", GetClusterIdentityRequest.Descriptor),
         ("pCIr", GetClusterIdentityResponse.Descriptor),
         ("pGM", GetMembersRequest.Descriptor),
@@ -252,7 +251,6 @@ public static class Manifests
         ("pACCr", ChangeAccessResponse.Descriptor),
         ("pET", EtcdRequest.Descriptor),
         ("pETr", EtcdResponse.Descriptor),
-
         ("sRB", StoreRaftBatch.Descriptor),
         ("sSC", SnapshotChunkRequest.Descriptor),
         ("sSCr", SnapshotChunkResponse.Descriptor),
@@ -262,7 +260,6 @@ public static class Manifests
         ("sCOr", CompactStoreResponse.Descriptor),
         ("sLR", LocklessRangesRequest.Descriptor),
         ("sLRr", LocklessRangesResponse.Descriptor),
-
         ("mH", MetaHello.Descriptor),
         ("mHr", MetaHelloResponse.Descriptor),
         ("mS", MetaGroupSuperseded.Descriptor),
@@ -271,7 +268,6 @@ public static class Manifests
         ("mRr", MetaResponse.Descriptor),
         ("mM", MetaMembersRequest.Descriptor),
         ("mMr", MetaMembersResponse.Descriptor),
-
         ("cM", MembershipRequest.Descriptor),
         ("cMr", MembershipResponse.Descriptor),
         ("cS", ClusterStateRequest.Descriptor),
@@ -282,22 +278,18 @@ public static class Manifests
         ("cTr", SafeToStopResponse.Descriptor),
         ("cR", ReplicaSurveyRequest.Descriptor),
         ("cRr", ReplicaSurveyResponse.Descriptor),
-
         ("nR", NodeReportRequest.Descriptor),
         ("nRr", NodeReport.Descriptor),
         ("nCK", ClockRequest.Descriptor),
         ("nCKr", ClockResponse.Descriptor),
         ("nL", SetLogLevelRequest.Descriptor),
         ("nLr", SetLogLevelResponse.Descriptor),
-
         ("eM", MoveShardsRequest.Descriptor),
         ("eMr", MoveShardsResponse.Descriptor),
-
         ("hM", HeatMapRequest.Descriptor),
         ("hMr", HeatMap.Descriptor),
         ("hR", HeatRecordsRequest.Descriptor),
         ("hRr", HeatRecordsResponse.Descriptor),
-
         ("xB", TxnBeginRequest.Descriptor),
         ("xBr", TxnBeginResponse.Descriptor),
         ("xG", TxnGetRequest.Descriptor),
@@ -323,7 +315,6 @@ public static class Manifests
         ("wN", NextChangesRequest.Descriptor),
         ("wU", UnsubscribeRequest.Descriptor),
         ("wE", SubscriptionEnded.Descriptor),
-
         ("jRA", RaftAdvanced.Descriptor),
         ("jRT", RaftTruncated.Descriptor),
         ("dCI", ClusterIdentityDecided.Descriptor),
@@ -356,19 +347,32 @@ public static class Manifests
         ("dES", EtcdSnapshot.Descriptor),
     ];
 
-    private static readonly FrozenDictionary<Type, string> ByType = All.ToFrozenDictionary(row => row.Message.ClrType, row => row.Manifest);
+    private static readonly FrozenDictionary<Type, string> ByType = All.ToFrozenDictionary(
+        row => row.Message.ClrType,
+        row => row.Manifest
+    );
 
-    private static readonly FrozenDictionary<string, MessageDescriptor> ByManifest =
-        All.ToFrozenDictionary(row => row.Manifest, row => row.Message);
+    private static readonly FrozenDictionary<string, MessageDescriptor> ByManifest = All.ToFrozenDictionary(
+        row => row.Manifest,
+        row => row.Message
+    );
 
     /// <exception cref="ArgumentException">The message is not in the table.</exception>
-    public static string Of(object message) => ByType.TryGetValue(message.GetType(), out var manifest) ? manifest
-        : throw new ArgumentException(
-            $"{message.GetType()} has no manifest, so it cannot be sent or persisted by itself: "
-                + "docs/internals/wire.md lists the messages that can",
-            nameof(message));
+    public static string Of(object message) =>
+        ByType.TryGetValue(message.GetType(), out var manifest)
+            ? manifest
+            : throw new ArgumentException(
+                $"{message.GetType()} has no manifest, so it cannot be sent or persisted by itself: "
+                    + "docs/internals/wire.md lists the messages that can",
+                nameof(message)
+            );
 
     /// <exception cref="ArgumentException">No message has this manifest.</exception>
-    public static MessageDescriptor MessageOf(string manifest) => ByManifest.TryGetValue(manifest, out var message) ? message
-        : throw new ArgumentException($"unknown manifest \"{manifest}\": the message may come from a newer program", nameof(manifest));
+    public static MessageDescriptor MessageOf(string manifest) =>
+        ByManifest.TryGetValue(manifest, out var message)
+            ? message
+            : throw new ArgumentException(
+                $"unknown manifest \"{manifest}\": the message may come from a newer program",
+                nameof(manifest)
+            );
 }

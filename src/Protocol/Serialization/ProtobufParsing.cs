@@ -11,7 +11,8 @@ public static class ProtobufParsing
     /// Parses a message like <see cref="MessageParser{T}.ParseFrom(ReadOnlySpan{byte})"/>, but throws the same exception for every error.
     /// </summary>
     /// <exception cref="InvalidDataException">The bytes are not such a message.</exception>
-    public static T Parse<T>(this MessageParser<T> parser, ReadOnlySpan<byte> bytes) where T : IMessage<T>
+    public static T Parse<T>(this MessageParser<T> parser, ReadOnlySpan<byte> bytes)
+        where T : IMessage<T>
     {
         if (ProtobufLengths.MayOverflow(bytes))
             ProtobufLengths.Check(bytes, parser.ParseFrom([]).Descriptor);
@@ -21,7 +22,10 @@ public static class ProtobufParsing
         }
         catch (InvalidProtocolBufferException e)
         {
-            throw new InvalidDataException($"{bytes.Length} bytes cannot be parsed as {typeof(T).Name}: {e.Message}", e);
+            throw new InvalidDataException(
+                $"{bytes.Length} bytes cannot be parsed as {typeof(T).Name}: {e.Message}",
+                e
+            );
         }
     }
 
@@ -86,8 +90,10 @@ internal static class ProtobufLengths
             if (next < 0)
                 return false;
             from += next;
-            if ((bytes[from - 1] & bytes[from - 2] & bytes[from - 3] & 0x80) != 0
-                && Low31Bits(bytes.Slice(from - 3, 5)) > int.MaxValue - bytes.Length)
+            if (
+                (bytes[from - 1] & bytes[from - 2] & bytes[from - 3] & 0x80) != 0
+                && Low31Bits(bytes.Slice(from - 3, 5)) > int.MaxValue - bytes.Length
+            )
                 return true;
         }
 
@@ -95,7 +101,11 @@ internal static class ProtobufLengths
     }
 
     private static int Low31Bits(ReadOnlySpan<byte> varint) =>
-        (varint[0] & 0x7F) | (varint[1] & 0x7F) << 7 | (varint[2] & 0x7F) << 14 | (varint[3] & 0x7F) << 21 | (varint[4] & 7) << 28;
+        (varint[0] & 0x7F)
+        | (varint[1] & 0x7F) << 7
+        | (varint[2] & 0x7F) << 14
+        | (varint[3] & 0x7F) << 21
+        | (varint[4] & 7) << 28;
 
     /// <exception cref="InvalidDataException">A field ends after the message that contains it, or the bytes are not a field.</exception>
     public static void Check(ReadOnlySpan<byte> bytes, MessageDescriptor message, int depth = 0)
@@ -115,14 +125,19 @@ internal static class ProtobufLengths
                     break;
                 case 2:
                     var content = Take(ref bytes, Varint(ref bytes));
-                    if (tag >> 3 <= int.MaxValue && message.FindFieldByNumber((int)(tag >> 3)) is { FieldType: FieldType.Message } field)
+                    if (
+                        tag >> 3 <= int.MaxValue
+                        && message.FindFieldByNumber((int)(tag >> 3)) is { FieldType: FieldType.Message } field
+                    )
                         Check(content, field.MessageType, depth + 1);
                     break;
                 case 5:
                     Take(ref bytes, 4);
                     break;
                 default:
-                    throw new InvalidDataException($"{message.Name} has a field of wire type {tag & 7}, which is not supported");
+                    throw new InvalidDataException(
+                        $"{message.Name} has a field of wire type {tag & 7}, which is not supported"
+                    );
             }
         }
     }
@@ -130,7 +145,9 @@ internal static class ProtobufLengths
     private static ReadOnlySpan<byte> Take(ref ReadOnlySpan<byte> bytes, ulong count)
     {
         if (count > (ulong)bytes.Length)
-            throw new InvalidDataException($"a field has a length of {count} bytes, but only {bytes.Length} bytes are left");
+            throw new InvalidDataException(
+                $"a field has a length of {count} bytes, but only {bytes.Length} bytes are left"
+            );
         var taken = bytes[..(int)count];
         bytes = bytes[(int)count..];
         return taken;

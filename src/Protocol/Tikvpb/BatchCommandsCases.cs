@@ -39,7 +39,10 @@ public static class BatchCommandsCases
         where T : IMessage
     {
         if (!fields.TryGetValue(message.GetType(), out var field))
-            throw new ArgumentException($"{envelope.Descriptor.FullName} has no field for {message.Descriptor.FullName}", nameof(message));
+            throw new ArgumentException(
+                $"{envelope.Descriptor.FullName} has no field for {message.Descriptor.FullName}",
+                nameof(message)
+            );
         field.SetValue(envelope, message);
         return envelope;
     }

@@ -27,7 +27,9 @@ public static class UnsupportedCommands
             40 => ByteString.Empty,
             _ => null,
         };
-        return BatchCommandsResponse.Types.Response.Parser.ParseFrom(body is null ? ByteString.Empty : Field(command, body));
+        return BatchCommandsResponse.Types.Response.Parser.ParseFrom(
+            body is null ? ByteString.Empty : Field(command, body)
+        );
     }
 
     /// <returns>The number of the request's only field; 0 if it has none.</returns>
@@ -37,9 +39,11 @@ public static class UnsupportedCommands
         return WireFormat.GetTagFieldNumber(input.ReadTag());
     }
 
-    private static ByteString Text(string command) => ByteString.CopyFromUtf8($"{command} is not supported by TiKvActors");
+    private static ByteString Text(string command) =>
+        ByteString.CopyFromUtf8($"{command} is not supported by TiKvActors");
 
-    private static ByteString Abort(string command) => new KeyError { Abort = Text(command).ToStringUtf8() }.ToByteString();
+    private static ByteString Abort(string command) =>
+        new KeyError { Abort = Text(command).ToStringUtf8() }.ToByteString();
 
     private static ByteString Field(int number, ByteString content)
     {

@@ -50,33 +50,41 @@ internal sealed class AccessRules
 
     public bool Allow(Caller caller, Level level) => Allow(caller, new Need(level));
 
-    public bool Allow(Caller caller, Need need) => !ApplyTo(caller) || need.Level switch
-    {
-        Level.Anyone => true,
-        Level.Node => false,
-        _ => _granted.Contains((caller.Name, need)) || _granted.Contains((caller.Name, new Need(Level.Admin))),
-    };
+    public bool Allow(Caller caller, Need need) =>
+        !ApplyTo(caller)
+        || need.Level switch
+        {
+            Level.Anyone => true,
+            Level.Node => false,
+            _ => _granted.Contains((caller.Name, need)) || _granted.Contains((caller.Name, new Need(Level.Admin))),
+        };
 
     /// <returns>The error for the caller; null if it may make the call.</returns>
-    public string? WhyDenied(Caller caller, Need need) => Allow(caller, need) ? null : PermissionDenied.Text(need.Level switch
-    {
-        _ when !HasGrants(caller.Name) => $"{caller.Title} has no grants",
-        Level.Read => $"{caller.Title} may not read {NameOf(need.Keyspace)}",
-        Level.Write => $"{caller.Title} may not write to {NameOf(need.Keyspace)}",
-        Level.Monitor => $"{caller.Title} lacks the grant monitor",
-        Level.Admin => $"{caller.Title} lacks the grant admin",
-        _ => "only nodes may make this call",
-    });
+    public string? WhyDenied(Caller caller, Need need) =>
+        Allow(caller, need)
+            ? null
+            : PermissionDenied.Text(
+                need.Level switch
+                {
+                    _ when !HasGrants(caller.Name) => $"{caller.Title} has no grants",
+                    Level.Read => $"{caller.Title} may not read {NameOf(need.Keyspace)}",
+                    Level.Write => $"{caller.Title} may not write to {NameOf(need.Keyspace)}",
+                    Level.Monitor => $"{caller.Title} lacks the grant monitor",
+                    Level.Admin => $"{caller.Title} lacks the grant admin",
+                    _ => "only nodes may make this call",
+                }
+            );
 
     private string NameOf(uint keyspace) =>
         _keyspaceNames.TryGetValue(keyspace, out var name) ? $"keyspace {name}" : $"the keyspace with id {keyspace}";
 
-    private static IEnumerable<Need> NeedsMetBy(Grant grant) => grant.Privilege switch
-    {
-        Privilege.Read => [new(Level.User), new(Level.Read, grant.KeyspaceId)],
-        Privilege.Write => [new(Level.User), new(Level.Read, grant.KeyspaceId), new(Level.Write, grant.KeyspaceId)],
-        Privilege.Monitor => [new(Level.User), new(Level.Monitor)],
-        Privilege.Admin => [new(Level.User), new(Level.Admin)],
-        _ => [],
-    };
+    private static IEnumerable<Need> NeedsMetBy(Grant grant) =>
+        grant.Privilege switch
+        {
+            Privilege.Read => [new(Level.User), new(Level.Read, grant.KeyspaceId)],
+            Privilege.Write => [new(Level.User), new(Level.Read, grant.KeyspaceId), new(Level.Write, grant.KeyspaceId)],
+            Privilege.Monitor => [new(Level.User), new(Level.Monitor)],
+            Privilege.Admin => [new(Level.User), new(Level.Admin)],
+            _ => [],
+        };
 }

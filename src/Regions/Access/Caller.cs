@@ -21,12 +21,16 @@ internal enum CallerKind
 internal sealed record Caller(CallerKind Kind, string Name, IPAddress? Address = null)
 {
     /// <summary>The kind and the name, such as "user shop".</summary>
-    public string Title => Kind switch
-    {
-        CallerKind.User => Name.Length > 0 ? $"user {Name}" : "a certificate without exactly one common name",
-        CallerKind.Node => $"node {Name}".TrimEnd(),
-        _ => "a client without a certificate",
-    };
+    public string Title =>
+        Kind switch
+        {
+            CallerKind.User => Name.Length > 0 ? $"user {Name}" : "a certificate without exactly one common name",
+            CallerKind.Node => $"node {Name}".TrimEnd(),
+            _ => "a client without a certificate",
+        };
 
-    public override string ToString() => Address is null ? Title : Kind == CallerKind.Anonymous ? $"{Address}" : $"{Title} at {Address}";
+    public override string ToString() =>
+        Address is null ? Title
+        : Kind == CallerKind.Anonymous ? $"{Address}"
+        : $"{Title} at {Address}";
 }

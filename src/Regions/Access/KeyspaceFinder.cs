@@ -11,7 +11,10 @@ internal sealed class KeyspaceFinder(bool hasKeyspaces)
     private bool _isOutside;
 
     /// <summary>Null if there are no keys, if they are in several keyspaces, or if one of them is in none.</summary>
-    public uint? Keyspace => !hasKeyspaces ? KeyspaceId.Default.Value : _isOutside ? null : _first;
+    public uint? Keyspace =>
+        !hasKeyspaces ? KeyspaceId.Default.Value
+        : _isOutside ? null
+        : _first;
 
     public bool HasNoKeys => _first is null && !_isOutside;
 

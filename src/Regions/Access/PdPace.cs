@@ -17,15 +17,25 @@ internal sealed class PdPace
 
     /// <param name="now">Monotonic.</param>
     /// <returns>False if the request has to wait.</returns>
-    public bool TryAdmit(AccessRules rules, Caller caller, object request, TimeSpan now) => request switch
-    {
-        _ when rules.Allow(caller, Level.Admin) => true,
-        // PD refuses a larger count.
-        TsoRequest tso => TryTake(caller, TimestampsPerSecond, Math.Min(tso.Count, TimestampLayout.LogicalCount), now),
-        SetGCBarrierRequest or DeleteGCBarrierRequest or UpdateServiceGCSafePointRequest =>
-            TryTake(caller, BarrierChangesPerSecond, 1, now),
-        _ => true,
-    };
+    public bool TryAdmit(AccessRules rules, Caller caller, object request, TimeSpan now) =>
+        request switch
+        {
+            _ when rules.Allow(caller, Level.Admin) => true,
+            // PD refuses a larger count.
+            TsoRequest tso => TryTake(
+                caller,
+                TimestampsPerSecond,
+                Math.Min(tso.Count, TimestampLayout.LogicalCount),
+                now
+            ),
+            SetGCBarrierRequest or DeleteGCBarrierRequest or UpdateServiceGCSafePointRequest => TryTake(
+                caller,
+                BarrierChangesPerSecond,
+                1,
+                now
+            ),
+            _ => true,
+        };
 
     private bool TryTake(Caller caller, int perSecond, double count, TimeSpan now) =>
         _buckets.GetOrAdd((caller.Name, perSecond), _ => new TokenBucket()).TryTake(perSecond, now, count: count);

@@ -26,10 +26,20 @@ internal sealed class ReaderLocks(IGuardedStore store)
     /// <param name="now">Monotonic.</param>
     public Verdict Confine(IRegionRequest request, uint keyspace, TimeSpan now)
     {
-        var isResolution = request is ResolveLockRequest or CheckSecondaryLocksRequest
-            or CheckTxnStatusRequest { ForceSyncCommit: true } or CheckTxnStatusRequest { RollbackIfNotExist: true };
-        if (isResolution && !_resolutions.GetOrAdd(keyspace, _ => new TokenBucket()).TryTake(MaxResolutionsPerSecond, now))
-            return Verdict.Busy(request, $"read-only users may resolve {MaxResolutionsPerSecond} transactions a second");
+        var isResolution =
+            request
+            is ResolveLockRequest
+                or CheckSecondaryLocksRequest
+                or CheckTxnStatusRequest { ForceSyncCommit: true }
+                or CheckTxnStatusRequest { RollbackIfNotExist: true };
+        if (
+            isResolution
+            && !_resolutions.GetOrAdd(keyspace, _ => new TokenBucket()).TryTake(MaxResolutionsPerSecond, now)
+        )
+            return Verdict.Busy(
+                request,
+                $"read-only users may resolve {MaxResolutionsPerSecond} transactions a second"
+            );
         return request switch
         {
             ResolveLockRequest resolve => Resolve(resolve),
@@ -42,7 +52,8 @@ internal sealed class ReaderLocks(IGuardedStore store)
 
     private Verdict Resolve(ResolveLockRequest request)
     {
-        HashSet<ulong> transactions = request.StartVersion != 0 ? [request.StartVersion] : [.. request.TxnInfos.Select(info => info.Txn)];
+        HashSet<ulong> transactions =
+            request.StartVersion != 0 ? [request.StartVersion] : [.. request.TxnInfos.Select(info => info.Txn)];
         var order = Comparer<ByteString>.Create(KeyRanges.Compare);
         if (request.Keys.Count == 0)
             ResolveIn(request, ByteString.Empty, ByteString.Empty, transactions);
@@ -68,16 +79,30 @@ internal sealed class ReaderLocks(IGuardedStore store)
     private Verdict CheckTime(IRegionRequest request, ulong timestamp) =>
         store.PdTime is not { } time ? Verdict.Busy(request, "the store has not learned PD's time yet")
         : timestamp <= (ulong)TimestampLayout.Compose(time + MaxMillisecondsAhead, 0) ? default
-        : Verdict.Deny(request, PermissionDenied.Text($"timestamp {timestamp} is in the future, and the user may only read"));
+        : Verdict.Deny(
+            request,
+            PermissionDenied.Text($"timestamp {timestamp} is in the future, and the user may only read")
+        );
 
     private void ResolveKeys(IRegionRequest request, ByteString first, ByteString last, HashSet<ulong> transactions) =>
-        ResolveIn(request, RegionKeys.FromTxnKey(first), RegionKeys.FromTxnKey(ByteString.CopyFrom([.. last.Span, 0])), transactions);
+        ResolveIn(
+            request,
+            RegionKeys.FromTxnKey(first),
+            RegionKeys.FromTxnKey(ByteString.CopyFrom([.. last.Span, 0])),
+            transactions
+        );
 
     /// <summary>Has the store search the part of a range that is in the request's region.</summary>
     private void ResolveIn(IRegionRequest request, ByteString start, ByteString end, HashSet<ulong> transactions)
     {
-        if (store.FindRegion(request.Context?.RegionId ?? 0) is { } region
-            && KeyRanges.Overlaps(start, end, region.StartKey, region.EndKey))
-            store.ResolveLocks(KeyRanges.MaxStart(start, region.StartKey), KeyRanges.MinEnd(end, region.EndKey), transactions);
+        if (
+            store.FindRegion(request.Context?.RegionId ?? 0) is { } region
+            && KeyRanges.Overlaps(start, end, region.StartKey, region.EndKey)
+        )
+            store.ResolveLocks(
+                KeyRanges.MaxStart(start, region.StartKey),
+                KeyRanges.MinEnd(end, region.EndKey),
+                transactions
+            );
     }
 }

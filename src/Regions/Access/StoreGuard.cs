@@ -30,7 +30,10 @@ internal sealed class StoreGuard(IGuardedStore store)
             return default;
         return keys.HasNoKeys
             ? CheckByRegion(rules, caller, request, level, now)
-            : Verdict.Deny(request, PermissionDenied.Text($"{caller.Title} may only make requests whose keys are all in one keyspace"));
+            : Verdict.Deny(
+                request,
+                PermissionDenied.Text($"{caller.Title} may only make requests whose keys are all in one keyspace")
+            );
     }
 
     /// <summary>Checks a request without keys, which may act on its whole region.</summary>
@@ -38,33 +41,59 @@ internal sealed class StoreGuard(IGuardedStore store)
     {
         // A region's range changes only with its version, and the replica refuses a request for another version than its own.
         var context = request.Context ?? new Context();
-        if (store.FindRegion(context.RegionId) is not { } region || region.RegionEpoch.Version != context.RegionEpoch?.Version)
+        if (
+            store.FindRegion(context.RegionId) is not { } region
+            || region.RegionEpoch.Version != context.RegionEpoch?.Version
+        )
             return Verdict.Retry(request, RegionErrors.RegionNotFound(context.RegionId));
         if (KeyspaceFinder.OfRegionKeys(region.StartKey, region.EndKey, rules.HasKeyspaces) is { } keyspace)
             return CheckIn(rules, caller, request, new Need(level, keyspace), now);
-        return Verdict.Busy(request, $"region {region.Id} is not within one keyspace. PD splits off a new keyspace within seconds");
+        return Verdict.Busy(
+            request,
+            $"region {region.Id} is not within one keyspace. PD splits off a new keyspace within seconds"
+        );
     }
 
     private Verdict CheckIn(AccessRules rules, Caller caller, IRegionRequest request, Need need, TimeSpan now)
     {
         if (rules.WhyDenied(caller, need) is { } denial)
             return Verdict.Deny(request, denial);
-        if (rules.LimitOf(need.Keyspace) is { } limit && CheckLimit(limit, request, now) is { Answer: not null } refusal)
+        if (
+            rules.LimitOf(need.Keyspace) is { } limit
+            && CheckLimit(limit, request, now) is { Answer: not null } refusal
+        )
             return refusal;
-        return rules.Allow(caller, need with { Level = Level.Write }) ? default : _readerLocks.Confine(request, need.Keyspace, now);
+        return rules.Allow(caller, need with { Level = Level.Write })
+            ? default
+            : _readerLocks.Confine(request, need.Keyspace, now);
     }
 
     private Verdict CheckLimit(KeyspaceLimit limit, IRegionRequest request, TimeSpan now)
     {
-        if (limit.MaxBytes > 0 && Sizes.GetValueOrDefault(limit.KeyspaceId) >= limit.MaxBytes && StoreRequest.AddsData(request))
+        if (
+            limit.MaxBytes > 0
+            && Sizes.GetValueOrDefault(limit.KeyspaceId) >= limit.MaxBytes
+            && StoreRequest.AddsData(request)
+        )
         {
-            return new Verdict(TikvResponses.ResponseTo(request).WithError(
-                $"keyspace {limit.Keyspace} has reached its size limit of {limit.MaxBytes >> 20} MiB: delete keys, or raise the limit"));
+            return new Verdict(
+                TikvResponses
+                    .ResponseTo(request)
+                    .WithError(
+                        $"keyspace {limit.Keyspace} has reached its size limit of {limit.MaxBytes >> 20} MiB: delete keys, or raise the limit"
+                    )
+            );
         }
 
-        return limit.RequestsPerSecond == 0 || _buckets.GetOrAdd(limit.KeyspaceId, _ => new TokenBucket())
-            .TryTake(limit.RequestsPerSecond, now, mayBorrow: StoreRequest.FinishesTransaction(request))
+        return
+            limit.RequestsPerSecond == 0
+            || _buckets
+                .GetOrAdd(limit.KeyspaceId, _ => new TokenBucket())
+                .TryTake(limit.RequestsPerSecond, now, mayBorrow: StoreRequest.FinishesTransaction(request))
             ? default
-            : Verdict.Busy(request, $"keyspace {limit.Keyspace} is limited to {limit.RequestsPerSecond} requests a second on each store");
+            : Verdict.Busy(
+                request,
+                $"keyspace {limit.Keyspace} is limited to {limit.RequestsPerSecond} requests a second on each store"
+            );
     }
 }

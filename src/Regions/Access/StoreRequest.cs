@@ -41,8 +41,12 @@ internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys =
             RawBatchDeleteRequest m => Write(keys.Keys(m.Keys)),
             RawDeleteRangeRequest m => Write(keys.Range(m.StartKey, m.EndKey)),
             // A lock that names a key of another keyspace would make its resolver act there.
-            PrewriteRequest m => Write(keys.Keys(m.Mutations.Select(mutation => mutation.Key)).Key(m.PrimaryLock).Keys(m.Secondaries)),
-            PessimisticLockRequest m => Write(keys.Keys(m.Mutations.Select(mutation => mutation.Key)).Key(m.PrimaryLock)),
+            PrewriteRequest m => Write(
+                keys.Keys(m.Mutations.Select(mutation => mutation.Key)).Key(m.PrimaryLock).Keys(m.Secondaries)
+            ),
+            PessimisticLockRequest m => Write(
+                keys.Keys(m.Mutations.Select(mutation => mutation.Key)).Key(m.PrimaryLock)
+            ),
             PessimisticRollbackRequest m => Write(keys.Keys(m.Keys)),
             CommitRequest m => Write(keys.Keys(m.Keys).Keys(m.PrimaryKey.IsEmpty ? [] : [m.PrimaryKey])),
             BatchRollbackRequest m => Write(keys.Keys(m.Keys)),
@@ -67,12 +71,13 @@ internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys =
         request is DeleteRangeRequest or UnsafeDestroyRangeRequest or PrepareFlashbackToVersionRequest;
 
     /// <summary>Returns whether a keyspace that is full refuses the request.</summary>
-    public static bool AddsData(IRegionRequest request) => request switch
-    {
-        RawPutRequest or RawBatchPutRequest or RawCASRequest { Delete: false } => true,
-        PrewriteRequest m => m.Mutations.Any(mutation => mutation.Op is Op.Put or Op.Insert),
-        _ => false,
-    };
+    public static bool AddsData(IRegionRequest request) =>
+        request switch
+        {
+            RawPutRequest or RawBatchPutRequest or RawCASRequest { Delete: false } => true,
+            PrewriteRequest m => m.Mutations.Any(mutation => mutation.Op is Op.Put or Op.Insert),
+            _ => false,
+        };
 
     /// <summary>Returns whether the request removes locks or keeps them alive. Delaying it would waste work that was admitted.</summary>
     public static bool FinishesTransaction(IRegionRequest request) =>

@@ -24,9 +24,14 @@ internal static class UserBarriers
         switch (request)
         {
             case SetGCBarrierRequest or UpdateServiceGCSafePointRequest when !rules.ReadsSomeKeyspace(caller.Name):
-                return PermissionDenied.Text($"{caller.Title} may read no keyspace, and so may not hold garbage collection back");
+                return PermissionDenied.Text(
+                    $"{caller.Title} may read no keyspace, and so may not hold garbage collection back"
+                );
             case SetGCBarrierRequest set:
-                (set.BarrierId, set.TtlSeconds) = (OwnId(caller, set.BarrierId), Math.Min(set.TtlSeconds, MaxTtlSeconds));
+                (set.BarrierId, set.TtlSeconds) = (
+                    OwnId(caller, set.BarrierId),
+                    Math.Min(set.TtlSeconds, MaxTtlSeconds)
+                );
                 return CheckAge(caller, set.BarrierTs, now);
             case UpdateServiceGCSafePointRequest update:
                 update.ServiceId = ByteString.CopyFromUtf8(OwnId(caller, update.ServiceId.ToStringUtf8()));

@@ -22,7 +22,8 @@ internal readonly record struct Verdict(IRegionResponse? Answer, string? Denial 
     }
 
     /// <summary>Returns an error after which clients wait, and try again.</summary>
-    public static Verdict Busy(IRegionRequest request, string reason) => Retry(request, RegionErrors.ServerIsBusy(reason, _backoff));
+    public static Verdict Busy(IRegionRequest request, string reason) =>
+        Retry(request, RegionErrors.ServerIsBusy(reason, _backoff));
 
     public static Verdict Retry(IRegionRequest request, Protocol.Errorpb.Error error)
     {

@@ -14,15 +14,20 @@ internal abstract record ApplyEffect(ulong Index)
     internal sealed record Refused(ulong Index, Error Error) : ApplyEffect(Index);
 
     /// <param name="RemovedSelf">This peer is no longer a member: its tombstone is in the batch, nothing more is applied.</param>
-    internal sealed record PeersChanged(ulong Index, ConfChangeV2 Change, Region Region, bool RemovedSelf) : ApplyEffect(Index);
+    internal sealed record PeersChanged(ulong Index, ConfChangeV2 Change, Region Region, bool RemovedSelf)
+        : ApplyEffect(Index);
 
     /// <param name="Region">The region with a new safe point or time of erasure, because versions were removed.</param>
     internal sealed record Collected(ulong Index, Region Region) : ApplyEffect(Index);
 
     /// <param name="Regions">All regions that resulted from the split, in key order.</param>
     /// <param name="Created">The new regions whose initial state was written to this store. Their peers start now.</param>
-    internal sealed record Split(ulong Index, Region Derived, IReadOnlyList<Region> Regions, IReadOnlyList<Region> Created)
-        : ApplyEffect(Index);
+    internal sealed record Split(
+        ulong Index,
+        Region Derived,
+        IReadOnlyList<Region> Regions,
+        IReadOnlyList<Region> Created
+    ) : ApplyEffect(Index);
 
     /// <param name="Result">The result that the meta group's state machine computed.</param>
     internal sealed record Executed(ulong Index, MetaResult Result) : ApplyEffect(Index);

@@ -24,7 +24,14 @@ internal sealed partial class RegionApplier
 
         Region = RegionState.WithNextVersion(Region);
         Merge = new MergeState { Target = target, Commit = index };
-        batch.PutRegionState(new RegionLocalState { State = PeerState.Merging, Region = Region, MergeState = Merge });
+        batch.PutRegionState(
+            new RegionLocalState
+            {
+                State = PeerState.Merging,
+                Region = Region,
+                MergeState = Merge,
+            }
+        );
         effects.Add(new ApplyEffect.MergePrepared(index, Region, Merge));
     }
 
@@ -54,22 +61,27 @@ internal sealed partial class RegionApplier
 
         var source = batch.ReadRegionState(commit.Source.Id);
         Invariant.Check(
-            source is { State: PeerState.Merging } && source.MergeState.Commit == commit.Commit && source.MergeState.Target.Id == Region.Id
+            source is { State: PeerState.Merging }
+                && source.MergeState.Commit == commit.Commit
+                && source.MergeState.Target.Id == Region.Id
                 && source.Region.RegionEpoch.Equals(commit.Source.RegionEpoch),
             $"region {Region.Id}, entry {index}: cannot commit the merge that region {commit.Source.Id} prepared at entry {commit.Commit}, "
-                + $"because the state of that region on this store is {source?.ToString() ?? "unknown"}");
+                + $"because the state of that region on this store is {source?.ToString() ?? "unknown"}"
+        );
         var before = Region;
         Region = RegionState.Merge(source!.Region, Region, index);
         // Locks and Cleared don't cover the rows that come from the other region.
         Locks = null;
         Cleared.Clear(index);
         batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = Region });
-        batch.PutRegionState(new RegionLocalState
-        {
-            State = PeerState.Tombstone,
-            Region = source.Region,
-            MergeState = new MergeState { Target = before, Commit = commit.Commit },
-        });
+        batch.PutRegionState(
+            new RegionLocalState
+            {
+                State = PeerState.Tombstone,
+                Region = source.Region,
+                MergeState = new MergeState { Target = before, Commit = commit.Commit },
+            }
+        );
         effects.Add(new ApplyEffect.Merged(index, Region, source.Region, commit.Commit));
     }
 
@@ -86,9 +98,14 @@ internal sealed partial class RegionApplier
     /// <summary>Ends the region's own merge, or raises the epoch of a region into which another one wants to merge.</summary>
     private void RollBackMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
-        if (!command.Header.RegionEpoch.Equals(Region.RegionEpoch) || command.AdminRequest.RollbackMerge.Commit != (Merge?.Commit ?? 0))
+        if (
+            !command.Header.RegionEpoch.Equals(Region.RegionEpoch)
+            || command.AdminRequest.RollbackMerge.Commit != (Merge?.Commit ?? 0)
+        )
         {
-            effects.Add(new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region])));
+            effects.Add(
+                new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
+            );
             return;
         }
 

@@ -21,7 +21,13 @@ namespace TiKvActors.Regions.Apply;
 /// </summary>
 /// <param name="merge">The merge that the region has prepared; null if there is none.</param>
 internal sealed partial class RegionApplier(
-    Region region, ulong peerId, ulong storeId, ulong appliedIndex, RaftTruncatedState truncated, MergeState? merge = null)
+    Region region,
+    ulong peerId,
+    ulong storeId,
+    ulong appliedIndex,
+    RaftTruncatedState truncated,
+    MergeState? merge = null
+)
 {
     private static readonly string _lockFamily = ColumnFamilies.NameOf(ColumnFamily.Lock);
     private static readonly string _writeFamily = ColumnFamilies.NameOf(ColumnFamily.Write);
@@ -74,9 +80,11 @@ internal sealed partial class RegionApplier(
         {
             if (IsRemoved)
                 return;
-            Invariant.Check(entry.Index == AppliedIndex + 1,
+            Invariant.Check(
+                entry.Index == AppliedIndex + 1,
                 $"region {Region.Id}, peer {peerId}: entry {entry.Index} cannot be applied after entry {AppliedIndex}. "
-                    + $"The peer may have restarted before its applier had finished");
+                    + $"The peer may have restarted before its applier had finished"
+            );
             var command = entry is { EntryType: EntryType.EntryNormal, Data.IsEmpty: false }
                 ? RaftCommandCodec.Decode(entry.Data.Span)
                 : null;
@@ -125,13 +133,20 @@ internal sealed partial class RegionApplier(
 
         Invariant.Check(
             entry.EntryType == EntryType.EntryConfChangeV2,
-            $"region {Region.Id}, entry {entry.Index}: entry type {entry.EntryType} is unknown");
+            $"region {Region.Id}, entry {entry.Index}: entry type {entry.EntryType} is unknown"
+        );
         if (entry.Context.IsEmpty)
         {
             // Raft writes such an entry when it leaves a joint configuration automatically. This program always leaves explicitly, so that
             // it never occurs.
-            effects.Add(new ApplyEffect.Refused(
-                entry.Index, RegionErrors.Other($"region {Region.Id}, entry {entry.Index}: the configuration change has no command")));
+            effects.Add(
+                new ApplyEffect.Refused(
+                    entry.Index,
+                    RegionErrors.Other(
+                        $"region {Region.Id}, entry {entry.Index}: the configuration change has no command"
+                    )
+                )
+            );
             return;
         }
 
@@ -140,18 +155,25 @@ internal sealed partial class RegionApplier(
 
     private void ApplyMeta(ulong index, MetaCommand command, IRegionBatch batch, List<ApplyEffect> effects)
     {
-        Invariant.Check(Region.Id == MetaRegion.Id, $"region {Region.Id}, entry {index}: only the meta group can execute this command");
+        Invariant.Check(
+            Region.Id == MetaRegion.Id,
+            $"region {Region.Id}, entry {index}: only the meta group can execute this command"
+        );
         effects.Add(new ApplyEffect.Executed(index, MetaStateMachine.Execute(command, batch.Meta)));
     }
 
     private void ApplyMutations(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         Invariant.Check(
-            Region.Id != MetaRegion.Id, $"region {Region.Id}, entry {index}: the meta group cannot execute commands of other regions");
+            Region.Id != MetaRegion.Id,
+            $"region {Region.Id}, entry {index}: the meta group cannot execute commands of other regions"
+        );
         // The range may have changed between proposal and application.
         if (command.Header.RegionEpoch.Version != Region.RegionEpoch.Version)
         {
-            effects.Add(new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region])));
+            effects.Add(
+                new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
+            );
             return;
         }
 
@@ -216,12 +238,17 @@ internal sealed partial class RegionApplier(
                 default:
                     throw new InvariantViolationException(
                         $"region {Region.Id}, entry {index}: request type {request.CmdType} is unknown: "
-                            + "a newer program may have written it");
+                            + "a newer program may have written it"
+                    );
             }
         }
 
         Written = new WrittenTotals(
-            Written.Bytes + bytes, Written.Rows + command.Requests.Count, Written.Stored + stored, Written.DeletedRows + deleted);
+            Written.Bytes + bytes,
+            Written.Rows + command.Requests.Count,
+            Written.Stored + stored,
+            Written.DeletedRows + deleted
+        );
     }
 
     private RangeSize PutRows(ulong index, PutRowsRequest puts, IRegionBatch batch)
@@ -242,7 +269,15 @@ internal sealed partial class RegionApplier(
 
     private Region WithErasure(DeleteRangeRequest range)
     {
-        var next = Erasures.Add(Region, new Erasure { StartKey = range.StartKey, EndKey = range.EndKey, Ts = range.CommitTs });
+        var next = Erasures.Add(
+            Region,
+            new Erasure
+            {
+                StartKey = range.StartKey,
+                EndKey = range.EndKey,
+                Ts = range.CommitTs,
+            }
+        );
         next.ErasedAt = Math.Max(next.ErasedAt, range.ErasedAt);
         return next;
     }
@@ -296,14 +331,17 @@ internal sealed partial class RegionApplier(
                 return;
             case AdminCmdType.ComputeHash when Region.Id != MetaRegion.Id:
                 // On some stores the target of the merge may already write to the range.
-                effects.Add(Merge is null
-                    ? new ApplyEffect.HashWanted(entry.Index, Region, command.AdminRequest.ComputeHash)
-                    : new ApplyEffect.Refused(entry.Index, RegionErrors.ProposalInMergingMode(Region.Id)));
+                effects.Add(
+                    Merge is null
+                        ? new ApplyEffect.HashWanted(entry.Index, Region, command.AdminRequest.ComputeHash)
+                        : new ApplyEffect.Refused(entry.Index, RegionErrors.ProposalInMergingMode(Region.Id))
+                );
                 return;
             default:
                 throw new InvariantViolationException(
                     $"region {Region.Id}, entry {entry.Index}: admin command {command.AdminRequest.CmdType} is unknown: "
-                        + "a newer program may have written it");
+                        + "a newer program may have written it"
+                );
         }
     }
 
@@ -311,7 +349,9 @@ internal sealed partial class RegionApplier(
     {
         if (Merge is not null || command.Header.RegionEpoch.Version != Region.RegionEpoch.Version)
         {
-            effects.Add(new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region])));
+            effects.Add(
+                new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
+            );
             return;
         }
 
@@ -328,9 +368,10 @@ internal sealed partial class RegionApplier(
 
     private void ApplyFence(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
-        var (next, refusal) = Merge is null && command.Header.RegionEpoch.Version == Region.RegionEpoch.Version
-            ? ImportFence.Apply(Region, command.AdminRequest.Fence)
-            : (Region, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]));
+        var (next, refusal) =
+            Merge is null && command.Header.RegionEpoch.Version == Region.RegionEpoch.Version
+                ? ImportFence.Apply(Region, command.AdminRequest.Fence)
+                : (Region, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]));
         if (refusal is not null)
             effects.Add(new ApplyEffect.Refused(index, refusal));
         if (ReferenceEquals(next, Region))
@@ -351,7 +392,9 @@ internal sealed partial class RegionApplier(
     {
         if (Merge is not null || !command.Header.RegionEpoch.Equals(Region.RegionEpoch))
         {
-            effects.Add(new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region])));
+            effects.Add(
+                new ApplyEffect.Refused(index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
+            );
             return;
         }
 
@@ -395,7 +438,9 @@ internal sealed partial class RegionApplier(
     {
         if (Merge is not null || !command.Header.RegionEpoch.Equals(Region.RegionEpoch))
         {
-            effects.Add(new ApplyEffect.Refused(entry.Index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region])));
+            effects.Add(
+                new ApplyEffect.Refused(entry.Index, RegionErrors.EpochNotMatch(command.Header.RegionEpoch, [Region]))
+            );
             return;
         }
 
@@ -408,9 +453,13 @@ internal sealed partial class RegionApplier(
 
         Region = next;
         IsRemoved = RegionState.FindPeer(next, peerId) is null;
-        batch.PutRegionState(IsRemoved
-            ? RegionState.Tombstone(next, new MetaPeer { Id = peerId, StoreId = storeId })
-            : new RegionLocalState { State = PeerState.Normal, Region = next });
-        effects.Add(new ApplyEffect.PeersChanged(entry.Index, ConfChangeV2.Parser.ParseFrom(entry.Data), next, IsRemoved));
+        batch.PutRegionState(
+            IsRemoved
+                ? RegionState.Tombstone(next, new MetaPeer { Id = peerId, StoreId = storeId })
+                : new RegionLocalState { State = PeerState.Normal, Region = next }
+        );
+        effects.Add(
+            new ApplyEffect.PeersChanged(entry.Index, ConfChangeV2.Parser.ParseFrom(entry.Data), next, IsRemoved)
+        );
     }
 }

@@ -40,7 +40,9 @@ public static class TidbSetup
     /// <param name="scansOnly">If true, the stores only scan, and TiDB evaluates everything. That works with all collations.</param>
     public static string Script(bool scansOnly = false)
     {
-        var names = Pushed.Split([' ', '\r', '\n'], StringSplitOptions.RemoveEmptyEntries).Select(entry => entry.Split(':'))
+        var names = Pushed
+            .Split([' ', '\r', '\n'], StringSplitOptions.RemoveEmptyEntries)
+            .Select(entry => entry.Split(':'))
             .SelectMany(entry => scansOnly ? entry[..1] : BlacklistOf(entry[0], entry.ElementAtOrDefault(1)))
             .Concat(scansOnly ? Aggregates.Split(' ') : []);
         var topN = scansOnly ? "\nINSERT INTO mysql.opt_rule_blacklist VALUES ('topn_push_down');" : "";
@@ -58,7 +60,10 @@ public static class TidbSetup
             BEGIN;
             DELETE FROM mysql.expr_pushdown_blacklist WHERE reason = '{Reason}';
             INSERT INTO mysql.expr_pushdown_blacklist (name, store_type, reason) VALUES
-            {string.Join(",\n", names.Order(StringComparer.Ordinal).Select(name => $"  ('{name}', 'tikv', '{Reason}')"))};
+            {string.Join(
+                ",\n",
+                names.Order(StringComparer.Ordinal).Select(name => $"  ('{name}', 'tikv', '{Reason}')")
+            )};
             DELETE FROM mysql.opt_rule_blacklist WHERE name = 'topn_push_down';{topN}
             COMMIT;
             ADMIN RELOAD expr_pushdown_blacklist;
@@ -70,8 +75,15 @@ public static class TidbSetup
     /// <summary>Returns the signatures of a function that are not implemented, or just its name if none is.</summary>
     private static IEnumerable<string> BlacklistOf(string name, string? pattern)
     {
-        var matcher = new Regex($"^({pattern ?? name.Replace("_", "") + ".*"})$", RegexOptions.IgnoreCase | RegexOptions.CultureInvariant);
-        var signatures = Enum.GetValues<ScalarFuncSig>().Where(s => matcher.IsMatch(s.ToString())).ToLookup(Functions.Implemented.Contains);
-        return signatures[true].Any() ? signatures[false].Select(signature => $"{name}.{signature}".ToLowerInvariant()) : [name];
+        var matcher = new Regex(
+            $"^({pattern ?? name.Replace("_", "") + ".*"})$",
+            RegexOptions.IgnoreCase | RegexOptions.CultureInvariant
+        );
+        var signatures = Enum.GetValues<ScalarFuncSig>()
+            .Where(s => matcher.IsMatch(s.ToString()))
+            .ToLookup(Functions.Implemented.Contains);
+        return signatures[true].Any()
+            ? signatures[false].Select(signature => $"{name}.{signature}".ToLowerInvariant())
+            : [name];
     }
 }

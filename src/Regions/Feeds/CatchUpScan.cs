@@ -11,8 +11,13 @@ namespace TiKvActors.Regions.Feeds;
 /// Reads, in slices, the changes since a subscription's checkpoint, or the current values of its raw keys. Owns its snapshot.
 /// </summary>
 /// <param name="region">The region in the snapshot.</param>
-internal sealed class CatchUpScan(Subscription subscription, IDataSnapshot snapshot, Region region, APIVersion mode, FeedSettings settings)
-    : IDisposable
+internal sealed class CatchUpScan(
+    Subscription subscription,
+    IDataSnapshot snapshot,
+    Region region,
+    APIVersion mode,
+    FeedSettings settings
+) : IDisposable
 {
     private byte[] _start = subscription.Start.ToByteArray();
     private byte[] _end = subscription.End.ToByteArray();
@@ -23,7 +28,9 @@ internal sealed class CatchUpScan(Subscription subscription, IDataSnapshot snaps
     {
         using var reader = new RowReader(snapshot, mode);
         // The range of an import was empty, and its rows may still be discarded.
-        return subscription.IsRaw ? !region.IsImporting && ReadValues(reader, emit, unixMilliseconds) : ReadVersions(reader, emit);
+        return subscription.IsRaw
+            ? !region.IsImporting && ReadValues(reader, emit, unixMilliseconds)
+            : ReadVersions(reader, emit);
     }
 
     public void Dispose() => snapshot.Dispose();
@@ -36,8 +43,11 @@ internal sealed class CatchUpScan(Subscription subscription, IDataSnapshot snaps
         for (cursor.SeekToLast(); cursor.Valid; cursor.Prev())
         {
             var commitTs = MvccKeys.TimestampOf(cursor.Key);
-            if (subscription.Wants(commitTs) && WriteRecord.Decode(cursor.Key, cursor.Value) is { ChangesData: true } record
-                && !(region.IsImporting && record.StartTs == region.ImportId))
+            if (
+                subscription.Wants(commitTs)
+                && WriteRecord.Decode(cursor.Key, cursor.Value) is { ChangesData: true } record
+                && !(region.IsImporting && record.StartTs == region.ImportId)
+            )
                 bytes += emit(reader.Committed(MvccKeys.RegionKeyOf(cursor.Key), commitTs, record, subscription.Shape));
             if (++records < settings.SliceRecords && bytes < settings.BatchBytes)
                 continue;

@@ -11,7 +11,13 @@ namespace TiKvActors.Regions.Feeds;
 /// <param name="After">The applied index before the batch.</param>
 /// <param name="Writes">Null if there was no memory for them. The region is then no longer watched.</param>
 /// <param name="Snapshot">The data right after the batch, if the batch has write records. The receiver disposes of it.</param>
-internal sealed record AppliedBatch(Region Region, ulong After, ulong AppliedIndex, List<Request>? Writes, IDataSnapshot? Snapshot);
+internal sealed record AppliedBatch(
+    Region Region,
+    ulong After,
+    ulong AppliedIndex,
+    List<Request>? Writes,
+    IDataSnapshot? Snapshot
+);
 
 /// <summary>
 /// Queues the writes of watched regions for the <see cref="FeedHub"/>. A batch that is missing from a snapshot taken after
@@ -43,8 +49,10 @@ internal sealed class ChangeTap(IDataEngine engine, long maxBytes) : IChangeSink
         if (!IsWatched(region.Id))
             return;
         // The rows of an import may still be discarded. Watchers find them when they catch up after its end.
-        var writes = commands.SelectMany(command => command.Requests)
-            .Where(write => write.PutRows is null && RowReader.FamilyOf(write) != _lockFamily).ToList();
+        var writes = commands
+            .SelectMany(command => command.Requests)
+            .Where(write => write.PutRows is null && RowReader.FamilyOf(write) != _lockFamily)
+            .ToList();
         var bytes = OverheadBytes + writes.Sum(write => (long)write.CalculateSize() + OverheadBytes);
         lock (_gate)
         {

@@ -10,7 +10,8 @@ internal static class FeedErrors
 
     public static Error RegionNotFound(ulong regionId) => new() { RegionNotFound = new() { RegionId = regionId } };
 
-    public static Error EpochNotMatch(Region current) => new() { EpochNotMatch = new() { CurrentRegions = { current } } };
+    public static Error EpochNotMatch(Region current) =>
+        new() { EpochNotMatch = new() { CurrentRegions = { current } } };
 
     public static Error Congested(ulong regionId) => new() { Congested = new() { RegionId = regionId } };
 

@@ -99,9 +99,14 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
                 feed.Resolve(onlyPrompt: !isProgressDue);
         }
 
-        if (phase % TicksPerPromptRound == 0
-            && _feeds.Values.Where(feed => feed.NeedsResolving(onlyPrompt: phase != 0)).Select(feed => feed.Region.Id)
-                .ToList() is [_, ..] due)
+        if (
+            phase % TicksPerPromptRound == 0
+            && _feeds
+                .Values.Where(feed => feed.NeedsResolving(onlyPrompt: phase != 0))
+                .Select(feed => feed.Region.Id)
+                .ToList()
+                is [_, ..] due
+        )
             host.Advance(due);
         if (!isProgressDue)
             return;
@@ -120,14 +125,20 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
     private Error? Check(FeedStream stream, ChangeDataRequest request)
     {
         if (request.Header is { ClusterId: not 0 and var cluster } && cluster != host.ClusterId)
-            return new Error { ClusterIdMismatch = new() { Current = host.ClusterId, Request = cluster } };
+            return new Error
+            {
+                ClusterIdMismatch = new() { Current = host.ClusterId, Request = cluster },
+            };
         if (request.CalculateSize() > MaxRequestBytes)
             return new Error { Refusal = $"the request has more than {MaxRequestBytes} bytes" };
-        if (SubscribedRange.CheckKind(request.KvApi == ChangeDataRequest.Types.KvAPI.RawKv, host.KeyKind) is { } refusal)
+        if (
+            SubscribedRange.CheckKind(request.KvApi == ChangeDataRequest.Types.KvAPI.RawKv, host.KeyKind) is { } refusal
+        )
             return new Error { Refusal = refusal };
         if (request.RegionId != 0 && stream.Find(request.RegionId, request.RequestId).Count > 0)
             return new Error { DuplicateRequest = new() { RegionId = request.RegionId } };
-        return totals.Subscriptions < settings.MaxSubscriptions ? null
+        return totals.Subscriptions < settings.MaxSubscriptions
+            ? null
             : FeedErrors.Busy($"the store already has {totals.Subscriptions} subscriptions");
     }
 
@@ -175,7 +186,8 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
         }
     }
 
-    private bool Leads(RegionFeed feed) => host.Progress.Find(feed.Region.Id) == feed.Progress && feed.Progress.IsLeader;
+    private bool Leads(RegionFeed feed) =>
+        host.Progress.Find(feed.Region.Id) == feed.Progress && feed.Progress.IsLeader;
 
     private void End(RegionFeed feed, Error error)
     {
@@ -193,7 +205,10 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
         {
             using var snapshot = batch.Snapshot;
             using var reader = new RowReader(snapshot, host.Mode);
-            if (_feeds.TryGetValue(batch.Region.Id, out var feed) && Reading(() => feed.Publish(batch, reader)) is { } error)
+            if (
+                _feeds.TryGetValue(batch.Region.Id, out var feed)
+                && Reading(() => feed.Publish(batch, reader)) is { } error
+            )
                 End(feed, error);
         }
     }
@@ -220,12 +235,15 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
             var window = _starting.Dequeue();
             if (window.Starting is not { } subscription)
                 continue;
-            var canGoOn = (window.HasRoomForScan || subscription.Options.SkipsCatchUp)
+            var canGoOn =
+                (window.HasRoomForScan || subscription.Options.SkipsCatchUp)
                 && subscription.Feed.AppliedIndex >= subscription.Options.MinAppliedIndex;
             if (canGoOn)
                 window.ScannedAt = now;
-            var error = canGoOn ? Reading(() => CatchUp(subscription))
-                : subscription.HasBegun && now - window.ScannedAt > settings.MaxScanPause ? FeedErrors.Congested(subscription.Id.RegionId)
+            var error =
+                canGoOn ? Reading(() => CatchUp(subscription))
+                : subscription.HasBegun && now - window.ScannedAt > settings.MaxScanPause
+                    ? FeedErrors.Congested(subscription.Id.RegionId)
                 : null;
             if (error is not null)
                 subscription.Stop(error);
@@ -280,7 +298,9 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
         if (subscription.CheckpointTs < region.GcSafePoint)
             return FeedErrors.Collected(region.GcSafePoint);
         var erasedAt = Erasures.LastIn(region, subscription.Start, subscription.End);
-        return erasedAt > Math.Max(subscription.CheckpointTs, subscription.Options.KnownErasureTs) ? FeedErrors.Erased(erasedAt) : null;
+        return erasedAt > Math.Max(subscription.CheckpointTs, subscription.Options.KnownErasureTs)
+            ? FeedErrors.Erased(erasedAt)
+            : null;
     }
 
     private void ExamineStalls()
@@ -289,7 +309,10 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
         foreach (var region in _feeds.Values.Where(feed => feed.CheckStall()).Select(feed => feed.Region))
         {
             if (region.IsImporting || region.IsInFlashback)
-                NameBlocker(region.Id, new TxnInfo { StartTs = region.IsImporting ? region.ImportId : region.FlashbackStartTs });
+                NameBlocker(
+                    region.Id,
+                    new TxnInfo { StartTs = region.IsImporting ? region.ImportId : region.FlashbackStartTs }
+                );
             else
                 locked.Add(region);
         }
@@ -302,8 +325,11 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
     {
         if (totals.Bytes > settings.MemoryBytes)
         {
-            foreach (var stream in _streams.Values.OrderByDescending(s => s.Bytes)
-                .TakeWhile(_ => totals.Bytes > settings.MemoryBytes * 3 / 4))
+            foreach (
+                var stream in _streams
+                    .Values.OrderByDescending(s => s.Bytes)
+                    .TakeWhile(_ => totals.Bytes > settings.MemoryBytes * 3 / 4)
+            )
                 Abort(stream.Client, "too many events wait for the clients of this store (tikv.store.max-feeds-size)");
         }
 
@@ -319,7 +345,8 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
     }
 
     private static (Region Region, ulong AppliedIndex)? ReadState(IDataSnapshot snapshot, ulong regionId) =>
-        snapshot.ReadRegionState(regionId) is { State: PeerState.Normal } state && snapshot.ReadApplyState(regionId) is { } applied
+        snapshot.ReadRegionState(regionId) is { State: PeerState.Normal } state
+        && snapshot.ReadApplyState(regionId) is { } applied
             ? (state.Region, applied.AppliedIndex)
             : null;
 

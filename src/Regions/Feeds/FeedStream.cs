@@ -53,7 +53,8 @@ internal sealed class FeedStream(IFeedClient client, StreamTotals totals, FeedSe
     /// <param name="regionId">0 for all regions.</param>
     public List<Subscription> Find(ulong regionId, ulong requestId) =>
         regionId == 0 ? [.. _subscriptions.Values.Where(s => s.Id.RequestId == requestId)]
-        : _subscriptions.TryGetValue((regionId, requestId), out var found) ? [found] : [];
+        : _subscriptions.TryGetValue((regionId, requestId), out var found) ? [found]
+        : [];
 
     public void Add(Subscription subscription)
     {

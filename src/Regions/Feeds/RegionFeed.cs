@@ -118,7 +118,10 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         var key = MvccKeys.RegionKeyOf(put.Key.Span);
         _transactional.Find(key, _found);
         // A record with a fence is an old commit, which a rollback has rewritten.
-        if (_found.Count == 0 || WriteRecord.Decode(put.Key.Span, put.Value.Span) is not { ChangesData: true, GcFence: null } record)
+        if (
+            _found.Count == 0
+            || WriteRecord.Decode(put.Key.Span, put.Value.Span) is not { ChangesData: true, GcFence: null } record
+        )
             return;
         _rows.Clear();
         foreach (var subscription in _found)
@@ -130,7 +133,9 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
             else if (_rows.TryGetValue(subscription.Shape, out var row))
                 subscription.Add(row);
             else
-                subscription.Add(_rows[subscription.Shape] = reader.Committed(key, commitTs, record, subscription.Shape));
+                subscription.Add(
+                    _rows[subscription.Shape] = reader.Committed(key, commitTs, record, subscription.Shape)
+                );
         }
     }
 
@@ -158,9 +163,16 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
     {
         foreach (var subscription in (isRaw ? _raw : _transactional).All)
         {
-            var (start, end) = (KeyRanges.MaxStart(range.StartKey, subscription.Start), KeyRanges.MinEnd(range.EndKey, subscription.End));
-            if (subscription.Lacks(batch) && subscription.TakesRanges && (isRaw || subscription.Wants(range.CommitTs))
-                && (end.IsEmpty || KeyRanges.Compare(start, end) < 0))
+            var (start, end) = (
+                KeyRanges.MaxStart(range.StartKey, subscription.Start),
+                KeyRanges.MinEnd(range.EndKey, subscription.End)
+            );
+            if (
+                subscription.Lacks(batch)
+                && subscription.TakesRanges
+                && (isRaw || subscription.Wants(range.CommitTs))
+                && (end.IsEmpty || KeyRanges.Compare(start, end) < 0)
+            )
                 subscription.Add(reader.RangeDeleted(start, end, range.CommitTs));
         }
     }

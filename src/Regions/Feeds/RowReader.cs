@@ -33,12 +33,19 @@ internal sealed class RowReader(IDataSnapshot? snapshot, APIVersion mode) : IDis
     /// <param name="key">A region key, as in all methods.</param>
     public Row Committed(ReadOnlySpan<byte> key, ulong commitTs, WriteRecord record, RowShape shape)
     {
-        var row = NewRow(record.Kind == WriteKind.Put ? Row.Types.OpType.Put : Row.Types.OpType.Delete, key, isRaw: false);
+        var row = NewRow(
+            record.Kind == WriteKind.Put ? Row.Types.OpType.Put : Row.Types.OpType.Delete,
+            key,
+            isRaw: false
+        );
         (row.StartTs, row.CommitTs, row.TxnSource) = (record.StartTs, commitTs, record.TxnSource);
         if (shape.HasValue && record.Kind == WriteKind.Put)
             row.Value = Versions.ReadValue(key, record);
         if (shape.HasOldValue && Versions.FindPut(key, commitTs - 1, commitTs - 1) is { } old)
-            (row.HadValue, row.OldValue) = (true, shape.HasValue ? Versions.ReadValue(key, old.Write) : ByteString.Empty);
+            (row.HadValue, row.OldValue) = (
+                true,
+                shape.HasValue ? Versions.ReadValue(key, old.Write) : ByteString.Empty
+            );
         return row;
     }
 
@@ -65,7 +72,12 @@ internal sealed class RowReader(IDataSnapshot? snapshot, APIVersion mode) : IDis
     public void Dispose() => _versions?.Dispose();
 
     private Row NewRow(Row.Types.OpType type, ReadOnlySpan<byte> key, bool isRaw) =>
-        new() { Type = Event.Types.LogType.Committed, OpType = type, Key = RequestKeyOf(key, isRaw) };
+        new()
+        {
+            Type = Event.Types.LogType.Committed,
+            OpType = type,
+            Key = RequestKeyOf(key, isRaw),
+        };
 
     private ByteString RequestKeyOf(ReadOnlySpan<byte> key, bool isRaw) =>
         key.IsEmpty || (isRaw && mode != APIVersion.V2)

@@ -14,12 +14,13 @@ internal static class SubscribedRange
     private static readonly ByteString _rawEnd = RegionKeys.FromTxnKey(ByteString.CopyFrom(RawKeySpace.RawPrefix + 1));
 
     /// <returns>Why a cluster with only one kind of keys refuses a subscription; null if it doesn't.</returns>
-    public static string? CheckKind(bool isRaw, KeyKind ofCluster) => (isRaw, ofCluster) switch
-    {
-        (true, KeyKind.Transactional) => "this cluster has only transactional keys",
-        (false, KeyKind.Raw) => "this cluster has only raw keys",
-        _ => null,
-    };
+    public static string? CheckKind(bool isRaw, KeyKind ofCluster) =>
+        (isRaw, ofCluster) switch
+        {
+            (true, KeyKind.Transactional) => "this cluster has only transactional keys",
+            (false, KeyKind.Raw) => "this cluster has only raw keys",
+            _ => null,
+        };
 
     /// <summary>
     /// Returns the part of the request's range that is in the region and has keys of the right kind; null if there is none.

@@ -1,8 +1,8 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Cdcpb;
 using TiKvActors.Protocol.Kvrpcpb;
-using TxnInfo = TiKvActors.Protocol.Cdcpb.TxnInfo;
 using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
+using TxnInfo = TiKvActors.Protocol.Cdcpb.TxnInfo;
 
 namespace TiKvActors.Regions.Feeds;
 
@@ -12,7 +12,13 @@ namespace TiKvActors.Regions.Feeds;
 ///   waiting for its turn ──► catching up (new rows are held back) ──► live ──► ended
 /// </code>
 /// </summary>
-internal sealed class Subscription(ChangeDataRequest request, RegionFeed feed, Window window, ByteString start, ByteString end) : IKeyRange
+internal sealed class Subscription(
+    ChangeDataRequest request,
+    RegionFeed feed,
+    Window window,
+    ByteString start,
+    ByteString end
+) : IKeyRange
 {
     private CatchUpScan? _scan;
 
@@ -52,7 +58,8 @@ internal sealed class Subscription(ChangeDataRequest request, RegionFeed feed, W
 
     public bool HasEnded { get; private set; }
 
-    public bool Wants(ulong commitTs) => commitTs > request.CheckpointTs && (Options.UntilTs == 0 || commitTs <= Options.UntilTs);
+    public bool Wants(ulong commitTs) =>
+        commitTs > request.CheckpointTs && (Options.UntilTs == 0 || commitTs <= Options.UntilTs);
 
     public bool Lacks(AppliedBatch batch) => !HasEnded && batch.AppliedIndex > _begunAt;
 

@@ -50,7 +50,8 @@ internal sealed class Window(ulong id, FeedStream stream, FeedSettings settings)
 
     private bool HasCredit => id == 0 || _unprocessedBytes < settings.WindowBytes;
 
-    public static int MemoryOf(Row row) => row.Key.Length + row.Value.Length + row.OldValue.Length + row.EndKey.Length + OverheadBytes;
+    public static int MemoryOf(Row row) =>
+        row.Key.Length + row.Value.Length + row.OldValue.Length + row.EndKey.Length + OverheadBytes;
 
     public void Add(Subscription subscription)
     {
@@ -69,8 +70,11 @@ internal sealed class Window(ulong id, FeedStream stream, FeedSettings settings)
     /// <returns>The memory of the row.</returns>
     public int Add(Subscription subscription, Row row)
     {
-        if (_last is not { Event: { Entries: not null } open } || (open.RegionId, open.RequestId) != subscription.Id
-            || _last.Bytes >= settings.BatchBytes)
+        if (
+            _last is not { Event: { Entries: not null } open }
+            || (open.RegionId, open.RequestId) != subscription.Id
+            || _last.Bytes >= settings.BatchBytes
+        )
             Add(subscription.Id, new Event { Entries = new() });
         _last!.Event.Entries!.Entries_.Add(row);
         return Grow(_last, MemoryOf(row));

@@ -14,12 +14,18 @@ namespace TiKvActors.Regions.Meta;
 /// <param name="Matches">For each follower, the index up to which its log is known to match the leader's.</param>
 /// <param name="Living">The leader, and the members that it has recently heard from in this term.</param>
 internal sealed record MemberView(
-    Region Region, ulong Self, ulong LastIndex, IReadOnlyDictionary<ulong, ulong> Matches, IReadOnlySet<ulong> Living)
+    Region Region,
+    ulong Self,
+    ulong LastIndex,
+    IReadOnlyDictionary<ulong, ulong> Matches,
+    IReadOnlySet<ulong> Living
+)
 {
     public bool IsJoint => Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
 
     /// <summary>The ids of the voters. In a joint configuration these are the voters of the new configuration.</summary>
-    public IEnumerable<ulong> Voters => Region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter).Select(p => p.Id);
+    public IEnumerable<ulong> Voters =>
+        Region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter).Select(p => p.Id);
 
     public bool IsVoter(ulong id) => Voters.Contains(id);
 
@@ -113,15 +119,27 @@ internal static class MemberPlan
 
     /// <summary>Plans a transfer to the voter that lacks the fewest log entries.</summary>
     public static MemberStep? TransferTo(IEnumerable<ulong> voters, MemberView view) =>
-        voters.Where(v => HasCaughtUp(v, view)).OrderBy(view.LagOf).ThenBy(v => v).Select(v => new MemberStep.Transfer(v)).FirstOrDefault();
+        voters
+            .Where(v => HasCaughtUp(v, view))
+            .OrderBy(view.LagOf)
+            .ThenBy(v => v)
+            .Select(v => new MemberStep.Transfer(v))
+            .FirstOrDefault();
 
-    private static MemberStep.Change Changes(params (ConfChangeType Type, ulong Id)[] changes) => new(new ChangePeerV2Request
-    {
-        Changes =
-        {
-            changes.Select(c => new ChangePeerRequest { ChangeType = c.Type, Peer = new Peer { Id = c.Id, StoreId = c.Id } }),
-        },
-    });
+    private static MemberStep.Change Changes(params (ConfChangeType Type, ulong Id)[] changes) =>
+        new(
+            new ChangePeerV2Request
+            {
+                Changes =
+                {
+                    changes.Select(c => new ChangePeerRequest
+                    {
+                        ChangeType = c.Type,
+                        Peer = new Peer { Id = c.Id, StoreId = c.Id },
+                    }),
+                },
+            }
+        );
 
     /// <summary>Describes the members for an administrator, ascending by id.</summary>
     public static IEnumerable<Answered.Member> Describe(MetaMemberTable table, MemberView view) =>
@@ -138,12 +156,13 @@ internal static class MemberPlan
             Known = MemberTable.IsKnown(m),
         });
 
-    private static Answered.Role RoleOf(Entry member, MemberView view) => view.RoleOf(member.Id) switch
-    {
-        PeerRole.Voter => Answered.Role.Voter,
-        PeerRole.Learner => Answered.Role.Learner,
-        PeerRole.IncomingVoter => Answered.Role.Incoming,
-        PeerRole.DemotingVoter => Answered.Role.Outgoing,
-        _ => member.Removed ? Answered.Role.Removed : Answered.Role.Waiting,
-    };
+    private static Answered.Role RoleOf(Entry member, MemberView view) =>
+        view.RoleOf(member.Id) switch
+        {
+            PeerRole.Voter => Answered.Role.Voter,
+            PeerRole.Learner => Answered.Role.Learner,
+            PeerRole.IncomingVoter => Answered.Role.Incoming,
+            PeerRole.DemotingVoter => Answered.Role.Outgoing,
+            _ => member.Removed ? Answered.Role.Removed : Answered.Role.Waiting,
+        };
 }

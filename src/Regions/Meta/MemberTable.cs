@@ -28,36 +28,62 @@ internal static class MemberTable
     private const string NoReturn = "its id cannot be used again: choose another one";
 
     /// <summary>Returns the table as it is before the first change.</summary>
-    public static MetaMemberTable Of(IEnumerable<MetaMember> firstConfiguration) => new()
-    {
-        Members = { firstConfiguration.OrderBy(m => m.Id).Select(m => new Entry { Id = m.Id, Address = m.Address, First = true }) },
-    };
+    public static MetaMemberTable Of(IEnumerable<MetaMember> firstConfiguration) =>
+        new()
+        {
+            Members =
+            {
+                firstConfiguration
+                    .OrderBy(m => m.Id)
+                    .Select(m => new Entry
+                    {
+                        Id = m.Id,
+                        Address = m.Address,
+                        First = true,
+                    }),
+            },
+        };
 
     public static Entry? Find(MetaMemberTable table, ulong id) => table.Members.FirstOrDefault(m => m.Id == id);
 
     /// <summary>Returns the members that are in the configuration or about to be added.</summary>
     public static IReadOnlyList<MetaMember> Present(MetaMemberTable table) =>
-        [.. table.Members.Where(m => !m.Removed && IsKnown(m)).Select(m => new MetaMember { Id = m.Id, Address = m.Address })];
+        [
+            .. table
+                .Members.Where(m => !m.Removed && IsKnown(m))
+                .Select(m => new MetaMember { Id = m.Id, Address = m.Address }),
+        ];
 
     /// <summary>Returns whether the member may be in the configuration: it is a founder, or its directory's token is recorded.</summary>
     public static bool IsKnown(Entry member) => member.First || !member.Token.IsEmpty;
 
     /// <param name="view">Tells which members are voters, and which of them are alive.</param>
-    public static MemberDecision Change(MetaMembersRequest request, MetaMemberTable table, MemberView view) => request.KindCase switch
-    {
-        MetaMembersRequest.KindOneofCase.List => Unchanged(table),
-        MetaMembersRequest.KindOneofCase.Add => Add(request.Add.Id, request.Add.Address, table),
-        MetaMembersRequest.KindOneofCase.Remove => Remove(request.Remove.Id, table, view),
-        MetaMembersRequest.KindOneofCase.Replace =>
-            Replace(request.Replace.OldId, request.Replace.NewId, request.Replace.Address, table, view),
-        _ => Refused("this member does not support the request: it may run an older version than the sender", table),
-    };
+    public static MemberDecision Change(MetaMembersRequest request, MetaMemberTable table, MemberView view) =>
+        request.KindCase switch
+        {
+            MetaMembersRequest.KindOneofCase.List => Unchanged(table),
+            MetaMembersRequest.KindOneofCase.Add => Add(request.Add.Id, request.Add.Address, table),
+            MetaMembersRequest.KindOneofCase.Remove => Remove(request.Remove.Id, table, view),
+            MetaMembersRequest.KindOneofCase.Replace => Replace(
+                request.Replace.OldId,
+                request.Replace.NewId,
+                request.Replace.Address,
+                table,
+                view
+            ),
+            _ => Refused(
+                "this member does not support the request: it may run an older version than the sender",
+                table
+            ),
+        };
 
     private static MemberDecision Add(ulong id, string address, MetaMemberTable table)
     {
         if (Find(table, id) is { Removed: false } known && known.Address == address)
             return Unchanged(table);
-        return WhyNotNew(id, address, 0, table) is { } why ? Refused(why, table) : With(table, new Entry { Id = id, Address = address });
+        return WhyNotNew(id, address, 0, table) is { } why
+            ? Refused(why, table)
+            : With(table, new Entry { Id = id, Address = address });
     }
 
     private static MemberDecision Remove(ulong id, MetaMemberTable table, MemberView view)
@@ -78,26 +104,53 @@ internal static class MemberTable
         return With(table, new Entry(member) { Removed = true });
     }
 
-    private static MemberDecision Replace(ulong oldId, ulong newId, string address, MetaMemberTable table, MemberView view)
+    private static MemberDecision Replace(
+        ulong oldId,
+        ulong newId,
+        string address,
+        MetaMemberTable table,
+        MemberView view
+    )
     {
         if (Find(table, oldId) is not { } old)
-            return new MemberDecision(Verdict.NotFound, $"the group has never had member {oldId} ({Show(table)})", table);
+            return new MemberDecision(
+                Verdict.NotFound,
+                $"the group has never had member {oldId} ({Show(table)})",
+                table
+            );
         if (oldId == newId)
             return Refused(
-                $"the member that replaces member {oldId} needs a new id, because the votes of member {oldId} may be lost", table);
-        if (Find(table, newId) is { Removed: false } known && known.Address == address && (known.Replaces == oldId || old.Removed))
+                $"the member that replaces member {oldId} needs a new id, because the votes of member {oldId} may be lost",
+                table
+            );
+        if (
+            Find(table, newId) is { Removed: false } known
+            && known.Address == address
+            && (known.Replaces == oldId || old.Removed)
+        )
             return Unchanged(table);
         if (old.Removed)
             return Refused($"member {oldId} was already removed: add member {newId} instead", table);
         if (table.Members.FirstOrDefault(m => !m.Removed && m.Replaces == oldId) is { } other)
-            return Refused($"member {other.Id} is already taking the place of member {oldId}: remove member {other.Id} first", table);
+            return Refused(
+                $"member {other.Id} is already taking the place of member {oldId}: remove member {other.Id} first",
+                table
+            );
         if (WhyNotNew(newId, address, oldId, table) is { } why)
             return Refused(why, table);
         var left = Staying(table, view).Where(v => v != oldId).ToList();
         // The new member becomes a voter only after it has caught up, so count it as alive.
         if (view.IsVoter(oldId) && 2 * (left.Count(view.Living.Contains) + 1) <= left.Count + 1)
             return Refused($"with member {newId} in place of member {oldId}, {WhyNoQuorum(left, view)}", table);
-        return With(table, new Entry { Id = newId, Address = address, Replaces = oldId });
+        return With(
+            table,
+            new Entry
+            {
+                Id = newId,
+                Address = address,
+                Replaces = oldId,
+            }
+        );
     }
 
     private static string? WhyNotNew(ulong id, string address, ulong replaces, MetaMemberTable table)
@@ -113,7 +166,8 @@ internal static class MemberTable
                 : $"member {id} already exists, at {known.Address}";
         }
 
-        return table.Members.FirstOrDefault(m => !m.Removed && m.Address == address && m.Id != replaces) is { } neighbour
+        return
+            table.Members.FirstOrDefault(m => !m.Removed && m.Address == address && m.Id != replaces) is { } neighbour
             ? $"{address} is the address of member {neighbour.Id}: a node can have only one member"
             : null;
     }
@@ -147,7 +201,8 @@ internal static class MemberTable
                 null,
                 $"the meta group {Show(table)} has no member {id} yet. Add it: AdminApi.AddMemberAsync({id}, \"{address}\"). "
                     + $"If it takes the place of a dead member, instead: AdminApi.ReplaceMemberAsync(OLD-ID, {id}, \"{address}\")",
-                table);
+                table
+            );
         }
 
         if (member.Removed)
@@ -159,7 +214,8 @@ internal static class MemberTable
                 $"member {id} is one of the group's first members, which only the other first members can admit. "
                     + "If its directory was lost, "
                     + Remedy(id),
-                table);
+                table
+            );
         }
 
         if (token.IsEmpty || (!member.Token.IsEmpty && member.Token != token))
@@ -167,14 +223,20 @@ internal static class MemberTable
             return new MemberAdmission(
                 $"member {id} has another directory than before (token {Text(token)} instead of {Text(member.Token)}). "
                     + $"If its directory was lost, {Remedy(id)}",
-                null, table);
+                null,
+                table
+            );
         }
 
         if (!member.Token.IsEmpty)
             return new MemberAdmission(null, null, table);
         return member.Address == address
             ? new MemberAdmission(null, null, With(table, new Entry(member) { Token = token }).Table)
-            : new MemberAdmission($"member {id} was added at {member.Address}, but this node is at {address}", null, table);
+            : new MemberAdmission(
+                $"member {id} was added at {member.Address}, but this node is at {address}",
+                null,
+                table
+            );
     }
 
     /// <summary>Returns what an administrator has to do if a member's directory was lost.</summary>
@@ -195,8 +257,19 @@ internal static class MemberTable
     public static MetaMemberTable WithOnly(MetaMember survivor, MetaMemberTable table)
     {
         var kept = Find(table, survivor.Id) ?? new Entry { Id = survivor.Id, First = true };
-        var removed = new MetaMemberTable { Members = { table.Members.Select(m => new Entry(m) { Removed = true, Replaces = 0 }) } };
-        return With(removed, new Entry(kept) { Address = survivor.Address, Removed = false, Replaces = 0 }).Table;
+        var removed = new MetaMemberTable
+        {
+            Members = { table.Members.Select(m => new Entry(m) { Removed = true, Replaces = 0 }) },
+        };
+        return With(
+            removed,
+            new Entry(kept)
+            {
+                Address = survivor.Address,
+                Removed = false,
+                Replaces = 0,
+            }
+        ).Table;
     }
 
     public static string Show(MetaMemberTable table) =>
@@ -204,7 +277,10 @@ internal static class MemberTable
 
     private static MemberDecision With(MetaMemberTable table, Entry member)
     {
-        var next = new MetaMemberTable { Members = { table.Members.Where(m => m.Id != member.Id).Append(member).OrderBy(m => m.Id) } };
+        var next = new MetaMemberTable
+        {
+            Members = { table.Members.Where(m => m.Id != member.Id).Append(member).OrderBy(m => m.Id) },
+        };
         return new MemberDecision(Verdict.Accepted, "", next);
     }
 

@@ -31,7 +31,8 @@ internal sealed class MetaAdmission
     public MetaMembership Membership { get; private set; }
 
     /// <summary>Whether the group can be founded: this member and the other founders have recorded each other's tokens.</summary>
-    public bool IsComplete => _members.Any(m => m.Id == _self) && Others.All(m => _met.Contains(m.Id) && TokenOf(m.Id) is not null);
+    public bool IsComplete =>
+        _members.Any(m => m.Id == _self) && Others.All(m => _met.Contains(m.Id) && TokenOf(m.Id) is not null);
 
     /// <summary>
     /// Returns an id that distinguishes the meta group from all others, even from one whose members have the same ids and addresses. All
@@ -48,9 +49,10 @@ internal sealed class MetaAdmission
         Span<byte> id = stackalloc byte[sizeof(ulong)];
         foreach (var founder in membership.First.Select(m => m.Id).Order())
         {
-            var token = founder == membership.MemberId
-                ? membership.Token
-                : membership.Recorded.FirstOrDefault(t => t.MemberId == founder)?.Token_;
+            var token =
+                founder == membership.MemberId
+                    ? membership.Token
+                    : membership.Recorded.FirstOrDefault(t => t.MemberId == founder)?.Token_;
             if (token is null)
                 return 0;
             BinaryPrimitives.WriteUInt64BigEndian(id, founder);
@@ -69,12 +71,17 @@ internal sealed class MetaAdmission
     /// successor, because the successor's members have higher ids.
     /// </summary>
     public bool IsSupersededBy(MetaGroupSuperseded notice, ulong clusterId) =>
-        clusterId != 0 && notice.ClusterId == clusterId && notice.GroupId != GroupIdOf(Membership) && _self < notice.FounderId;
+        clusterId != 0
+        && notice.ClusterId == clusterId
+        && notice.GroupId != GroupIdOf(Membership)
+        && _self < notice.FounderId;
 
     /// <summary>
     /// Returns whether this member and the sender of a notice were each made the only member. The one with the lower id gives way.
     /// </summary>
-    public bool GivesWayTo(MetaGroupSuperseded notice) => notice.GroupId == GroupIdOf(Membership) && _self < notice.FounderId
+    public bool GivesWayTo(MetaGroupSuperseded notice) =>
+        notice.GroupId == GroupIdOf(Membership)
+        && _self < notice.FounderId
         && Membership.Superseded.Any(m => m.Id == notice.FounderId);
 
     private IEnumerable<MetaMember> Others => _members.Where(m => m.Id != _self);
@@ -85,33 +92,43 @@ internal sealed class MetaAdmission
     /// </param>
     /// <param name="more">Further members, which the first configuration doesn't contain.</param>
     public IEnumerable<(MetaMember To, MetaHello Hello)> Hellos(string address, IEnumerable<MetaMember> more) =>
-        _members.Concat(more).DistinctBy(m => m.Id).Where(m => m.Id != _self && m.Address != address && !_met.Contains(m.Id))
-            .Select(m => (m, new MetaHello
-            {
-                Header = HeaderTo(m.Id),
-                Token = Membership.Token,
-                Members = { _members },
-                Address = address,
-            }));
+        _members
+            .Concat(more)
+            .DistinctBy(m => m.Id)
+            .Where(m => m.Id != _self && m.Address != address && !_met.Contains(m.Id))
+            .Select(m =>
+                (
+                    m,
+                    new MetaHello
+                    {
+                        Header = HeaderTo(m.Id),
+                        Token = Membership.Token,
+                        Members = { _members },
+                        Address = address,
+                    }
+                )
+            );
 
     /// <summary>
     /// Returns whether a hello comes from a member with the same first configuration. Founders admit each other. Always false if this
     /// member was added later.
     /// </summary>
-    public bool IsOfFounder(MetaHello hello) => Membership.First.Count > 0
+    public bool IsOfFounder(MetaHello hello) =>
+        Membership.First.Count > 0
         && hello.Members.Select(m => m.Id).Order().SequenceEqual(_members.Select(m => m.Id).Order());
 
     /// <summary>Returns the answer to a member that is not a founder.</summary>
     /// <param name="admission">The decision according to the group's table of members.</param>
-    public MetaHelloResponse Answer(MetaHello hello, MemberAdmission admission) => new()
-    {
-        Header = HeaderTo(hello.Header.FromStoreId),
-        Token = hello.Token,
-        Refused = admission.Refused ?? "",
-        Waits = admission.Waits ?? "",
-        Added = admission is { Refused: null, Waits: null },
-        GroupId = GroupIdOf(Membership),
-    };
+    public MetaHelloResponse Answer(MetaHello hello, MemberAdmission admission) =>
+        new()
+        {
+            Header = HeaderTo(hello.Header.FromStoreId),
+            Token = hello.Token,
+            Refused = admission.Refused ?? "",
+            Waits = admission.Waits ?? "",
+            Added = admission is { Refused: null, Waits: null },
+            GroupId = GroupIdOf(Membership),
+        };
 
     /// <param name="table">The newest known table of members; null if there is none.</param>
     /// <returns>The answer. It may be sent only after the current <see cref="Membership"/> is durable.</returns>
@@ -161,12 +178,13 @@ internal sealed class MetaAdmission
     }
 
     /// <summary>Returns the group's first configuration, which is the same on all members.</summary>
-    public static Region FirstConfiguration(IReadOnlyList<MetaMember> members) => new()
-    {
-        Id = MetaRegion.Id,
-        RegionEpoch = Epoch,
-        Peers = { members.OrderBy(m => m.Id).Select(m => new Peer { Id = m.Id, StoreId = m.Id }) },
-    };
+    public static Region FirstConfiguration(IReadOnlyList<MetaMember> members) =>
+        new()
+        {
+            Id = MetaRegion.Id,
+            RegionEpoch = Epoch,
+            Peers = { members.OrderBy(m => m.Id).Select(m => new Peer { Id = m.Id, StoreId = m.Id }) },
+        };
 
     /// <summary>The group's first epoch. Its version never changes, because the group never splits.</summary>
     public static RegionEpoch Epoch => new() { ConfVer = 1, Version = 1 };
@@ -204,7 +222,8 @@ internal sealed class MetaAdmission
         return null;
     }
 
-    private ByteString? TokenOf(ulong memberId) => Membership.Recorded.FirstOrDefault(t => t.MemberId == memberId)?.Token_;
+    private ByteString? TokenOf(ulong memberId) =>
+        Membership.Recorded.FirstOrDefault(t => t.MemberId == memberId)?.Token_;
 
     private void Record(ulong memberId, ByteString token)
     {

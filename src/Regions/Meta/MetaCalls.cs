@@ -253,10 +253,15 @@ internal sealed class MetaCalls<TCaller>
             Try(key, queue[0], now);
     }
 
-    private MetaGroupException Unanswered(Call call) => new(
-        $"the meta group has not answered within {_settings.Deadline.TotalSeconds:0.###} s ({call.LastError})"
-        + (call.Request is { Command: null, Members: null or { List: not null } }
-            ? "" : "; whether it has stored the change is unknown"));
+    private MetaGroupException Unanswered(Call call) =>
+        new(
+            $"the meta group has not answered within {_settings.Deadline.TotalSeconds:0.###} s ({call.LastError})"
+                + (
+                    call.Request is { Command: null, Members: null or { List: not null } }
+                        ? ""
+                        : "; whether it has stored the change is unknown"
+                )
+        );
 
     private int IndexOf(ulong memberId)
     {

@@ -9,15 +9,21 @@ internal static class MetaQueries
 {
     /// <exception cref="ArgumentException">The query is of an unknown kind, probably from a newer version.</exception>
     /// <exception cref="CorruptionException"/>
-    public static MetaAnswer Answer(MetaQuery query, IMetaView view) => query.KindCase switch
-    {
-        MetaQuery.KindOneofCase.ReadEvents => ReadEvents(query.ReadEvents, view),
-        MetaQuery.KindOneofCase.ReadHighestSequenceNr =>
-            new MetaAnswer { HighestSequenceNr = HeadOf(query.ReadHighestSequenceNr.PersistenceId, view).Highest },
-        MetaQuery.KindOneofCase.LoadSnapshot => LoadSnapshot(query.LoadSnapshot, view),
-        MetaQuery.KindOneofCase.ReadRecord => ReadRecord(query.ReadRecord, view),
-        _ => throw new ArgumentException("the kind of the query is unknown: a newer program may have sent it", nameof(query)),
-    };
+    public static MetaAnswer Answer(MetaQuery query, IMetaView view) =>
+        query.KindCase switch
+        {
+            MetaQuery.KindOneofCase.ReadEvents => ReadEvents(query.ReadEvents, view),
+            MetaQuery.KindOneofCase.ReadHighestSequenceNr => new MetaAnswer
+            {
+                HighestSequenceNr = HeadOf(query.ReadHighestSequenceNr.PersistenceId, view).Highest,
+            },
+            MetaQuery.KindOneofCase.LoadSnapshot => LoadSnapshot(query.LoadSnapshot, view),
+            MetaQuery.KindOneofCase.ReadRecord => ReadRecord(query.ReadRecord, view),
+            _ => throw new ArgumentException(
+                "the kind of the query is unknown: a newer program may have sent it",
+                nameof(query)
+            ),
+        };
 
     private static MetaAnswer ReadEvents(Query.ReadEvents read, IMetaView view)
     {
@@ -55,13 +61,19 @@ internal static class MetaQueries
     private static MetaAnswer LoadSnapshot(Query.LoadSnapshot load, IMetaView view)
     {
         var answer = new MetaAnswer();
-        if (load.Bounds is null
-            || TableOf(load.PersistenceId, view)?.Entries.LastOrDefault(e => MetaStateMachine.IsWithin(e, load.Bounds)) is not { } entry)
+        if (
+            load.Bounds is null
+            || TableOf(load.PersistenceId, view)?.Entries.LastOrDefault(e => MetaStateMachine.IsWithin(e, load.Bounds))
+                is not { } entry
+        )
             return answer;
         var key = MetaRegion.Snapshot(load.PersistenceId, entry.SequenceNr);
         answer.Snapshot = MetaRecords.Parse(key, view.Get(key), MetaSnapshot.Parser)
             ?? throw new CorruptionException(
-                "the meta group's rows", key, $"snapshot {entry.SequenceNr} is in the table of snapshots, but its data is missing");
+                "the meta group's rows",
+                key,
+                $"snapshot {entry.SequenceNr} is in the table of snapshots, but its data is missing"
+            );
         return answer;
     }
 

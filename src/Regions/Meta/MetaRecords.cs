@@ -18,7 +18,8 @@ internal static class MetaRecords
 
     /// <returns>Null if there is no such row.</returns>
     /// <exception cref="CorruptionException">The row is not what belongs under its key.</exception>
-    public static T? Parse<T>(byte[] key, byte[]? row, MessageParser<T> parser) where T : class, IMessage<T>, new()
+    public static T? Parse<T>(byte[] key, byte[]? row, MessageParser<T> parser)
+        where T : class, IMessage<T>, new()
     {
         if (row is null)
             return null;
@@ -28,7 +29,12 @@ internal static class MetaRecords
         }
         catch (InvalidDataException e)
         {
-            throw new CorruptionException("the meta group's rows", key, $"{row.Length} bytes cannot be parsed as {typeof(T).Name}", e);
+            throw new CorruptionException(
+                "the meta group's rows",
+                key,
+                $"{row.Length} bytes cannot be parsed as {typeof(T).Name}",
+                e
+            );
         }
     }
 }

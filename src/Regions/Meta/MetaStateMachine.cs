@@ -22,16 +22,18 @@ internal static class MetaStateMachine
     /// The command is of an unknown kind, probably from a newer version. The peer must stop instead of skipping it.
     /// </exception>
     /// <exception cref="CorruptionException"/>
-    public static MetaResult Execute(MetaCommand command, IMetaRows rows) => command.KindCase switch
-    {
-        MetaCommand.KindOneofCase.AppendEvents => Append(command.AppendEvents, rows),
-        MetaCommand.KindOneofCase.DeleteEvents => Delete(command.DeleteEvents, rows),
-        MetaCommand.KindOneofCase.SaveSnapshot => Save(command.SaveSnapshot, rows),
-        MetaCommand.KindOneofCase.DeleteSnapshots => Delete(command.DeleteSnapshots, rows),
-        MetaCommand.KindOneofCase.PutRecord => Put(command.PutRecord, rows),
-        _ => throw new InvariantViolationException(
-            "the kind of a command of the meta group is unknown: a newer program may have written it"),
-    };
+    public static MetaResult Execute(MetaCommand command, IMetaRows rows) =>
+        command.KindCase switch
+        {
+            MetaCommand.KindOneofCase.AppendEvents => Append(command.AppendEvents, rows),
+            MetaCommand.KindOneofCase.DeleteEvents => Delete(command.DeleteEvents, rows),
+            MetaCommand.KindOneofCase.SaveSnapshot => Save(command.SaveSnapshot, rows),
+            MetaCommand.KindOneofCase.DeleteSnapshots => Delete(command.DeleteSnapshots, rows),
+            MetaCommand.KindOneofCase.PutRecord => Put(command.PutRecord, rows),
+            _ => throw new InvariantViolationException(
+                "the kind of a command of the meta group is unknown: a newer program may have written it"
+            ),
+        };
 
     // ---- events
 
@@ -49,7 +51,9 @@ internal static class MetaStateMachine
             return Invalid(why);
         var head = HeadOf(id, rows);
         if (events[0].SequenceNr != head.Highest + 1)
-            return events.All(e => IsStored(id, e, head, rows)) ? Done(duplicate: true) : Fenced(id, events[0].SequenceNr, head, rows);
+            return events.All(e => IsStored(id, e, head, rows))
+                ? Done(duplicate: true)
+                : Fenced(id, events[0].SequenceNr, head, rows);
         foreach (var e in events)
             rows.Put(MetaRegion.Event(id, e.SequenceNr), e.ToByteArray());
         head.Highest = events[^1].SequenceNr;
@@ -80,7 +84,10 @@ internal static class MetaStateMachine
         var key = MetaRegion.Event(id, sequenceNr);
         return MetaRecords.Parse(key, rows.Get(key), MetaEvent.Parser)
             ?? throw new CorruptionException(
-                "the meta group's rows", key, $"event {sequenceNr} is missing between {head.DeletedTo} and {head.Highest}");
+                "the meta group's rows",
+                key,
+                $"event {sequenceNr} is missing between {head.DeletedTo} and {head.Highest}"
+            );
     }
 
     private static MetaResult Delete(Command.DeleteEvents delete, IMetaRows rows)
@@ -115,7 +122,10 @@ internal static class MetaStateMachine
             at++;
         if (at < table.Entries.Count && table.Entries[at].SequenceNr == snapshot.SequenceNr)
             table.Entries.RemoveAt(at);
-        table.Entries.Insert(at, new MetaSnapshotTable.Types.Entry { SequenceNr = snapshot.SequenceNr, Timestamp = snapshot.Timestamp });
+        table.Entries.Insert(
+            at,
+            new MetaSnapshotTable.Types.Entry { SequenceNr = snapshot.SequenceNr, Timestamp = snapshot.Timestamp }
+        );
         rows.Put(MetaRegion.Snapshot(id, snapshot.SequenceNr), snapshot.ToByteArray());
         rows.Put(MetaRegion.SnapshotTable(id), table.ToByteArray());
         return Done();
@@ -146,8 +156,10 @@ internal static class MetaStateMachine
     }
 
     public static bool IsWithin(MetaSnapshotTable.Types.Entry entry, SnapshotBounds bounds) =>
-        entry.SequenceNr >= bounds.MinSequenceNr && entry.SequenceNr <= bounds.MaxSequenceNr
-        && entry.Timestamp >= bounds.MinTimestamp && entry.Timestamp <= bounds.MaxTimestamp;
+        entry.SequenceNr >= bounds.MinSequenceNr
+        && entry.SequenceNr <= bounds.MaxSequenceNr
+        && entry.Timestamp >= bounds.MinTimestamp
+        && entry.Timestamp <= bounds.MaxTimestamp;
 
     private static MetaSnapshotTable TableOf(string id, IMetaRows rows)
     {
@@ -182,12 +194,18 @@ internal static class MetaStateMachine
 
     // ---- answers
 
-    private static MetaResult Done(bool duplicate = false) => new() { Done = new Result.Done { Duplicate = duplicate } };
+    private static MetaResult Done(bool duplicate = false) =>
+        new() { Done = new Result.Done { Duplicate = duplicate } };
 
     private static MetaResult Invalid(string why) => new() { Invalid = new Result.Invalid { Why = why } };
 
-    private static MetaResult Fenced(string id, long refused, MetaJournalHead head, IMetaRows rows) => new()
-    {
-        Fenced = new Result.Fenced { HighestSequenceNr = head.Highest, Writer = EventAt(id, refused, head, rows)?.Writer ?? "" },
-    };
+    private static MetaResult Fenced(string id, long refused, MetaJournalHead head, IMetaRows rows) =>
+        new()
+        {
+            Fenced = new Result.Fenced
+            {
+                HighestSequenceNr = head.Highest,
+                Writer = EventAt(id, refused, head, rows)?.Writer ?? "",
+            },
+        };
 }

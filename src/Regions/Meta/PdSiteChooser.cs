@@ -14,13 +14,23 @@ internal sealed class PdSiteChooser
     /// <param name="usable">The sites that have a node which can run PD now.</param>
     /// <param name="current">The last choice, which may be that of another leader.</param>
     /// <returns>Empty if PD is to run on the oldest of all PD nodes.</returns>
-    public string Choose(IReadOnlyList<string> preferred, IReadOnlyCollection<string> usable, string current, TimeSpan now)
+    public string Choose(
+        IReadOnlyList<string> preferred,
+        IReadOnlyCollection<string> usable,
+        string current,
+        TimeSpan now
+    )
     {
         _usableSince = usable.ToDictionary(site => site, site => _usableSince.GetValueOrDefault(site, now));
-        return preferred.Count == 0 ? "" : preferred.Concat(usable.Order(StringComparer.Ordinal)).Where(usable.Contains)
-            .FirstOrDefault(site => site == current || IsSettled(site, now) || !usable.Contains(current), "");
+        return preferred.Count == 0
+            ? ""
+            : preferred
+                .Concat(usable.Order(StringComparer.Ordinal))
+                .Where(usable.Contains)
+                .FirstOrDefault(site => site == current || IsSettled(site, now) || !usable.Contains(current), "");
     }
 
     /// <summary>Returns whether the site has been usable for long enough to move something there without need.</summary>
-    public bool IsSettled(string site, TimeSpan now) => _usableSince.TryGetValue(site, out var since) && now - since >= _settlingTime;
+    public bool IsSettled(string site, TimeSpan now) =>
+        _usableSince.TryGetValue(site, out var since) && now - since >= _settlingTime;
 }

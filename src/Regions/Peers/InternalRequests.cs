@@ -10,14 +10,16 @@ namespace TiKvActors.Regions.Peers;
 internal sealed class PdChangePeersRequest(Context context, ChangePeerV2 changes, IRegionEvents events)
     : ChangePeersRequest(context, TimeSpan.MaxValue)
 {
-    public override ChangePeerV2Request Changes { get; } = new()
-    {
-        Changes = { changes.Changes.Select(c => new ChangePeerRequest { ChangeType = c.ChangeType, Peer = c.Peer }) },
-    };
+    public override ChangePeerV2Request Changes { get; } =
+        new()
+        {
+            Changes =
+            {
+                changes.Changes.Select(c => new ChangePeerRequest { ChangeType = c.ChangeType, Peer = c.Peer }),
+            },
+        };
 
-    public override void Succeed(Region region)
-    {
-    }
+    public override void Succeed(Region region) { }
 
     public override void Fail(Protocol.Errorpb.Error error) =>
         events.PdStepFailed(Context.RegionId, $"change the peers ({Changes})", error.Message);
@@ -29,22 +31,23 @@ internal sealed class PdTransferLeaderRequest(Context context, MetaPeer to, IReg
 {
     public override MetaPeer To => to;
 
-    public override void Succeed()
-    {
-    }
+    public override void Succeed() { }
 
     public override void Fail(Protocol.Errorpb.Error error) =>
-        events.PdStepFailed(Context.RegionId, $"transfer the leadership to peer {to.Id} on store {to.StoreId}", error.Message);
+        events.PdStepFailed(
+            Context.RegionId,
+            $"transfer the leadership to peer {to.Id} on store {to.StoreId}",
+            error.Message
+        );
 }
 
 /// <summary>A merge into another region that PD wants. PD sees the result from the heartbeats of both regions.</summary>
-internal sealed class PdMergeRequest(Context context, Region target, IRegionEvents events) : MergeRequest(context, TimeSpan.MaxValue)
+internal sealed class PdMergeRequest(Context context, Region target, IRegionEvents events)
+    : MergeRequest(context, TimeSpan.MaxValue)
 {
     public override Region Target => target;
 
-    public override void Succeed()
-    {
-    }
+    public override void Succeed() { }
 
     public override void Fail(Protocol.Errorpb.Error error) =>
         events.PdStepFailed(Context.RegionId, $"merge into region {target.Id}", error.Message);
@@ -56,25 +59,25 @@ internal sealed class PdSplitRequest(Context context, IReadOnlyList<ByteString> 
 {
     public override IReadOnlyList<ByteString> SplitKeys => keys;
 
-    public override void Succeed(IReadOnlyList<Region> regions)
-    {
-    }
+    public override void Succeed(IReadOnlyList<Region> regions) { }
 
     public override void Fail(Protocol.Errorpb.Error error) =>
         events.PdStepFailed(Context.RegionId, $"split into {keys.Count + 1} regions", error.Message);
 }
 
 /// <summary>A split that the region's leader wants, because the region is too large or has too many requests.</summary>
-internal sealed class AutoSplitRequest(Context context, IReadOnlyList<ByteString> keys, SplitReason reason, IRegionEvents events)
-    : SplitRequest(context, TimeSpan.MaxValue)
+internal sealed class AutoSplitRequest(
+    Context context,
+    IReadOnlyList<ByteString> keys,
+    SplitReason reason,
+    IRegionEvents events
+) : SplitRequest(context, TimeSpan.MaxValue)
 {
     public override IReadOnlyList<ByteString> SplitKeys => keys;
 
     public override SplitReason Reason => reason;
 
-    public override void Succeed(IReadOnlyList<Region> regions)
-    {
-    }
+    public override void Succeed(IReadOnlyList<Region> regions) { }
 
     public override void Fail(Protocol.Errorpb.Error error) => events.SplitFailed(Context.RegionId, error.Message);
 }

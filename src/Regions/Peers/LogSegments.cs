@@ -27,9 +27,12 @@ internal sealed class LogSegments
         long bytes = 0;
         foreach (var entry in entries)
             bytes += SizeOf(entry);
-        Invariant.Check(_segments.Count == 0 || (_segments[^1].LastIndex + 1 == entries[0].Index && _segments[^1].SequenceNr < sequenceNr),
+        Invariant.Check(
+            _segments.Count == 0
+                || (_segments[^1].LastIndex + 1 == entries[0].Index && _segments[^1].SequenceNr < sequenceNr),
             $"journal event {sequenceNr} begins at entry {entries[0].Index}, "
-                + $"but the event before it ends at entry {(_segments.Count == 0 ? 0 : _segments[^1].LastIndex)}");
+                + $"but the event before it ends at entry {(_segments.Count == 0 ? 0 : _segments[^1].LastIndex)}"
+        );
         _segments.Add(new Segment(entries[0].Index, entries[^1].Index, sequenceNr, bytes));
         TotalBytes += bytes;
     }
@@ -112,7 +115,8 @@ internal sealed class LogSegments
 
     private int Find(ulong index)
     {
-        int low = 0, high = _segments.Count - 1;
+        int low = 0,
+            high = _segments.Count - 1;
         while (low <= high)
         {
             var middle = (low + high) >>> 1;

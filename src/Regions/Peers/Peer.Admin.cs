@@ -57,12 +57,14 @@ internal sealed partial class Peer
             // The region has been split there before.
             if (request.SplitKeys[i].Equals(Region.StartKey))
                 continue;
-            splits.Requests.Add(new Protocol.RaftCmdpb.SplitRequest
-            {
-                SplitKey = request.SplitKeys[i],
-                NewRegionId = ids[i].NewRegionId,
-                NewPeerIds = { ids[i].NewPeerIds },
-            });
+            splits.Requests.Add(
+                new Protocol.RaftCmdpb.SplitRequest
+                {
+                    SplitKey = request.SplitKeys[i],
+                    NewRegionId = ids[i].NewRegionId,
+                    NewPeerIds = { ids[i].NewPeerIds },
+                }
+            );
         }
 
         if (splits.Requests.Count == 0)
@@ -109,7 +111,7 @@ internal sealed partial class Peer
         var command = new RaftCmdRequest
         {
             Header = Header(),
-            AdminRequest = new AdminRequest { CmdType = AdminCmdType.ChangePeerV2, ChangePeerV2 = changes }
+            AdminRequest = new AdminRequest { CmdType = AdminCmdType.ChangePeerV2, ChangePeerV2 = changes },
         };
         var result = _raft.ProposeConfChange(RegionState.ToConfChange(changes), 0, RaftCommandCodec.Encode(command));
         Track(result, request is null ? [] : [request], 0);
@@ -124,7 +126,10 @@ internal sealed partial class Peer
         if (!Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
             return;
         var incoming = Region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter);
-        ProposeChangePeers(null, new ChangePeerV2Request { KeepsOutgoing = incoming.All(p => _lostStores.Contains(p.StoreId)) });
+        ProposeChangePeers(
+            null,
+            new ChangePeerV2Request { KeepsOutgoing = incoming.All(p => _lostStores.Contains(p.StoreId)) }
+        );
     }
 
     // ---- leadership transfers
@@ -153,7 +158,10 @@ internal sealed partial class Peer
     /// True if the store may stop this peer without an interruption for clients: the peer knows the new leader, and everything that it had
     /// proposed is answered. A peer that knows no leader may still be elected.
     /// </summary>
-    public bool HasHandedOver => !_handsOver || State == PeerState.Tombstone || !HasSuccessor
+    public bool HasHandedOver =>
+        !_handsOver
+        || State == PeerState.Tombstone
+        || !HasSuccessor
         || (!IsLeader && (IsAsleep || Leader is not null) && _proposals.Count == 0);
 
     private bool HasSuccessor => Region.Peers.Any(p => p.Id != Self.Id && p.Role != PeerRole.Learner);
@@ -164,8 +172,10 @@ internal sealed partial class Peer
             return;
         ProposeOpenBatch();
         Scheduler.ProposeMemoryLocks();
-        var candidates = _raft.Followers.Where(f => f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate })
-            .OrderBy(f => f.MatchIndex + MaxHandOverLag < CommittedIndex).ThenBy(f => HandOverRank(f.Id))
+        var candidates = _raft
+            .Followers.Where(f => f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate })
+            .OrderBy(f => f.MatchIndex + MaxHandOverLag < CommittedIndex)
+            .ThenBy(f => HandOverRank(f.Id))
             .ThenByDescending(f => f.MatchIndex);
         foreach (var candidate in candidates)
         {
@@ -180,7 +190,8 @@ internal sealed partial class Peer
     private TimeSpan HandOverRank(ulong peerId) =>
         RegionState.FindPeer(Region, peerId) is { StoreId: var id } && _config.Topology.IsRemote(id)
             ? _config.Topology.RoundTripTo(id)
-            : Term == _handOverTerm ? TimeSpan.MinValue : TimeSpan.MaxValue;
+        : Term == _handOverTerm ? TimeSpan.MinValue
+        : TimeSpan.MaxValue;
 
     /// <summary>
     /// Tries once to transfer the leadership, because this replica cannot read some rows. Without another voter that responds it goes on
@@ -190,8 +201,10 @@ internal sealed partial class Peer
     {
         if (!IsLeader || _raft.IsTransferring)
             return;
-        var successors = _raft.Followers.Where(f => f is { IsLearner: false, SilentChecks: < 2, State: ReplicationState.Replicate })
-            .OrderBy(f => (f.SilentChecks, f.Id < Self.Id, f.Id)).ToList();
+        var successors = _raft
+            .Followers.Where(f => f is { IsLearner: false, SilentChecks: < 2, State: ReplicationState.Replicate })
+            .OrderBy(f => (f.SilentChecks, f.Id < Self.Id, f.Id))
+            .ToList();
         if (successors.Count == 0)
             return;
         Hibernation.NoteActivity(now);
@@ -214,16 +227,29 @@ internal sealed partial class Peer
     /// The version that the region needs, so that PD and clients don't take it for older than the lost peers' reports.
     /// </param>
     /// <param name="isHeir">True for the one learner that takes over a region without any voter.</param>
-    public void IgnoreStores(RegionEpoch epoch, IReadOnlyCollection<ulong> storeIds, ulong minVersion, TimeSpan now, bool isHeir = false)
+    public void IgnoreStores(
+        RegionEpoch epoch,
+        IReadOnlyCollection<ulong> storeIds,
+        ulong minVersion,
+        TimeSpan now,
+        bool isHeir = false
+    )
     {
         // Other learners don't help to elect the leader. It removes them.
-        if (State != PeerState.Normal || (Self.Role == PeerRole.Learner && !isHeir) || !epoch.Equals(Region.RegionEpoch)
-            || storeIds.Contains(_config.StoreId) || Region.IsMajority(p => !storeIds.Contains(p.StoreId)))
+        if (
+            State != PeerState.Normal
+            || (Self.Role == PeerRole.Learner && !isHeir)
+            || !epoch.Equals(Region.RegionEpoch)
+            || storeIds.Contains(_config.StoreId)
+            || Region.IsMajority(p => !storeIds.Contains(p.StoreId))
+        )
             return;
         Hibernation.Wake(now, wakeLeader: false);
         (_lostStores, _minVersion) = (storeIds, minVersion);
         // A remaining learner may have entries that were committed by the lost voters alone, and so contradict the next leader's log.
-        var ignored = Region.Peers.Where(p => p.Id != Self.Id && (isHeir || storeIds.Contains(p.StoreId) || p.Role == PeerRole.Learner));
+        var ignored = Region.Peers.Where(p =>
+            p.Id != Self.Id && (isHeir || storeIds.Contains(p.StoreId) || p.Role == PeerRole.Learner)
+        );
         _raft.Ignore([.. ignored.Select(p => p.Id)]);
     }
 
@@ -246,11 +272,30 @@ internal sealed partial class Peer
         if (Region.RegionEpoch.Version < _minVersion)
             Merge.ProposeNextVersion();
         else if (Self.Role == PeerRole.Learner)
-            ProposeChangePeers(null,
-                new ChangePeerV2Request { Changes = { new ChangePeerRequest { ChangeType = ConfChangeType.AddNode, Peer = Self } } });
+            ProposeChangePeers(
+                null,
+                new ChangePeerV2Request
+                {
+                    Changes =
+                    {
+                        new ChangePeerRequest { ChangeType = ConfChangeType.AddNode, Peer = Self },
+                    },
+                }
+            );
         // Learners go first. If this leader restarts when the lost voters are gone, it ignores no peer any more.
-        else if (Region.Peers.Where(p => _raft.IgnoredMembers.Contains(p.Id)).MaxBy(p => p.Role == PeerRole.Learner) is { } gone)
-            ProposeChangePeers(null,
-                new ChangePeerV2Request { Changes = { new ChangePeerRequest { ChangeType = ConfChangeType.RemoveNode, Peer = gone } } });
+        else if (
+            Region.Peers.Where(p => _raft.IgnoredMembers.Contains(p.Id)).MaxBy(p => p.Role == PeerRole.Learner) is
+            { } gone
+        )
+            ProposeChangePeers(
+                null,
+                new ChangePeerV2Request
+                {
+                    Changes =
+                    {
+                        new ChangePeerRequest { ChangeType = ConfChangeType.RemoveNode, Peer = gone },
+                    },
+                }
+            );
     }
 }

@@ -75,10 +75,17 @@ internal sealed partial class Peer
             // A follower that installs a snapshot doesn't respond. If it has crashed, it leaves this state once it has not pulled data for
             // a while.
             var isCatchingUp = follower.State == ReplicationState.Snapshot || follower.SilentChecks < 2;
-            var limit = isCatchingUp ? Math.Max(_config.LogLimitBytes, _config.CatchUpLogLimitBytes) : _config.LogLimitBytes;
+            var limit = isCatchingUp
+                ? Math.Max(_config.LogLimitBytes, _config.CatchUpLogLimitBytes)
+                : _config.LogLimitBytes;
             // The follower may be unable to install its snapshot, because that would skip a merge.
-            var has = Merge.MustKeepLog ? follower.MatchIndex : Math.Max(follower.MatchIndex, follower.PendingSnapshotIndex);
-            target = Math.Min(target, bytes > limit && !Merge.MustKeepLog ? Math.Max(has, _segments.IndexKeeping(limit / 2)) : has);
+            var has = Merge.MustKeepLog
+                ? follower.MatchIndex
+                : Math.Max(follower.MatchIndex, follower.PendingSnapshotIndex);
+            target = Math.Min(
+                target,
+                bytes > limit && !Merge.MustKeepLog ? Math.Max(has, _segments.IndexKeeping(limit / 2)) : has
+            );
         }
 
         var gain = target > _raft.TruncatedIndex ? target - _raft.TruncatedIndex : 0;
@@ -94,7 +101,7 @@ internal sealed partial class Peer
         var command = new RaftCmdRequest
         {
             Header = Header(),
-            AdminRequest = new AdminRequest { CmdType = AdminCmdType.CompactLog, CompactLog = compact }
+            AdminRequest = new AdminRequest { CmdType = AdminCmdType.CompactLog, CompactLog = compact },
         };
         var result = _raft.Propose(RaftCommandCodec.Encode(command));
         if (result.Accepted)
@@ -137,7 +144,12 @@ internal sealed partial class Peer
         var sequenceNr = _segments.DeletableTo(target.Index, _durableSequenceNr);
         _raft.Compact(target.Index);
         _segments.TruncateTo(target.Index);
-        var snapshot = new RaftTruncated { HardState = _durableHardState, Index = target.Index, Term = target.Term };
+        var snapshot = new RaftTruncated
+        {
+            HardState = _durableHardState,
+            Index = target.Index,
+            Term = target.Term,
+        };
         Out.Truncate = new TruncateTask(snapshot, sequenceNr);
     }
 
@@ -198,11 +210,19 @@ internal sealed partial class Peer
             return;
         }
 
-        _raft.ProvideSnapshot(to, new Snapshot
-        {
-            Metadata = new SnapshotMetadata { Index = index, Term = term, ConfState = RegionState.ToConfState(region) },
-            Data = new RaftSnapshotData { Region = region }.ToByteString(),
-        });
+        _raft.ProvideSnapshot(
+            to,
+            new Snapshot
+            {
+                Metadata = new SnapshotMetadata
+                {
+                    Index = index,
+                    Term = term,
+                    ConfState = RegionState.ToConfState(region),
+                },
+                Data = new RaftSnapshotData { Region = region }.ToByteString(),
+            }
+        );
     }
 
     /// <summary>Notes that a follower has pulled the whole snapshot, has given up, or has not responded for too long.</summary>
@@ -221,8 +241,14 @@ internal sealed partial class Peer
             _raft.Step(message.Message, now);
         else if (_pulling is null)
             BeginPull(message);
-        else if ((message.Message.Term > _pulling.Message.Term && !RaftNode.IsPeerSnapshot(_pulling.Message))
-            || (message.Message.Term == _pulling.Message.Term && _pulling.SnapshotStoreId != 0 && message.SnapshotStoreId == 0))
+        else if (
+            (message.Message.Term > _pulling.Message.Term && !RaftNode.IsPeerSnapshot(_pulling.Message))
+            || (
+                message.Message.Term == _pulling.Message.Term
+                && _pulling.SnapshotStoreId != 0
+                && message.SnapshotStoreId == 0
+            )
+        )
         {
             // Raft would ignore the earlier leader's snapshot. If that leader has stopped, the pull would only end by a timeout.
             // So would one from a delegate that the leader has given up.
@@ -235,7 +261,10 @@ internal sealed partial class Peer
     private void BeginPull(RaftMessage? announcement)
     {
         _nextPull = null;
-        _pulling = State == PeerState.Normal && announcement?.Message.Snapshot.Metadata.Index > _raft.CommittedIndex ? announcement : null;
+        _pulling =
+            State == PeerState.Normal && announcement?.Message.Snapshot.Metadata.Index > _raft.CommittedIndex
+                ? announcement
+                : null;
         if (_pulling is null)
             return;
         Out.PullSnapshot = _pulling;
@@ -285,15 +314,18 @@ internal sealed partial class Peer
     private void BeginInstall(Ready ready)
     {
         var metadata = ready.Snapshot!.Metadata;
-        Invariant.Check(_pulling is not null && _pulling.Message.Snapshot.Metadata.Index == metadata.Index,
+        Invariant.Check(
+            _pulling is not null && _pulling.Message.Snapshot.Metadata.Index == metadata.Index,
             $"{RegionName}, peer {Self.Id}: the snapshot to install is at {metadata.Index}, "
-                + $"but the staged snapshot is at {_pulling?.Message.Snapshot.Metadata.Index ?? 0}");
+                + $"but the staged snapshot is at {_pulling?.Message.Snapshot.Metadata.Index ?? 0}"
+        );
         var pulled = _pulling!;
         var region = RaftSnapshotData.Parser.ParseFrom(ready.Snapshot.Data).Region;
         Invariant.Check(
             !IsInitialized || !region.MergeIsUnsettled || region.MergeIndex <= AppliedIndex,
             $"{RegionName}, peer {Self.Id}: the snapshot at {metadata.Index} would skip the merge at {region.MergeIndex}, "
-                + $"and only {AppliedIndex} is applied");
+                + $"and only {AppliedIndex} is applied"
+        );
         State = PeerState.Applying;
         FailAll($"peer {Self.Id} of {RegionName} installs a snapshot, so it cannot confirm the write");
         var record = new ApplyingSnapshot
@@ -313,7 +345,8 @@ internal sealed partial class Peer
         var ready = _persisting;
         Invariant.Check(
             ready?.Snapshot is not null,
-            $"{RegionName}, peer {Self.Id}: a snapshot was installed, but no installation was requested");
+            $"{RegionName}, peer {Self.Id}: a snapshot was installed, but no installation was requested"
+        );
         Region = region;
         Merge.OnSnapshotInstalled();
         _delegates.OnSnapshotInstalled();

@@ -13,7 +13,12 @@ internal sealed partial class Peer
     /// <summary>Handles a message for this region. Any message may be lost, late, repeated or meant for an earlier peer.</summary>
     public void Step(RaftMessage message, TimeSpan now)
     {
-        if (State == PeerState.Tombstone || message.FromPeer is null || message.ToPeer is null || message.ToPeer.StoreId != _config.StoreId)
+        if (
+            State == PeerState.Tombstone
+            || message.FromPeer is null
+            || message.ToPeer is null
+            || message.ToPeer.StoreId != _config.StoreId
+        )
             return;
         if (message.ToPeer.Id != Self.Id)
         {
@@ -39,8 +44,10 @@ internal sealed partial class Peer
 
         if (IsFromStalePeer(message))
         {
-            if (message.Message is null or { MsgType: MessageType.MsgRequestVote or MessageType.MsgRequestPreVote }
-                || IsFromFormerLeader(message.Message))
+            if (
+                message.Message is null or { MsgType: MessageType.MsgRequestVote or MessageType.MsgRequestPreVote }
+                || IsFromFormerLeader(message.Message)
+            )
                 Out.Messages.Add(TombstoneReply(message));
             return;
         }
@@ -86,7 +93,10 @@ internal sealed partial class Peer
     /// </summary>
     private void CheckLeaderSilence()
     {
-        if ((IsInitialized && Self.Role != PeerRole.Learner) || ++_ticksWithoutLeader < 4 * _config.Raft.ElectionTimeoutTicks)
+        if (
+            (IsInitialized && Self.Role != PeerRole.Learner)
+            || ++_ticksWithoutLeader < 4 * _config.Raft.ElectionTimeoutTicks
+        )
             return;
         _ticksWithoutLeader = 0;
         if (IsInitialized)
@@ -100,13 +110,15 @@ internal sealed partial class Peer
         foreach (var peer in Region.Peers)
         {
             if (peer.Id != Self.Id)
-                Out.Messages.Add(new RaftMessage
-                {
-                    RegionId = Region.Id,
-                    FromPeer = Self,
-                    ToPeer = peer,
-                    RegionEpoch = Region.RegionEpoch
-                });
+                Out.Messages.Add(
+                    new RaftMessage
+                    {
+                        RegionId = Region.Id,
+                        FromPeer = Self,
+                        ToPeer = peer,
+                        RegionEpoch = Region.RegionEpoch,
+                    }
+                );
         }
     }
 
@@ -114,7 +126,9 @@ internal sealed partial class Peer
         message.RegionEpoch is { } epoch && (Region.RegionEpoch is null || epoch.ConfVer > Region.RegionEpoch.ConfVer);
 
     private bool IsFromStalePeer(RaftMessage message) =>
-        IsInitialized && message.RegionEpoch is { } epoch && epoch.IsOlderThan(Region.RegionEpoch)
+        IsInitialized
+        && message.RegionEpoch is { } epoch
+        && epoch.IsOlderThan(Region.RegionEpoch)
         && RegionState.FindPeer(Region, message.FromPeer.Id) is null;
 
     /// <summary>
@@ -124,14 +138,15 @@ internal sealed partial class Peer
     private bool IsFromFormerLeader(Message message) =>
         message.MsgType == MessageType.MsgHeartbeat && _raft.LeaderId != 0 && _raft.LeaderId != message.From;
 
-    private RaftMessage TombstoneReply(RaftMessage message) => new()
-    {
-        RegionId = Region.Id,
-        FromPeer = Self,
-        ToPeer = message.FromPeer,
-        RegionEpoch = Region.RegionEpoch,
-        IsTombstone = true,
-    };
+    private RaftMessage TombstoneReply(RaftMessage message) =>
+        new()
+        {
+            RegionId = Region.Id,
+            FromPeer = Self,
+            ToPeer = message.FromPeer,
+            RegionEpoch = Region.RegionEpoch,
+            IsTombstone = true,
+        };
 
     private void Send(Message message)
     {
@@ -140,7 +155,13 @@ internal sealed partial class Peer
         // The receiver was removed after the message was made. If it got the message, it would only be told that it is removed.
         if (to is null)
             return;
-        var envelope = new RaftMessage { RegionId = Region.Id, FromPeer = Self, ToPeer = to, Message = message };
+        var envelope = new RaftMessage
+        {
+            RegionId = Region.Id,
+            FromPeer = Self,
+            ToPeer = to,
+            Message = message,
+        };
         if (Region.RegionEpoch is not null)
             envelope.RegionEpoch = Region.RegionEpoch;
         // A peer snapshot means that no leader can be elected without it. Heartbeats tell a follower that a snapshot has become urgent.

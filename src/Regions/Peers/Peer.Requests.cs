@@ -171,7 +171,9 @@ internal sealed partial class Peer
         if (!IsLeader && !PeerReads.IsStaleRead(request) && (Leader is null || !PeerReads.IsReplicaRead(request)))
             return NotLeader();
         if (context.Term != 0 && _raft.Term > context.Term + 1)
-            return RegionErrors.StaleCommand($"the request has term {context.Term}, but the leader has term {_raft.Term}");
+            return RegionErrors.StaleCommand(
+                $"the request has term {context.Term}, but the leader has term {_raft.Term}"
+            );
         if (Recheck(request) is { } epoch)
             return epoch;
         if (Merge.IsPrepared)
@@ -183,21 +185,23 @@ internal sealed partial class Peer
         return DiskFull is { } why && AddsData(request) ? RegionErrors.DiskFull(_config.StoreId, why) : null;
     }
 
-    private static int BytesOf(RegionRequest request) => request switch
-    {
-        WriteRequest write => write.Bytes,
-        MetaWriteRequest meta => meta.Bytes,
-        _ => 0,
-    };
+    private static int BytesOf(RegionRequest request) =>
+        request switch
+        {
+            WriteRequest write => write.Bytes,
+            MetaWriteRequest meta => meta.Bytes,
+            _ => 0,
+        };
 
     /// <summary>Returns whether the request needs disk space. Deletions free space in the end, so a full disk does not stop them.</summary>
-    private static bool AddsData(RegionRequest request) => request switch
-    {
-        WriteRequest write => write.IsImport || write.Mutations.Any(m => m.Put is not null),
-        LatchedRequest { AddsData: var adds } => adds,
-        SplitRequest => true,
-        _ => false,
-    };
+    private static bool AddsData(RegionRequest request) =>
+        request switch
+        {
+            WriteRequest write => write.IsImport || write.Mutations.Any(m => m.Put is not null),
+            LatchedRequest { AddsData: var adds } => adds,
+            SplitRequest => true,
+            _ => false,
+        };
 
     /// <summary>Checks again what may have changed in the region while the request waited.</summary>
     private Error? Recheck(RegionRequest request) => EpochMismatch(request) ?? request.CheckOpen(Region);
@@ -209,8 +213,13 @@ internal sealed partial class Peer
     private Error? EpochMismatch(RegionRequest request)
     {
         var epoch = request.Context.RegionEpoch;
-        var matches = epoch is not null && epoch.Version == Region.RegionEpoch.Version
-            && (request is not (SplitRequest or MergeRequest or ChangePeersRequest) || epoch.ConfVer == Region.RegionEpoch.ConfVer);
+        var matches =
+            epoch is not null
+            && epoch.Version == Region.RegionEpoch.Version
+            && (
+                request is not (SplitRequest or MergeRequest or ChangePeersRequest)
+                || epoch.ConfVer == Region.RegionEpoch.ConfVer
+            );
         return matches ? null : RegionErrors.EpochNotMatch(epoch, [Region]);
     }
 
@@ -262,7 +271,11 @@ internal sealed partial class Peer
         if (!ExpectsLeader || request is not (ReadRequest or WriteRequest or LatchedRequest))
             return false;
         var lacksLeader = refusal is null ? request is not ReadRequest : refusal.NotLeader is not null;
-        if (!lacksLeader || _held?.Count >= _config.MaxPendingRequests || _heldBytes + BytesOf(request) > _config.MaxPendingBytes)
+        if (
+            !lacksLeader
+            || _held?.Count >= _config.MaxPendingRequests
+            || _heldBytes + BytesOf(request) > _config.MaxPendingBytes
+        )
             return false;
         request.Timeline?.Enter(RequestStage.LeaderWait);
         (_held ??= []).Add(request);
@@ -319,18 +332,24 @@ internal sealed partial class Peer
         _openBatchTerm = 0;
     }
 
-    private RaftRequestHeader Header() => new()
-    {
-        RegionId = Region.Id,
-        Peer = Self,
-        RegionEpoch = Region.RegionEpoch,
-        Term = _raft.Term,
-        // During a flashback the region accepts only the flashback's own commands, so this is one of them.
-        Flags = Region.IsInFlashback ? RegionState.FlashbackFlag : 0,
-    };
+    private RaftRequestHeader Header() =>
+        new()
+        {
+            RegionId = Region.Id,
+            Peer = Self,
+            RegionEpoch = Region.RegionEpoch,
+            Term = _raft.Term,
+            // During a flashback the region accepts only the flashback's own commands, so this is one of them.
+            Flags = Region.IsInFlashback ? RegionState.FlashbackFlag : 0,
+        };
 
     private void Propose(
-        RegionRequest[] requests, RaftCmdRequest command, long bytes = 0, ulong requiredTerm = 0, bool announceCommit = true)
+        RegionRequest[] requests,
+        RaftCmdRequest command,
+        long bytes = 0,
+        ulong requiredTerm = 0,
+        bool announceCommit = true
+    )
     {
         command.Header = Header();
         var result = _raft.Propose(RaftCommandCodec.Encode(command), requiredTerm, announceCommit: announceCommit);
@@ -382,7 +401,8 @@ internal sealed partial class Peer
         {
             _proposals.RemoveLast();
             var error = RegionErrors.UndeterminedResult(
-                $"entry {last.Value.Index} of term {last.Value.Term} in {RegionName} is no longer in the log of peer {Self.Id}");
+                $"entry {last.Value.Index} of term {last.Value.Term} in {RegionName} is no longer in the log of peer {Self.Id}"
+            );
             Settle(last.Value, error);
         }
     }
@@ -390,31 +410,47 @@ internal sealed partial class Peer
     /// <summary>
     /// Returns the error for a refused proposal. Nothing was appended, so these errors promise that the command had no effect.
     /// </summary>
-    private Error ErrorOf(Refusal refusal, long bytes) => refusal switch
-    {
-        Refusal.NoLeader or Refusal.NotLeader => NotLeader(),
-        Refusal.TooMuchInFlight => Busy($"{RegionName} has too many bytes of proposals that are not applied yet"),
-        Refusal.Transferring => RegionErrors.LeaderTransferring(Region.Id),
-        Refusal.InvalidTarget => RegionErrors.Other($"only another voter that responds can take over the leadership of {RegionName}"),
-        Refusal.ConfChangePending => Busy($"an earlier membership change of {RegionName} is not finished"),
-        Refusal.EntryTooLarge => RegionErrors.RaftEntryTooLarge(Region.Id, (ulong)bytes, (ulong)_config.MaxEntryBytes),
-        Refusal.StaleTerm => RegionErrors.StaleCommand($"the term has changed to {_raft.Term} since the command was computed"),
-        _ => RegionErrors.Other($"{RegionName} refused the proposal: {refusal}"),
-    };
+    private Error ErrorOf(Refusal refusal, long bytes) =>
+        refusal switch
+        {
+            Refusal.NoLeader or Refusal.NotLeader => NotLeader(),
+            Refusal.TooMuchInFlight => Busy($"{RegionName} has too many bytes of proposals that are not applied yet"),
+            Refusal.Transferring => RegionErrors.LeaderTransferring(Region.Id),
+            Refusal.InvalidTarget => RegionErrors.Other(
+                $"only another voter that responds can take over the leadership of {RegionName}"
+            ),
+            Refusal.ConfChangePending => Busy($"an earlier membership change of {RegionName} is not finished"),
+            Refusal.EntryTooLarge => RegionErrors.RaftEntryTooLarge(
+                Region.Id,
+                (ulong)bytes,
+                (ulong)_config.MaxEntryBytes
+            ),
+            Refusal.StaleTerm => RegionErrors.StaleCommand(
+                $"the term has changed to {_raft.Term} since the command was computed"
+            ),
+            _ => RegionErrors.Other($"{RegionName} refused the proposal: {refusal}"),
+        };
 
     // ---- answers
 
     /// <summary>Answers writes as soon as their entry is committed. Later reads wait until the entry is applied.</summary>
     private void SettleCommitted(ulong committedIndex)
     {
-        for (var node = _proposals.First; IsLeader && node is not null && node.Value.Index <= committedIndex; node = node.Next)
+        for (
+            var node = _proposals.First;
+            IsLeader && node is not null && node.Value.Index <= committedIndex;
+            node = node.Next
+        )
         {
             var proposal = node.Value;
             if (!proposal.EndsEarly || proposal.Term != Term)
                 continue;
             var (early, late) = (proposal.Requests, Array.Empty<RegionRequest>());
             if (!Array.TrueForAll(early, Scheduler.MayEndEarly))
-                (early, late) = (Array.FindAll(early, Scheduler.MayEndEarly), Array.FindAll(early, r => !Scheduler.MayEndEarly(r)));
+                (early, late) = (
+                    Array.FindAll(early, Scheduler.MayEndEarly),
+                    Array.FindAll(early, r => !Scheduler.MayEndEarly(r))
+                );
             node.Value = proposal with
             {
                 Requests = late,
@@ -457,23 +493,29 @@ internal sealed partial class Peer
             _proposals.RemoveFirst();
             while (nextEffect < effects.Count && effects[nextEffect].Index < proposal.Index)
                 nextEffect++;
-            var effect = nextEffect < effects.Count && effects[nextEffect].Index == proposal.Index ? effects[nextEffect] : null;
-            var error = TermOfApplying(proposal.Index) == proposal.Term ? (effect as ApplyEffect.Refused)?.Error : Overwritten(proposal);
+            var effect =
+                nextEffect < effects.Count && effects[nextEffect].Index == proposal.Index ? effects[nextEffect] : null;
+            var error =
+                TermOfApplying(proposal.Index) == proposal.Term
+                    ? (effect as ApplyEffect.Refused)?.Error
+                    : Overwritten(proposal);
             Settle(proposal, error, ResultOf(effect));
         }
     }
 
-    private static object? ResultOf(ApplyEffect? effect) => effect switch
-    {
-        ApplyEffect.Split split => split.Regions,
-        ApplyEffect.PeersChanged changed => changed.Region,
-        ApplyEffect.Executed executed => executed.Result,
-        _ => null,
-    };
+    private static object? ResultOf(ApplyEffect? effect) =>
+        effect switch
+        {
+            ApplyEffect.Split split => split.Regions,
+            ApplyEffect.PeersChanged changed => changed.Region,
+            ApplyEffect.Executed executed => executed.Result,
+            _ => null,
+        };
 
     private Error Overwritten(Proposal proposal) =>
         RegionErrors.StaleCommand(
-            $"entry {proposal.Index} of term {proposal.Term} in {RegionName} was overwritten by another leader");
+            $"entry {proposal.Index} of term {proposal.Term} in {RegionName} was overwritten by another leader"
+        );
 
     private void Settle(Proposal proposal, Error? error, object? result = null)
     {

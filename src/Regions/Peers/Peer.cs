@@ -51,7 +51,13 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     private readonly Queue<(ulong LastIndex, ulong Term)> _applyingTerms = [];
 
     /// <param name="onRaftEvent">Receives the reasons for the decisions of the Raft node; null if they are not needed.</param>
-    public Peer(PeerConfig config, PeerInitialState initial, Random random, TimeSpan now, Action<RaftEvent>? onRaftEvent = null)
+    public Peer(
+        PeerConfig config,
+        PeerInitialState initial,
+        Random random,
+        TimeSpan now,
+        Action<RaftEvent>? onRaftEvent = null
+    )
     {
         _config = config;
         Self = initial.Self;
@@ -79,7 +85,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
                 NeverRan = initial.NeverRan,
             },
             random,
-            now);
+            now
+        );
         _soft = new SoftState(_raft.LeaderId, _raft.Role, _raft.Term);
         Reads = new PeerReads(this, _raft, config, random);
         Hibernation = new PeerHibernation(this, _raft, config);
@@ -137,10 +144,12 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
 
     /// <summary>The peers to which this leader cannot append yet, because they lack data or have not responded.</summary>
     public IReadOnlyList<MetaPeer> PendingPeers =>
-    [
-        .. _raft.Followers.Where(f => f.State != ReplicationState.Replicate)
-            .Select(f => RegionState.FindPeer(Region, f.Id)).OfType<MetaPeer>(),
-    ];
+        [
+            .. _raft
+                .Followers.Where(f => f.State != ReplicationState.Replicate)
+                .Select(f => RegionState.FindPeer(Region, f.Id))
+                .OfType<MetaPeer>(),
+        ];
 
     /// <summary>
     /// Returns the peer's part of a <see cref="Stores.ReplicaSurvey"/>. Followers of a busy region always lack the newest entries, so one
@@ -148,8 +157,13 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     /// </summary>
     public Protocol.ReplicaReport Report()
     {
-        var needed = Math.Min(CommittedIndex, Math.Max(TruncatedIndex, _segments.IndexKeeping(_config.Raft.MaxCachedLogBytes)));
-        var lagging = _raft.Followers.Where(f => f.State != ReplicationState.Replicate || f.SilentChecks >= 2 || f.MatchIndex < needed);
+        var needed = Math.Min(
+            CommittedIndex,
+            Math.Max(TruncatedIndex, _segments.IndexKeeping(_config.Raft.MaxCachedLogBytes))
+        );
+        var lagging = _raft.Followers.Where(f =>
+            f.State != ReplicationState.Replicate || f.SilentChecks >= 2 || f.MatchIndex < needed
+        );
         return new()
         {
             RegionId = Region.Id,
@@ -166,14 +180,20 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     public bool KnowsLeader => _raft.LeaderId != 0;
 
     /// <summary>The entries that the slowest follower lacks, among those that have answered this leader.</summary>
-    public ulong LogLag => _raft.Followers.Where(f => f.MatchIndex > 0).Select(f => LastIndex - f.MatchIndex).DefaultIfEmpty().Max();
+    public ulong LogLag =>
+        _raft.Followers.Where(f => f.MatchIndex > 0).Select(f => LastIndex - f.MatchIndex).DefaultIfEmpty().Max();
 
     /// <summary>The region's leader; null if none is known.</summary>
     public MetaPeer? Leader => _raft.LeaderId == 0 ? null : RegionState.FindPeer(Region, _raft.LeaderId);
 
     public bool HasOutput =>
-        _out is not null || _raft.HasReady || _openBatch.Count > 0 || MustReleaseHeld
-        || Reads.HasNew || Hibernation.HasOutput || Scheduler.HasOutput;
+        _out is not null
+        || _raft.HasReady
+        || _openBatch.Count > 0
+        || MustReleaseHeld
+        || Reads.HasNew
+        || Hibernation.HasOutput
+        || Scheduler.HasOutput;
 
     private PeerOutput Out => _out ??= new PeerOutput();
 
@@ -220,9 +240,19 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
             if (IsAsleep)
                 return int.MaxValue;
             // Each of these does something in every tick.
-            if (!IsInitialized || State != PeerState.Normal || Self.Role == PeerRole.Learner || _handsOver
-                || Reads.NeedsTicks || !Scheduler.IsIdle || !Merge.IsIdle || _splitsWithoutIds > 0
-                || _raft.IgnoredMembers.Count > 0 || (!IsLeader && _proposals.Count > 0) || _held is not null)
+            if (
+                !IsInitialized
+                || State != PeerState.Normal
+                || Self.Role == PeerRole.Learner
+                || _handsOver
+                || Reads.NeedsTicks
+                || !Scheduler.IsIdle
+                || !Merge.IsIdle
+                || _splitsWithoutIds > 0
+                || _raft.IgnoredMembers.Count > 0
+                || (!IsLeader && _proposals.Count > 0)
+                || _held is not null
+            )
                 return 0;
             return Math.Max(0, Math.Min(_raft.IdleTicks, Hibernation.IdleTicks));
         }
@@ -304,7 +334,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         Invariant.Check(
             _persisting is null,
             $"{RegionName}, peer {Self.Id}: Ready {ready.Number} asks for a write "
-                + $"while the write of Ready {_persisting?.Number} is in flight");
+                + $"while the write of Ready {_persisting?.Number} is in flight"
+        );
         _persisting = ready;
         EnterStage(ready.Entries, RequestStage.Persist);
         if (ready.Snapshot is not null)
@@ -321,7 +352,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         var ready = _persisting;
         Invariant.Check(
             ready is { Snapshot: null },
-            $"{RegionName}, peer {Self.Id}: event {sequenceNr} was persisted, but no write is in flight");
+            $"{RegionName}, peer {Self.Id}: event {sequenceNr} was persisted, but no write is in flight"
+        );
         _segments.Append(ready.Entries, sequenceNr);
         EnterStage(ready.Entries, RequestStage.Commit);
         FinishPersist(ready, sequenceNr, now);
@@ -375,7 +407,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     {
         Invariant.Check(
             appliedIndex > AppliedIndex,
-            $"{RegionName}, peer {Self.Id}: the applied index must increase, but changed from {AppliedIndex} to {appliedIndex}");
+            $"{RegionName}, peer {Self.Id}: the applied index must increase, but changed from {AppliedIndex} to {appliedIndex}"
+        );
         // The writes in the open batch were accepted under the old epoch, so they must be proposed with it.
         if (effects.Count > 0)
             ProposeOpenBatch();
@@ -407,7 +440,11 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
                 break;
             case ApplyEffect.Split split:
                 Region = split.Derived;
-                Out.RangeChanges = [.. Out.RangeChanges, new SplitTask(split.Derived, split.Regions, split.Created, IsLeader)];
+                Out.RangeChanges =
+                [
+                    .. Out.RangeChanges,
+                    new SplitTask(split.Derived, split.Regions, split.Created, IsLeader),
+                ];
                 Out.ReportToPd |= IsLeader;
                 break;
             case ApplyEffect.MergePrepared prepared:
@@ -453,7 +490,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         }
 
         throw new InvariantViolationException(
-            $"{RegionName}, peer {Self.Id}: entry {index} was applied, but never handed out for that");
+            $"{RegionName}, peer {Self.Id}: entry {index} was applied, but never handed out for that"
+        );
     }
 
     /// <summary>Notes that the region was merged into another one on this store, which has taken over the rows.</summary>
@@ -486,8 +524,17 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     void IPeerForReads.Send(Message message) => Send(message);
 
     bool IPeerForHibernation.IsIdle =>
-        IsInitialized && State == PeerState.Normal && !_handsOver && AppliedIndex == _raft.LastIndex && _pulling is null
-        && _proposals.Count == 0 && _pendingWrites == 0 && _splitsWithoutIds == 0 && Reads.Pending == 0 && Scheduler.IsIdle && Merge.IsIdle;
+        IsInitialized
+        && State == PeerState.Normal
+        && !_handsOver
+        && AppliedIndex == _raft.LastIndex
+        && _pulling is null
+        && _proposals.Count == 0
+        && _pendingWrites == 0
+        && _splitsWithoutIds == 0
+        && Reads.Pending == 0
+        && Scheduler.IsIdle
+        && Merge.IsIdle;
 
     void IPeerForHibernation.CompactIdleLog() => ProposeCompaction(_config.IdleLogEntries);
 
@@ -497,13 +544,16 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
 
     Error? IPeerForMerge.Check(RegionRequest request) => Check(request);
 
-    void IPeerForMerge.ProposeRangeChange(RegionRequest request, AdminRequest command) => ProposeRangeChange(request, command);
+    void IPeerForMerge.ProposeRangeChange(RegionRequest request, AdminRequest command) =>
+        ProposeRangeChange(request, command);
 
     ProposeResult IPeerForMerge.ProposeAdmin(AdminRequest command)
     {
         // The accepted writes carry the old epoch.
         ProposeOpenBatch();
-        var result = _raft.Propose(RaftCommandCodec.Encode(new RaftCmdRequest { Header = Header(), AdminRequest = command }));
+        var result = _raft.Propose(
+            RaftCommandCodec.Encode(new RaftCmdRequest { Header = Header(), AdminRequest = command })
+        );
         if (result.Accepted)
             _lastAdminIndex = result.Index;
         return result;

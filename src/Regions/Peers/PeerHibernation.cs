@@ -76,7 +76,9 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
                 return int.MaxValue;
             if (raft.IsLeader)
                 return QuietTicksBeforeSleep - _quietTicks - 1;
-            return _ticksWithoutHeartbeat >= TicksBeforeWakingLeader ? int.MaxValue : TicksBeforeWakingLeader - _ticksWithoutHeartbeat - 1;
+            return _ticksWithoutHeartbeat >= TicksBeforeWakingLeader
+                ? int.MaxValue
+                : TicksBeforeWakingLeader - _ticksWithoutHeartbeat - 1;
         }
     }
 
@@ -87,8 +89,9 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
     /// their heartbeats would keep the other stores busy.
     /// </summary>
     private int QuietTicksBeforeSleep =>
-        _hadActivity ? config.HibernateAfterTicks * (config.Topology.ExtraTicks > 0 ? FarFactor : 1)
-        : Math.Min(config.HibernateAfterTicks, config.Raft.QuietHeartbeatTicks);
+        _hadActivity
+            ? config.HibernateAfterTicks * (config.Topology.ExtraTicks > 0 ? FarFactor : 1)
+            : Math.Min(config.HibernateAfterTicks, config.Raft.QuietHeartbeatTicks);
 
     private bool IsIdle => peer.IsIdle && !_isKeptAwake;
 
@@ -147,7 +150,8 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
                 // The leader has entries that this peer has missed.
                 Wake(now, wakeLeader: true);
                 break;
-            case ExtraMessageType.MsgHibernateResponse when _awaitsResponses && extra.Number == _requestNumber && extra.Term == raft.Term:
+            case ExtraMessageType.MsgHibernateResponse
+                when _awaitsResponses && extra.Number == _requestNumber && extra.Term == raft.Term:
                 _agreed.Add(from.Id);
                 SleepIfAllAgree();
                 break;
@@ -162,12 +166,23 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
 
     /// <summary>Returns whether this follower may hibernate. It may only if its state is exactly what its leader believes.</summary>
     private bool MayFollowToSleep(MetaPeer from, ExtraMessage extra) =>
-        config.HibernateAfterTicks > 0 && raft.Role == RaftRole.Follower && raft.LeaderId == from.Id && raft.Term == extra.Term
-        && raft.LastIndex == extra.Index && raft.IsSettled && IsIdle;
+        config.HibernateAfterTicks > 0
+        && raft.Role == RaftRole.Follower
+        && raft.LeaderId == from.Id
+        && raft.Term == extra.Term
+        && raft.LastIndex == extra.Index
+        && raft.IsSettled
+        && IsIdle;
 
     private void SleepIfAllAgree()
     {
-        if (!_awaitsResponses || IsAsleep || !IsIdle || !raft.IsQuiet || !peer.Region.Peers.All(p => HasAgreed(p) || raft.IsAbsent(p.Id)))
+        if (
+            !_awaitsResponses
+            || IsAsleep
+            || !IsIdle
+            || !raft.IsQuiet
+            || !peer.Region.Peers.All(p => HasAgreed(p) || raft.IsAbsent(p.Id))
+        )
             return;
         // The removal of a peer may have left a region of which a majority is absent. The leader will step down.
         if (!peer.Region.IsMajority(HasAgreed))
@@ -208,7 +223,13 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
     {
         // A leader still sends heartbeats while it asks its followers to hibernate. Neither a heartbeat nor its answer wakes a peer that
         // hibernates already.
-        if (!IsAsleep || (message.Term == raft.Term && (raft.IsLeader ? IsAcknowledgement(message) : IsRedundantHeartbeat(message))))
+        if (
+            !IsAsleep
+            || (
+                message.Term == raft.Term
+                && (raft.IsLeader ? IsAcknowledgement(message) : IsRedundantHeartbeat(message))
+            )
+        )
             return true;
         Wake(now, wakeLeader: message.From != raft.LeaderId);
         if (raft.IsLeader || message.MsgType != MessageType.MsgRequestPreVote)
@@ -245,11 +266,14 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
     public void OnTombstone() => IsAsleep = false;
 
     private static bool IsAcknowledgement(Message message) =>
-        message.MsgType == MessageType.MsgHeartbeatResponse || message is { MsgType: MessageType.MsgAppendResponse, Reject: false };
+        message.MsgType == MessageType.MsgHeartbeatResponse
+        || message is { MsgType: MessageType.MsgAppendResponse, Reject: false };
 
     /// <summary>Returns whether this follower already knows everything that the message tells.</summary>
     private bool IsRedundantHeartbeat(Message message) =>
-        message.MsgType == MessageType.MsgHeartbeat && message.From == raft.LeaderId && message.Commit <= raft.CommittedIndex;
+        message.MsgType == MessageType.MsgHeartbeat
+        && message.From == raft.LeaderId
+        && message.Commit <= raft.CommittedIndex;
 
     private void WakeLeader()
     {
@@ -275,12 +299,21 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
         }
     }
 
-    private void Send(MetaPeer to, ExtraMessageType type, ulong index, ulong number) => peer.Out.Messages.Add(new RaftMessage
-    {
-        RegionId = peer.Region.Id,
-        FromPeer = peer.Self,
-        ToPeer = to,
-        RegionEpoch = peer.Region.RegionEpoch,
-        ExtraMsg = new ExtraMessage { Type = type, Term = raft.Term, Index = index, Number = number },
-    });
+    private void Send(MetaPeer to, ExtraMessageType type, ulong index, ulong number) =>
+        peer.Out.Messages.Add(
+            new RaftMessage
+            {
+                RegionId = peer.Region.Id,
+                FromPeer = peer.Self,
+                ToPeer = to,
+                RegionEpoch = peer.Region.RegionEpoch,
+                ExtraMsg = new ExtraMessage
+                {
+                    Type = type,
+                    Term = raft.Term,
+                    Index = index,
+                    Number = number,
+                },
+            }
+        );
 }

@@ -123,11 +123,13 @@ internal sealed class PeerMerge
             return;
         }
 
-        var error = target is { State: PeerState.Normal } && target.Region.RegionEpoch.Equals(request.Target.RegionEpoch)
-            ? RegionState.CheckMerge(Region, target.Region)
-            : $"region {Region.Id} cannot merge into region {request.Target.Id}, which has changed";
+        var error =
+            target is { State: PeerState.Normal } && target.Region.RegionEpoch.Equals(request.Target.RegionEpoch)
+                ? RegionState.CheckMerge(Region, target.Region)
+                : $"region {Region.Id} cannot merge into region {request.Target.Id}, which has changed";
         if (error is null && !_raft.Followers.All(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 }))
-            error = $"region {Region.Id} cannot merge into region {request.Target.Id} while a replica is behind or does not respond";
+            error =
+                $"region {Region.Id} cannot merge into region {request.Target.Id} while a replica is behind or does not respond";
         if (error is not null)
         {
             _peer.Reply(request, RegionErrors.Other(error));
@@ -135,7 +137,10 @@ internal sealed class PeerMerge
         }
 
         var prepare = new PrepareMergeRequest { Target = target!.Region };
-        _peer.ProposeRangeChange(request, new AdminRequest { CmdType = AdminCmdType.PrepareMerge, PrepareMerge = prepare });
+        _peer.ProposeRangeChange(
+            request,
+            new AdminRequest { CmdType = AdminCmdType.PrepareMerge, PrepareMerge = prepare }
+        );
     }
 
     // ---- changes of the peer
@@ -151,7 +156,11 @@ internal sealed class PeerMerge
     public void OnMerged(ApplyEffect.Merged merged)
     {
         Reset(null);
-        _peer.Out.RangeChanges = [.. _peer.Out.RangeChanges, new MergeTask(merged.Region, merged.Source, merged.PreparedAt)];
+        _peer.Out.RangeChanges =
+        [
+            .. _peer.Out.RangeChanges,
+            new MergeTask(merged.Region, merged.Source, merged.PreparedAt),
+        ];
         _peer.Out.SyncMerge = merged.Index;
     }
 
@@ -177,8 +186,11 @@ internal sealed class PeerMerge
     {
         if (!Region.MergeIsUnsettled || follower > _peer.Self.Id || _storedBy.Contains(follower))
             return;
-        var older = _raft.Followers
-            .Where(f => f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate } && f.Id < _peer.Self.Id)
+        var older = _raft
+            .Followers.Where(f =>
+                f is { IsLearner: false, RecentlyActive: true, State: ReplicationState.Replicate }
+                && f.Id < _peer.Self.Id
+            )
             .OrderBy(f => f.Id);
         if (older.Select(f => f.Id).FirstOrDefault() is not 0 and var target)
             _raft.TransferLeader(target);
@@ -223,7 +235,11 @@ internal sealed class PeerMerge
     /// <param name="target">The state of the other region in the same snapshot; null if there is none.</param>
     public void Compare(RegionLocalState? source, RegionLocalState? target)
     {
-        if (_prepared is null || source is not { State: PeerState.Merging } || source.MergeState.Commit != _prepared.Commit)
+        if (
+            _prepared is null
+            || source is not { State: PeerState.Merging }
+            || source.MergeState.Commit != _prepared.Commit
+        )
             return;
         var expected = _prepared.Target.Peers.First(p => p.StoreId == _config.StoreId);
         var found = target?.Region.Peers.FirstOrDefault(p => p.StoreId == _config.StoreId);
@@ -232,10 +248,14 @@ internal sealed class PeerMerge
             Invariant.Check(
                 !_isCommitted,
                 $"region {Region.Id}, peer {_peer.Self.Id}: its merge was committed, "
-                    + $"but region {target.Region.Id} has changed here without it");
+                    + $"but region {target.Region.Id} has changed here without it"
+            );
             _isOutdated = true;
         }
-        else if (_isCommitted && (target is null or { State: PeerState.Tombstone } || found is null || found.Id > expected.Id))
+        else if (
+            _isCommitted
+            && (target is null or { State: PeerState.Tombstone } || found is null || found.Id > expected.Id)
+        )
         {
             // The peer that would have taken over the rows was removed before it could do so.
             _peer.BecomeTombstone();
@@ -270,7 +290,9 @@ internal sealed class PeerMerge
 
     /// <summary>Proposes to raise the region's version and change nothing else. That cancels every merge into this region.</summary>
     public void ProposeNextVersion() =>
-        ProposeStep(new AdminRequest { CmdType = AdminCmdType.RollbackMerge, RollbackMerge = new RollbackMergeRequest() });
+        ProposeStep(
+            new AdminRequest { CmdType = AdminCmdType.RollbackMerge, RollbackMerge = new RollbackMergeRequest() }
+        );
 
     /// <summary>Takes the next step of a merge, or repeats one, because messages get lost. A follower reports to its leader.</summary>
     private void Advance()
@@ -295,7 +317,13 @@ internal sealed class PeerMerge
         if (_prepared is not null)
             AdvanceSource(_prepared, isStored);
         else if (isStored)
-            ProposeStep(new AdminRequest { CmdType = AdminCmdType.CommitMerge, CommitMerge = new CommitMergeRequest { Commit = index } });
+            ProposeStep(
+                new AdminRequest
+                {
+                    CmdType = AdminCmdType.CommitMerge,
+                    CommitMerge = new CommitMergeRequest { Commit = index },
+                }
+            );
     }
 
     /// <summary>Rolls the merge back, or asks the target to commit it or to cancel it.</summary>
@@ -303,18 +331,24 @@ internal sealed class PeerMerge
     {
         if (_isOutdated)
         {
-            ProposeStep(new AdminRequest
-            {
-                CmdType = AdminCmdType.RollbackMerge,
-                RollbackMerge = new RollbackMergeRequest { Commit = merge.Commit },
-            });
+            ProposeStep(
+                new AdminRequest
+                {
+                    CmdType = AdminCmdType.RollbackMerge,
+                    RollbackMerge = new RollbackMergeRequest { Commit = merge.Commit },
+                }
+            );
             return;
         }
 
         var isLate = _ticksSincePrepare > _config.MergePatienceTicks;
         if (!isLate && !isStored)
             return;
-        var step = new MergeMessage { Step = isLate ? MergeStep.MergeCancel : MergeStep.MergeCommit, Index = merge.Commit };
+        var step = new MergeMessage
+        {
+            Step = isLate ? MergeStep.MergeCancel : MergeStep.MergeCommit,
+            Index = merge.Commit,
+        };
         if (!isLate)
             step.Source = Region;
         foreach (var member in merge.Target.Peers)
@@ -323,21 +357,32 @@ internal sealed class PeerMerge
 
     /// <summary>Returns whether this peer leads the target of a merge, and the target is still as the source expects it.</summary>
     private bool LeadsUnchangedTarget(RaftMessage message) =>
-        _raft.IsLeader && _peer.State == PeerState.Normal && _prepared is null && _raft.HasAppliedInTerm && !IsStepPending
+        _raft.IsLeader
+        && _peer.State == PeerState.Normal
+        && _prepared is null
+        && _raft.HasAppliedInTerm
+        && !IsStepPending
         && Region.RegionEpoch.Equals(message.RegionEpoch);
 
     private void ProposeCommit(MergeMessage merge)
     {
         // Every follower must have all entries that a compaction may have removed, so that it gets the merge by the log. See MustKeepLog.
         var compacted = _peer.CompactedIndex;
-        if (merge.Source is null || RegionState.CheckMerge(merge.Source, Region) is not null
-            || !_raft.Followers.All(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 } && f.MatchIndex >= compacted))
+        if (
+            merge.Source is null
+            || RegionState.CheckMerge(merge.Source, Region) is not null
+            || !_raft.Followers.All(f =>
+                f is { State: ReplicationState.Replicate, SilentChecks: < 2 } && f.MatchIndex >= compacted
+            )
+        )
             return;
-        ProposeStep(new AdminRequest
-        {
-            CmdType = AdminCmdType.CommitMerge,
-            CommitMerge = new CommitMergeRequest { Source = merge.Source, Commit = merge.Index },
-        });
+        ProposeStep(
+            new AdminRequest
+            {
+                CmdType = AdminCmdType.CommitMerge,
+                CommitMerge = new CommitMergeRequest { Source = merge.Source, Commit = merge.Index },
+            }
+        );
     }
 
     private void ProposeStep(AdminRequest step)
@@ -353,12 +398,15 @@ internal sealed class PeerMerge
             Send(Region, leader, new MergeMessage { Step = step, Index = index });
     }
 
-    private void Send(Region region, MetaPeer to, MergeMessage merge) => _peer.Out.Messages.Add(new RaftMessage
-    {
-        RegionId = region.Id,
-        FromPeer = _peer.Self,
-        ToPeer = to,
-        RegionEpoch = region.RegionEpoch,
-        Merge = merge,
-    });
+    private void Send(Region region, MetaPeer to, MergeMessage merge) =>
+        _peer.Out.Messages.Add(
+            new RaftMessage
+            {
+                RegionId = region.Id,
+                FromPeer = _peer.Self,
+                ToPeer = to,
+                RegionEpoch = region.RegionEpoch,
+                Merge = merge,
+            }
+        );
 }

@@ -7,8 +7,8 @@ using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Storage.Data;
-using RegionEpoch = TiKvActors.Protocol.Metapb.RegionEpoch;
 using Region = TiKvActors.Protocol.Metapb.Region;
+using RegionEpoch = TiKvActors.Protocol.Metapb.RegionEpoch;
 
 namespace TiKvActors.Regions.Peers;
 
@@ -52,7 +52,12 @@ internal static class PeerMessage
     /// <summary>
     /// Tells the peer that its region can go on only if it ignores stores that are lost: see <see cref="Peer.IgnoreStores"/>.
     /// </summary>
-    public sealed record IgnoreStores(RegionEpoch Epoch, IReadOnlyCollection<ulong> StoreIds, ulong MinVersion, bool IsHeir);
+    public sealed record IgnoreStores(
+        RegionEpoch Epoch,
+        IReadOnlyCollection<ulong> StoreIds,
+        ulong MinVersion,
+        bool IsHeir
+    );
 
     /// <summary>Tells the peer that its region doesn't exist any more, or has removed it: see <see cref="Peer.GiveUp"/>.</summary>
     public sealed record GiveUp(RegionEpoch Epoch);
@@ -99,7 +104,12 @@ internal static class PeerMessage
 
     /// <summary>All entries up to the index are written to the data engine.</summary>
     /// <param name="Locks">See <see cref="RegionApplier.LockCount"/>.</param>
-    public sealed record Applied(ulong AppliedIndex, IReadOnlyList<ApplyEffect> Effects, int? Locks, WrittenTotals Written);
+    public sealed record Applied(
+        ulong AppliedIndex,
+        IReadOnlyList<ApplyEffect> Effects,
+        int? Locks,
+        WrittenTotals Written
+    );
 
     /// <summary>A batch could not be written, or an entry can't be applied. The peer must stop.</summary>
     public sealed record ApplyFailed(Exception Cause);
@@ -146,7 +156,8 @@ internal sealed record PeerStatus(
     ulong LastIndex,
     ulong TruncatedIndex,
     long LogBytes,
-    PeerState State)
+    PeerState State
+)
 {
     /// <summary>Writes and commands that were accepted and not answered.</summary>
     public int PendingWrites { get; init; }

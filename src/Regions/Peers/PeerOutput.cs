@@ -182,5 +182,9 @@ internal sealed record MergeTask(Region Region, Region Source, ulong PreparedAt)
 /// <param name="Campaign">
 /// True if this peer led the parent region: the new peers then campaign at once instead of after an election timeout.
 /// </param>
-internal sealed record SplitTask(Region Derived, IReadOnlyList<Region> Regions, IReadOnlyList<Region> Created, bool Campaign)
-    : RangeChange;
+internal sealed record SplitTask(
+    Region Derived,
+    IReadOnlyList<Region> Regions,
+    IReadOnlyList<Region> Created,
+    bool Campaign
+) : RangeChange;

@@ -89,9 +89,11 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     /// <summary>The part of this peer's state that its store can read without asking it.</summary>
     public ReadProgress Progress { get; } = new(peer.Self);
 
-    public static bool IsReplicaRead(RegionRequest request) => request is ReadRequest and not IndexRequest && request.Context.ReplicaRead;
+    public static bool IsReplicaRead(RegionRequest request) =>
+        request is ReadRequest and not IndexRequest && request.Context.ReplicaRead;
 
-    public static bool IsStaleRead(RegionRequest request) => request is ReadRequest { IsOfSnapshot: true } && request.Context.StaleRead;
+    public static bool IsStaleRead(RegionRequest request) =>
+        request is ReadRequest { IsOfSnapshot: true } && request.Context.StaleRead;
 
     /// <summary>Accepts a read that the peer has checked, unless too many reads wait.</summary>
     public void Submit(ReadRequest read)
@@ -148,7 +150,10 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
         }
 
         foreach (var read in reads)
-            Fail(read, refusal == Refusal.TooMuchInFlight ? Busy("too many reads wait for a read index") : peer.NotLeader());
+            Fail(
+                read,
+                refusal == Refusal.TooMuchInFlight ? Busy("too many reads wait for a read index") : peer.NotLeader()
+            );
     }
 
     /// <summary>Continues the reads for which the Raft node has confirmed a read index.</summary>
@@ -312,17 +317,24 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
 
     private void SendReadIndexRequest(ulong readId, List<RegionRequest> reads)
     {
-        var readTs = reads.OfType<ReadRequest>().Select(r => r.ReadTs).Where(ts => ts != ulong.MaxValue).DefaultIfEmpty().Max();
+        var readTs = reads
+            .OfType<ReadRequest>()
+            .Select(r => r.ReadTs)
+            .Where(ts => ts != ulong.MaxValue)
+            .DefaultIfEmpty()
+            .Max();
         var context = new byte[8];
         BinaryPrimitives.WriteUInt64LittleEndian(context, readId);
-        peer.Send(new Message
-        {
-            MsgType = MessageType.MsgReadIndex,
-            From = peer.Self.Id,
-            To = raft.LeaderId,
-            Context = UnsafeByteOperations.UnsafeWrap(context),
-            Entries = { new Entry { Data = new ReadIndexRequest { StartTs = readTs }.ToByteString() } },
-        });
+        peer.Send(
+            new Message
+            {
+                MsgType = MessageType.MsgReadIndex,
+                From = peer.Self.Id,
+                To = raft.LeaderId,
+                Context = UnsafeByteOperations.UnsafeWrap(context),
+                Entries = { new Entry { Data = new ReadIndexRequest { StartTs = readTs }.ToByteString() } },
+            }
+        );
     }
 
     /// <summary>Handles a follower's request for a read index, or the leader's response.</summary>
@@ -334,7 +346,12 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
         switch (message.MsgType)
         {
             case MessageType.MsgReadIndex:
-                if (raft.IsLeader && !peer.IsMerging && Pending < config.MaxPendingRequests && message.Entries is [var entry])
+                if (
+                    raft.IsLeader
+                    && !peer.IsMerging
+                    && Pending < config.MaxPendingRequests
+                    && message.Entries is [var entry]
+                )
                     Add(new FollowerRead(message, ReadIndexRequest.Parser.ParseFrom(entry.Data).StartTs));
                 return true;
             case MessageType.MsgReadIndexResp:
@@ -352,16 +369,18 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
         // Don't answer after a loss of leadership: the new term may not be durable yet, and the replica asks the next leader.
         if (!raft.IsLeader)
             return;
-        peer.Send(new Message
-        {
-            MsgType = MessageType.MsgReadIndexResp,
-            From = peer.Self.Id,
-            To = read.Message.From,
-            Term = raft.Term,
-            Context = read.Message.Context,
-            Index = readIndex,
-            Commit = raft.CommitFor(read.Message.From),
-        });
+        peer.Send(
+            new Message
+            {
+                MsgType = MessageType.MsgReadIndexResp,
+                From = peer.Self.Id,
+                To = read.Message.From,
+                Term = raft.Term,
+                Context = read.Message.Context,
+                Index = readIndex,
+                Commit = raft.CommitFor(read.Message.From),
+            }
+        );
     }
 
     private void OnReadIndexResponse(ulong readId, ulong readIndex, TimeSpan now)
@@ -431,7 +450,9 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     /// </returns>
     public ulong? Resolve(ulong timestamp) =>
         // Transactions that earlier leaders accepted may still commit at any timestamp.
-        raft.HasAppliedInTerm && !peer.IsMerging ? peer.Scheduler.Resolve(timestamp) : null;
+        raft.HasAppliedInTerm && !peer.IsMerging
+            ? peer.Scheduler.Resolve(timestamp)
+            : null;
 
     /// <summary>Another replica's request for a read index. It is answered with a message.</summary>
     private sealed class FollowerRead(Message message, ulong readTs) : IndexRequest(new Context(), TimeSpan.MaxValue)
@@ -442,15 +463,12 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
 
         public override bool Covers(ByteString key) => true;
 
-        public override void Succeed(ulong readIndex) => throw new InvalidOperationException("a replica is answered with a message");
+        public override void Succeed(ulong readIndex) =>
+            throw new InvalidOperationException("a replica is answered with a message");
 
         /// <summary>Does nothing: the replica repeats its request, or hears from a new leader.</summary>
-        public override void Fail(Error error)
-        {
-        }
+        public override void Fail(Error error) { }
 
-        public override void FailRead(string why)
-        {
-        }
+        public override void FailRead(string why) { }
     }
 }

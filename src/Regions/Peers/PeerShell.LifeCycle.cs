@@ -78,8 +78,10 @@ internal sealed partial class PeerShell
         if (initialized && neverRan && apply!.AppliedIndex != RegionState.InitialLogIndex)
         {
             // Only a region that has applied nothing yet may have an empty journal. This peer has lost its votes and its log.
-            Refuse($"the data engine has applied entry {apply.AppliedIndex}, but the journal is empty: "
-                + "the directory raft/ may have been lost");
+            Refuse(
+                $"the data engine has applied entry {apply.AppliedIndex}, but the journal is empty: "
+                    + "the directory raft/ may have been lost"
+            );
             return;
         }
 
@@ -89,7 +91,8 @@ internal sealed partial class PeerShell
             // region's state again, the next start uses that.
             Refuse(
                 $"the journal has entries up to {(_recovered.Count > 0 ? _recovered[^1].Index : _hardState?.Commit)}, "
-                    + "but the data engine has no such region: the directory data/ may have been lost");
+                    + "but the data engine has no such region: the directory data/ may have been lost"
+            );
             return;
         }
 
@@ -117,8 +120,9 @@ internal sealed partial class PeerShell
             NeverRan = neverRan,
         };
         _recovered.Clear();
-        _peer = new Peer(
-            _host.Config, initial, _host.NewRandom(), _host.Now, e => _host.Events.RaftDecided(_start.RegionId, _start.Self.Id, e));
+        _peer = new Peer(_host.Config, initial, _host.NewRandom(), _host.Now, e =>
+            _host.Events.RaftDecided(_start.RegionId, _start.Self.Id, e)
+        );
         _phase = Phase.Running;
         if (initialized)
             RegisterApplier(region, apply!, initial.Merge);
@@ -136,12 +140,19 @@ internal sealed partial class PeerShell
         AskForTick();
     }
 
-    private static RaftTruncated InitialTruncation() => new() { Index = RegionState.InitialLogIndex, Term = RegionState.InitialLogTerm };
+    private static RaftTruncated InitialTruncation() =>
+        new() { Index = RegionState.InitialLogIndex, Term = RegionState.InitialLogTerm };
 
     private void RegisterApplier(Region region, RaftApplyState apply, MergeState? merge = null)
     {
         var applier = new RegionApplier(
-            region, _start.Self.Id, _host.Config.StoreId, apply.AppliedIndex, apply.TruncatedState ?? new RaftTruncatedState(), merge);
+            region,
+            _start.Self.Id,
+            _host.Config.StoreId,
+            apply.AppliedIndex,
+            apply.TruncatedState ?? new RaftTruncatedState(),
+            merge
+        );
         _cleared = applier.Cleared;
         _applierTotals = default;
         _host.RegisterApplier(applier);
@@ -161,8 +172,11 @@ internal sealed partial class PeerShell
         {
             case PeerMessage.Submit submit:
                 foreach (var request in submit.Requests)
-                    request.Fail(RegionErrors.Other(
-                        $"peer {_start.Self.Id} of region {_start.RegionId} is damaged: see the log of store {_host.Config.StoreId}"));
+                    request.Fail(
+                        RegionErrors.Other(
+                            $"peer {_start.Self.Id} of region {_start.RegionId} is damaged: see the log of store {_host.Config.StoreId}"
+                        )
+                    );
                 break;
             case RaftMessage raft when IsForSuccessor(raft):
                 var (data, seen) = (_host.Engine, _start.State?.Region ?? new Region { Id = _start.RegionId });
@@ -175,7 +189,9 @@ internal sealed partial class PeerShell
 
     /// <summary>Returns whether the message is for a newer peer on this store. The region has then removed this one.</summary>
     private bool IsForSuccessor(RaftMessage message) =>
-        message.ToPeer is { } to && to.StoreId == _start.Self.StoreId && to.Id > _start.Self.Id
+        message.ToPeer is { } to
+        && to.StoreId == _start.Self.StoreId
+        && to.Id > _start.Self.Id
         && message.RegionEpoch?.ConfVer > (_start.State?.Region.RegionEpoch.ConfVer ?? 0);
 
     /// <summary>True if the peer does not take part, because its journal and its data contradict each other.</summary>
@@ -209,7 +225,8 @@ internal sealed partial class PeerShell
         {
             using var staged = engine.FindStaged(regionId, at.Index, at.Term)
                 ?? throw new InvalidOperationException(
-                    $"region {regionId} was installing a snapshot at entry {at.Index}, but its rows are not in staging/");
+                    $"region {regionId} was installing a snapshot at entry {at.Index}, but its rows are not in staging/"
+                );
             SnapshotInstallation.Finish(engine, regionId, staged);
             return new InterruptedInstallFinished(engine.ReadRegionState(regionId)!, engine.ReadApplyState(regionId)!);
         });
@@ -225,7 +242,12 @@ internal sealed partial class PeerShell
                 _recovered.Clear();
                 _segments.Clear();
                 var record = _start.Applying!;
-                _truncated = new RaftTruncated { HardState = record.HardState, Index = record.Snapshot.Index, Term = record.Snapshot.Term };
+                _truncated = new RaftTruncated
+                {
+                    HardState = record.HardState,
+                    Index = record.Snapshot.Index,
+                    Term = record.Snapshot.Term,
+                };
                 _hardState = record.HardState;
                 StartPeer(finished.State, finished.Apply);
                 return true;

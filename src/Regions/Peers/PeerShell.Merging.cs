@@ -19,7 +19,9 @@ internal sealed partial class PeerShell
     {
         _mergesWanted.Add(request);
         var (engine, targetId) = (_host.Engine, request.Target.Id);
-        _host.RunSlow("reading the target of a merge", () => new MergeTargetRead(request, engine.ReadRegionState(targetId)));
+        _host.RunSlow("reading the target of a merge", () =>
+            new MergeTargetRead(request, engine.ReadRegionState(targetId))
+        );
     }
 
     private void ReportMergeEvent(ApplyEffect effect)

@@ -23,16 +23,18 @@ internal sealed partial class PeerShell
             return;
         _lastReport = _host.Now;
         _reportedPending = _peer.PendingPeers;
-        _host.TellPd(new RegionHeartbeatRequest
-        {
-            Header = PdHeader(),
-            Region = _peer.Region,
-            Leader = _peer.Self,
-            Term = _peer.Term,
-            PendingPeers = { _reportedPending },
-            ApproximateSize = (ulong)_size.Size.Bytes,
-            ApproximateKeys = (ulong)_size.Size.Rows,
-        });
+        _host.TellPd(
+            new RegionHeartbeatRequest
+            {
+                Header = PdHeader(),
+                Region = _peer.Region,
+                Leader = _peer.Self,
+                Term = _peer.Term,
+                PendingPeers = { _reportedPending },
+                ApproximateSize = (ulong)_size.Size.Bytes,
+                ApproximateKeys = (ulong)_size.Size.Rows,
+            }
+        );
     }
 
     /// <summary>
@@ -58,27 +60,35 @@ internal sealed partial class PeerShell
         _leadership?.LogLag = (long)_peer.LogLag;
     }
 
-    private RegionHeartbeat MakeHeartbeat() => new()
-    {
-        RegionId = _start.RegionId,
-        Epoch = _peer.Region.RegionEpoch,
-        LeaderId = _peer.Self.Id,
-        Term = _peer.Term,
-        PendingPeerIds = { _peer.PendingPeers.Select(p => p.Id) },
-        // PD limits moves by the region's size, so it must not take an unknown size for 0. It keeps the last one that it knows.
-        Statistics = _size.IsKnown ? SizeStatistics() : null,
-    };
+    private RegionHeartbeat MakeHeartbeat() =>
+        new()
+        {
+            RegionId = _start.RegionId,
+            Epoch = _peer.Region.RegionEpoch,
+            LeaderId = _peer.Self.Id,
+            Term = _peer.Term,
+            PendingPeerIds = { _peer.PendingPeers.Select(p => p.Id) },
+            // PD limits moves by the region's size, so it must not take an unknown size for 0. It keeps the last one that it knows.
+            Statistics = _size.IsKnown ? SizeStatistics() : null,
+        };
 
     /// <summary>Returns whether a peer that was last reported as pending has caught up. PD may be waiting for that.</summary>
     private bool HasCaughtUp() =>
-        _reportedPending.Count > 0 && _peer.PendingPeers is var pending && _reportedPending.Any(p => pending.All(q => q.Id != p.Id));
+        _reportedPending.Count > 0
+        && _peer.PendingPeers is var pending
+        && _reportedPending.Any(p => pending.All(q => q.Id != p.Id));
 
     /// <summary>Carries out a step that PD wants. A step that is refused or lost is not repeated here: PD decides again.</summary>
     private void RunPdStep(RegionHeartbeatResponse response)
     {
         if (response.Header?.Error is not null || response.Header?.ClusterId != _host.ClusterId)
             return;
-        var context = new Context { RegionId = _start.RegionId, RegionEpoch = response.RegionEpoch, Peer = response.TargetPeer };
+        var context = new Context
+        {
+            RegionId = _start.RegionId,
+            RegionEpoch = response.RegionEpoch,
+            Peer = response.TargetPeer,
+        };
         if (response.TransferLeader?.Peer is { } to)
             _peer.Submit(new PdTransferLeaderRequest(context, to, _host.Events), _host.Now);
         else if (response.ChangePeerV2 is { } changes)
@@ -92,14 +102,16 @@ internal sealed partial class PeerShell
     private void ReportHash(PeerMessage.Hashed hashed)
     {
         ReportIfDamage(hashed.Failure);
-        _host.TellPd(new ReportHashRequest
-        {
-            Header = PdHeader(),
-            VerificationId = hashed.Wanted.Command.VerificationId,
-            Index = hashed.Wanted.Index,
-            Region = hashed.Wanted.Region,
-            Replica = new ReplicaHash(hashed.Hash) { Peer = _peer.Self },
-        });
+        _host.TellPd(
+            new ReportHashRequest
+            {
+                Header = PdHeader(),
+                VerificationId = hashed.Wanted.Command.VerificationId,
+                Index = hashed.Wanted.Index,
+                Region = hashed.Wanted.Region,
+                Replica = new ReplicaHash(hashed.Hash) { Peer = _peer.Self },
+            }
+        );
     }
 
     private void OnRoleChange()
@@ -113,13 +125,19 @@ internal sealed partial class PeerShell
 
         BeginLeadership();
         _host.Counters.Raft.ElectionsWon.Add(1);
-        _host.Events.BecameLeader(_start.RegionId, _start.Self.Id, _peer.Term, isFirst: _peer.Term <= RegionState.InitialLogTerm + 1);
+        _host.Events.BecameLeader(
+            _start.RegionId,
+            _start.Self.Id,
+            _peer.Term,
+            isFirst: _peer.Term <= RegionState.InitialLogTerm + 1
+        );
         (_reportedLoad, _loadReportedAt) = (_load.Totals, _host.Now);
         _size.Reset();
         MeasureIfDue();
     }
 
-    private void BeginLeadership() => _host.Counters.Leaderships.Begin(_leadership = new Leadership(_peer.Region, _load));
+    private void BeginLeadership() =>
+        _host.Counters.Leaderships.Begin(_leadership = new Leadership(_peer.Region, _load));
 
     private void EndLeadership()
     {
@@ -140,7 +158,12 @@ internal sealed partial class PeerShell
     private void OnSplit(SplitTask split)
     {
         StartCreated(split.Derived, split.Created, split.Campaign);
-        _host.Events.RegionSplit(_start.RegionId, _start.Self.Id, [.. split.Regions.Select(r => r.Id)], isLeader: split.Campaign);
+        _host.Events.RegionSplit(
+            _start.RegionId,
+            _start.Self.Id,
+            [.. split.Regions.Select(r => r.Id)],
+            isLeader: split.Campaign
+        );
         _host.Counters.Raft.Splits.Add(1);
         if (split.Campaign)
             _host.TellPd(new ReportBatchSplitRequest { Header = PdHeader(), Regions = { split.Regions } });
@@ -166,13 +189,15 @@ internal sealed partial class PeerShell
     private void AskPd(SplitRequest split)
     {
         _splitAskedAt = _host.Now;
-        _host.TellPd(new AskBatchSplitRequest
-        {
-            Header = PdHeader(),
-            Region = _peer.Region,
-            SplitCount = (uint)split.SplitKeys.Count,
-            Reason = split.Reason,
-        });
+        _host.TellPd(
+            new AskBatchSplitRequest
+            {
+                Header = PdHeader(),
+                Region = _peer.Region,
+                SplitCount = (uint)split.SplitKeys.Count,
+                Reason = split.Reason,
+            }
+        );
     }
 
     private bool OnPdMessage(object message)
@@ -204,7 +229,10 @@ internal sealed partial class PeerShell
     private void OnSplitIds(AskBatchSplitResponse response)
     {
         // The split was given up before this answer came.
-        if (!_splitsAtPd.TryPeek(out var split) || response.Ids.Count != 0 && response.Ids.Count != split.SplitKeys.Count)
+        if (
+            !_splitsAtPd.TryPeek(out var split)
+            || response.Ids.Count != 0 && response.Ids.Count != split.SplitKeys.Count
+        )
             return;
         _failPoints.Hit(RegionFailPoints.SplitIdsGiven);
         _splitsAtPd.Dequeue();

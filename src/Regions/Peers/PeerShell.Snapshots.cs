@@ -111,7 +111,12 @@ internal sealed partial class PeerShell
     private void BeginInstall(InstallTask install)
     {
         _failPoints.Hit(RegionFailPoints.InstallBegun);
-        _host.Events.SnapshotInstalling(_start.RegionId, _start.Self.Id, install.Record.Snapshot.Index, install.Record.Snapshot.Term);
+        _host.Events.SnapshotInstalling(
+            _start.RegionId,
+            _start.Self.Id,
+            install.Record.Snapshot.Index,
+            install.Record.Snapshot.Term
+        );
         _installing = install;
         _isInstallRecorded = false;
         _phase = Phase.Installing;
@@ -154,9 +159,16 @@ internal sealed partial class PeerShell
                 // The comparison was for a merge that the snapshot has ended. The next merge needs new ones.
                 _isComparingMerge = false;
                 return true;
-            case PeerMessage.Decided or PeerMessage.ReadFailed or LogEntriesRead or DataSynced or PeerMessage.ApplyFailed:
-            case PeerMessage.SnapshotMade or PeerMessage.SnapshotDelivered or PeerMessage.SnapshotPullFailed
-                or PeerMessage.Tick or RaftMessage:
+            case PeerMessage.Decided
+            or PeerMessage.ReadFailed
+            or LogEntriesRead
+            or DataSynced
+            or PeerMessage.ApplyFailed:
+            case PeerMessage.SnapshotMade
+            or PeerMessage.SnapshotDelivered
+            or PeerMessage.SnapshotPullFailed
+            or PeerMessage.Tick
+            or RaftMessage:
             case RegionMeasured or MergeStored or RegionToVerify:
                 // Answers that the installation has made obsolete, and messages that Raft repeats.
                 return true;
@@ -173,7 +185,8 @@ internal sealed partial class PeerShell
             var at = install.Record.Snapshot;
             using var staged = engine.FindStaged(install.Region.Id, at.Index, at.Term)
                 ?? throw new InvalidOperationException(
-                    $"the staged rows of region {install.Region.Id} at entry {at.Index} are missing");
+                    $"the staged rows of region {install.Region.Id} at entry {at.Index} are missing"
+                );
             SnapshotInstallation.Finish(engine, install.Region.Id, staged);
             return new InstallFinished();
         });
@@ -185,11 +198,14 @@ internal sealed partial class PeerShell
         _installing = null;
         _host.Ranges.Own(install.Region);
         _peer.Installed(install.Region, _host.LastSequenceNr, _host.Now);
-        RegisterApplier(install.Region, new RaftApplyState
-        {
-            AppliedIndex = install.Record.Snapshot.Index,
-            TruncatedState = install.Record.Snapshot
-        });
+        RegisterApplier(
+            install.Region,
+            new RaftApplyState
+            {
+                AppliedIndex = install.Record.Snapshot.Index,
+                TruncatedState = install.Record.Snapshot,
+            }
+        );
         _host.Events.SnapshotInstalled(_start.RegionId, _start.Self.Id, install.Record.Snapshot.Index);
         _host.Counters.Raft.SnapshotsInstalled.Add(1);
         // The peer's acknowledgement has to leave, even if a pump was skipped during the installation.
@@ -207,12 +223,15 @@ internal sealed partial class PeerShell
     private void ResetJournal(ApplyingSnapshot record)
     {
         _resetTo = _host.LastSequenceNr;
-        _host.SaveSnapshot(_resetTo, new RaftTruncated
-        {
-            HardState = record.HardState,
-            Index = record.Snapshot.Index,
-            Term = record.Snapshot.Term
-        });
+        _host.SaveSnapshot(
+            _resetTo,
+            new RaftTruncated
+            {
+                HardState = record.HardState,
+                Index = record.Snapshot.Index,
+                Term = record.Snapshot.Term,
+            }
+        );
     }
 
     /// <summary>Carries out a truncation: saves the journal's snapshot, then deletes the events that it covers.</summary>

@@ -49,9 +49,15 @@ internal sealed partial class PeerShell
     private void CountWritten(WrittenTotals totals)
     {
         _load.AddWritten(totals.Bytes - _applierTotals.Bytes, totals.Rows - _applierTotals.Rows);
-        var stored = new RangeSize(totals.Stored.Bytes - _applierTotals.Stored.Bytes, totals.Stored.Rows - _applierTotals.Stored.Rows);
+        var stored = new RangeSize(
+            totals.Stored.Bytes - _applierTotals.Stored.Bytes,
+            totals.Stored.Rows - _applierTotals.Stored.Rows
+        );
         _size.Written(stored);
-        _host.Counters.Changes.Add(_start.RegionId, new RowChanges(stored, totals.DeletedRows - _applierTotals.DeletedRows));
+        _host.Counters.Changes.Add(
+            _start.RegionId,
+            new RowChanges(stored, totals.DeletedRows - _applierTotals.DeletedRows)
+        );
         _applierTotals = totals;
     }
 
@@ -79,14 +85,25 @@ internal sealed partial class PeerShell
         MeasureIfDue();
         if (result.SplitKeys.Count == 0)
             return;
-        Split(result.SplitKeys, SplitReason.Size, string.Create(
-            CultureInfo.InvariantCulture, $"it has {result.Size.Bytes / 1048576.0:0.#} MiB in {result.Size.Rows} rows"));
+        Split(
+            result.SplitKeys,
+            SplitReason.Size,
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"it has {result.Size.Bytes / 1048576.0:0.#} MiB in {result.Size.Rows} rows"
+            )
+        );
     }
 
     private void OnCounted(PeerMessage.Counted counted)
     {
         // A peer that is awake reports the size with its next heartbeat.
-        if (_peer.IsLeader && counted.Version == _peer.Region.RegionEpoch.Version && _size.LowerTo(counted.Size) && _isAsleep)
+        if (
+            _peer.IsLeader
+            && counted.Version == _peer.Region.RegionEpoch.Version
+            && _size.LowerTo(counted.Size)
+            && _isAsleep
+        )
             ReportHibernation();
     }
 
@@ -104,10 +121,15 @@ internal sealed partial class PeerShell
         if (_start.RegionId == MetaRegion.Id || _loadSplitter.Tick(_load.Totals, now) is not { } key)
             return;
         var load = _loadSplitter.LastSecond;
-        Split([key], SplitReason.Load, string.Create(
-            CultureInfo.InvariantCulture,
-            $"in the last second it got {load.ReadRequests} reads, "
-                + $"sent {load.ReadBytes / 1048576.0:0.#} MiB and scanned for {load.ScanTime.TotalMilliseconds:0} ms"));
+        Split(
+            [key],
+            SplitReason.Load,
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"in the last second it got {load.ReadRequests} reads, "
+                    + $"sent {load.ReadBytes / 1048576.0:0.#} MiB and scanned for {load.ScanTime.TotalMilliseconds:0} ms"
+            )
+        );
     }
 
     private void Split(IReadOnlyList<ByteString> keys, SplitReason reason, string why)

@@ -55,12 +55,15 @@ internal sealed partial class PeerShell
         _peer.Scheduler.TimestampIssued(_termOfTimestamp, (ulong)issued, _host.Now);
     }
 
-    private void ReportLockWaits(TxnOutput output) => _host.TellPd(new ReportLockWaitsRequest
-    {
-        Header = PdHeader(),
-        Waits = { output.LockWaits.Select(ToEntry) },
-        Ended = { output.EndedLockWaits.Select(ToEntry) },
-    });
+    private void ReportLockWaits(TxnOutput output) =>
+        _host.TellPd(
+            new ReportLockWaitsRequest
+            {
+                Header = PdHeader(),
+                Waits = { output.LockWaits.Select(ToEntry) },
+                Ended = { output.EndedLockWaits.Select(ToEntry) },
+            }
+        );
 
     private WaitForEntry ToEntry(LockWait wait)
     {

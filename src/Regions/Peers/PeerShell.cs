@@ -76,23 +76,35 @@ internal sealed partial class PeerShell
     public static string PersistenceIdOf(ulong regionId, ulong peerId) => $"region/{regionId}/{peerId}";
 
     /// <summary>The peer's status; null unless it is running or installing a snapshot.</summary>
-    public PeerStatus? Status => _phase is Phase.Running or Phase.Installing
-        ? new PeerStatus(
-            _peer.Region, _peer.Self, _peer.Leader, _peer.Term, _peer.AppliedIndex, _peer.CommittedIndex, _peer.LastIndex,
-            _peer.TruncatedIndex, _peer.LogBytes, _peer.State)
-        {
-            PendingWrites = _peer.PendingWrites,
-            PendingWriteBytes = _peer.PendingWriteBytes,
-            PendingReads = _peer.PendingReads,
-            WaitsForLocks = [.. _peer.Scheduler.WaitsForLocks.Select(ToEntry)],
-            IsAsleep = _peer.IsAsleep,
-            Followers = _peer.Followers,
-        }
-        : null;
+    public PeerStatus? Status =>
+        _phase is Phase.Running or Phase.Installing
+            ? new PeerStatus(
+                _peer.Region,
+                _peer.Self,
+                _peer.Leader,
+                _peer.Term,
+                _peer.AppliedIndex,
+                _peer.CommittedIndex,
+                _peer.LastIndex,
+                _peer.TruncatedIndex,
+                _peer.LogBytes,
+                _peer.State
+            )
+            {
+                PendingWrites = _peer.PendingWrites,
+                PendingWriteBytes = _peer.PendingWriteBytes,
+                PendingReads = _peer.PendingReads,
+                WaitsForLocks = [.. _peer.Scheduler.WaitsForLocks.Select(ToEntry)],
+                IsAsleep = _peer.IsAsleep,
+                Followers = _peer.Followers,
+            }
+            : null;
 
     /// <inheritdoc cref="Peer.Report"/>
     public ReplicaReport Report() =>
-        _phase is Phase.Running or Phase.Installing ? _peer.Report() : new() { RegionId = _start.RegionId, IsOutOfService = true };
+        _phase is Phase.Running or Phase.Installing
+            ? _peer.Report()
+            : new() { RegionId = _start.RegionId, IsOutOfService = true };
 
     /// <summary>The peer; null before it has started, and if it is damaged.</summary>
     internal Peer? Peer => _peer;
@@ -105,8 +117,12 @@ internal sealed partial class PeerShell
             _peer.FailAll($"store {_host.Config.StoreId} stopped the peer before it could confirm the write");
             var left = _peer.TakeOutput(_host.Now);
             Deliver(left.Replies);
-            var undone = left.Reads.Select(r => (RegionRequest)r.Request).Concat(left.SplitIdsWanted).Concat(_splitsAtPd)
-                .Concat(left.MergesWanted).Concat(_mergesWanted);
+            var undone = left
+                .Reads.Select(r => (RegionRequest)r.Request)
+                .Concat(left.SplitIdsWanted)
+                .Concat(_splitsAtPd)
+                .Concat(left.MergesWanted)
+                .Concat(_mergesWanted);
             foreach (var request in undone)
                 request.Fail(RegionErrors.NotLeader(_start.RegionId, null));
         }
@@ -139,7 +155,8 @@ internal sealed partial class PeerShell
     private void AskForTick()
     {
         // While PD takes a replica for pending, each tick may be the one in which it has caught up.
-        var isWaiting = _phase != Phase.Running || (_reportedPending.Count > 0 && _peer is { IsLeader: true, IsAsleep: false });
+        var isWaiting =
+            _phase != Phase.Running || (_reportedPending.Count > 0 && _peer is { IsLeader: true, IsAsleep: false });
         _ticks.Skip(isWaiting ? 0 : _peer.IdleTicks);
     }
 
@@ -273,7 +290,13 @@ internal sealed partial class PeerShell
         return true;
     }
 
-    private Context CurrentContext() => new() { RegionId = _start.RegionId, RegionEpoch = _peer.Region.RegionEpoch, Peer = _peer.Self };
+    private Context CurrentContext() =>
+        new()
+        {
+            RegionId = _start.RegionId,
+            RegionEpoch = _peer.Region.RegionEpoch,
+            Peer = _peer.Self,
+        };
 
     /// <summary>
     /// Tells the store when the peer falls asleep or wakes up. The store wakes it if another store is lost, and sends its heartbeats to PD.
@@ -298,10 +321,17 @@ internal sealed partial class PeerShell
     private void ReportHibernation()
     {
         var others = _peer.Region.Peers.Where(p => p.Id != _peer.Self.Id).Select(p => p.StoreId);
-        _host.Slept(new Hibernation(_start.RegionId, [.. others], _peer.Leader?.StoreId ?? 0, _peer.IsLeader ? MakeHeartbeat() : null)
-        {
-            IsIncomplete = _peer.HasAbsentMember,
-        });
+        _host.Slept(
+            new Hibernation(
+                _start.RegionId,
+                [.. others],
+                _peer.Leader?.StoreId ?? 0,
+                _peer.IsLeader ? MakeHeartbeat() : null
+            )
+            {
+                IsIncomplete = _peer.HasAbsentMember,
+            }
+        );
     }
 
     private void PumpLater()
@@ -463,8 +493,11 @@ internal sealed partial class PeerShell
 
     private void ReportHandOver()
     {
-        if (!_handsOver || (_phase == Phase.Running && (!_peer.HasHandedOver || _peer.HasOutput))
-            || (_phase == Phase.Recovering && _start.Campaign))
+        if (
+            !_handsOver
+            || (_phase == Phase.Running && (!_peer.HasHandedOver || _peer.HasOutput))
+            || (_phase == Phase.Recovering && _start.Campaign)
+        )
             return;
         _handsOver = false;
         _host.HandedOver();
@@ -477,7 +510,12 @@ internal sealed partial class PeerShell
         {
             reply.Deliver();
             if (reply is { Error: null, Result: not ReadFailure })
-                acknowledged += reply.Request switch { WriteRequest write => write.Mutations.Count, LatchedRequest => 1, _ => 0 };
+                acknowledged += reply.Request switch
+                {
+                    WriteRequest write => write.Mutations.Count,
+                    LatchedRequest => 1,
+                    _ => 0,
+                };
         }
 
         if (acknowledged > 0)
@@ -501,7 +539,10 @@ internal sealed partial class PeerShell
             }
             else
             {
-                _peer.Scheduler.DecisionFailed(request, $"region {_start.RegionId} could not be read: {failure.Message}");
+                _peer.Scheduler.DecisionFailed(
+                    request,
+                    $"region {_start.RegionId} could not be read: {failure.Message}"
+                );
             }
         }
 

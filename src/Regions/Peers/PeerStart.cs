@@ -9,8 +9,13 @@ namespace TiKvActors.Regions.Peers;
 /// <param name="Applying">The installation that a crash interrupted, if the state is Applying.</param>
 /// <param name="Campaign">True for a new peer of a split on the store that led the parent region: it campaigns at once.</param>
 internal sealed record PeerStart(
-    ulong RegionId, MetaPeer Self, RegionLocalState? State = null, RaftApplyState? Apply = null, ApplyingSnapshot? Applying = null,
-    bool Campaign = false);
+    ulong RegionId,
+    MetaPeer Self,
+    RegionLocalState? State = null,
+    RaftApplyState? Apply = null,
+    ApplyingSnapshot? Applying = null,
+    bool Campaign = false
+);
 
 /// <summary>Stops a peer that cannot go on. After a pause, its store starts a new incarnation.</summary>
 internal sealed class PeerFailedException(string message, Exception? cause = null) : Exception(message, cause);

@@ -12,7 +12,8 @@ namespace TiKvActors.Regions.Peers;
 internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicClock clock)
 {
     /// <summary>The most reads, and the most bytes, that a peer answers at a time. Readers answer the rest, on other cores.</summary>
-    public const int MaxReads = 64, MaxBytes = 256 << 10;
+    public const int MaxReads = 64,
+        MaxBytes = 256 << 10;
 
     /// <summary>
     /// The number of calls that leave all gets to the readers after a key was not in memory. Each such miss costs an exception.
@@ -31,7 +32,13 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
         using var snapshot = memorySnapshot();
         foreach (var task in reads)
         {
-            if (task.Request.IsQuick && answered < MaxReads && bytes < MaxBytes && !HasMissed && TryAnswer(task, snapshot))
+            if (
+                task.Request.IsQuick
+                && answered < MaxReads
+                && bytes < MaxBytes
+                && !HasMissed
+                && TryAnswer(task, snapshot)
+            )
                 (answered, bytes) = (answered + 1, bytes + task.Request.Sent.Bytes);
             else
                 left.Add(task);

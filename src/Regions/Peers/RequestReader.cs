@@ -10,7 +10,12 @@ namespace TiKvActors.Regions.Peers;
 internal static class RequestReader
 {
     /// <returns>A message for the peer if the disk has failed; otherwise null.</returns>
-    public static PeerMessage.ReadFailed? Execute(ReadTask task, IDataSnapshot snapshot, MonotonicClock clock, IRegionEvents events)
+    public static PeerMessage.ReadFailed? Execute(
+        ReadTask task,
+        IDataSnapshot snapshot,
+        MonotonicClock clock,
+        IRegionEvents events
+    )
     {
         try
         {
@@ -44,9 +49,11 @@ internal static class RequestReader
 
         // A follower's appliers may be ahead of its peer, and have written rows of an import that the peer doesn't know of yet. Reads at a
         // timestamp don't see these rows.
-        if (task.Request is { Context.ReplicaRead: true, ReadTs: 0 or ulong.MaxValue }
+        if (
+            task.Request is { Context.ReplicaRead: true, ReadTs: 0 or ulong.MaxValue }
             && snapshot.ReadRegionState(task.Region.Id)?.Region is { IsImporting: true } stored
-            && task.Request.CheckOpen(stored) is { } closed)
+            && task.Request.CheckOpen(stored) is { } closed
+        )
         {
             task.Request.Fail(closed);
             return;
@@ -63,7 +70,11 @@ internal static class RequestReader
     }
 
     public static PeerMessage.Decided Execute(
-        IReadOnlyList<DecisionTask> tasks, IDataSnapshot snapshot, MonotonicClock clock, IRegionEvents events)
+        IReadOnlyList<DecisionTask> tasks,
+        IDataSnapshot snapshot,
+        MonotonicClock clock,
+        IRegionEvents events
+    )
     {
         var decided = new (LatchedRequest, Exception?)[tasks.Count];
         for (var i = 0; i < tasks.Count; i++)
@@ -71,7 +82,12 @@ internal static class RequestReader
         return new PeerMessage.Decided(decided);
     }
 
-    private static Exception? TryDecide(DecisionTask task, IDataSnapshot snapshot, MonotonicClock clock, IRegionEvents events)
+    private static Exception? TryDecide(
+        DecisionTask task,
+        IDataSnapshot snapshot,
+        MonotonicClock clock,
+        IRegionEvents events
+    )
     {
         try
         {

@@ -13,7 +13,12 @@ namespace TiKvActors.Regions.Peers;
 /// </para>
 /// </summary>
 /// <param name="provide">Passes a snapshot for a follower, with its region and index, to Raft.</param>
-internal sealed class SnapshotDelegates(IPeerView peer, RaftNode raft, PeerConfig config, Action<ulong, Region?, ulong> provide)
+internal sealed class SnapshotDelegates(
+    IPeerView peer,
+    RaftNode raft,
+    PeerConfig config,
+    Action<ulong, Region?, ulong> provide
+)
 {
     /// <summary>The number of election timeouts for which the leader waits for an offer, and then for each sign of life.</summary>
     private const int PatienceTimeouts = 3;
@@ -29,15 +34,26 @@ internal sealed class SnapshotDelegates(IPeerView peer, RaftNode raft, PeerConfi
     /// <returns>False if this peer has to make the snapshot itself.</returns>
     public bool TryDelegate(ulong to)
     {
-        if (_requests.Remove(to) || RegionState.FindPeer(peer.Region, to) is not { CopiesLeader: false } follower
-            || !config.Topology.IsRemote(follower.StoreId) || peer.Region.MergeIsUnsettled)
+        if (
+            _requests.Remove(to)
+            || RegionState.FindPeer(peer.Region, to) is not { CopiesLeader: false } follower
+            || !config.Topology.IsRemote(follower.StoreId)
+            || peer.Region.MergeIsUnsettled
+        )
             return false;
-        var near = raft.Followers.Where(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 })
+        var near = raft
+            .Followers.Where(f => f is { State: ReplicationState.Replicate, SilentChecks: < 2 })
             .Select(f => RegionState.FindPeer(peer.Region, f.Id))
             .FirstOrDefault(p => p is not null && config.Topology.ShareSite(p.StoreId, follower.StoreId));
         if (near is null)
             return false;
-        var question = new DelegatedSnapshot { ForPeerId = to, Term = raft.Term, Number = ++_lastNumber, Index = raft.AppliedIndex };
+        var question = new DelegatedSnapshot
+        {
+            ForPeerId = to,
+            Term = raft.Term,
+            Number = ++_lastNumber,
+            Index = raft.AppliedIndex,
+        };
         _requests[to] = new Request(near, question);
         Send(near, question);
         return true;
@@ -52,11 +68,17 @@ internal sealed class SnapshotDelegates(IPeerView peer, RaftNode raft, PeerConfi
         for (var i = _requests.Count - 1; i >= 0; i--)
         {
             var (to, request) = (_requests.Keys[i], _requests.Values[i]);
-            if (request.Question.Term != raft.Term || !raft.Followers.Any(f => f.Id == to && f.State != ReplicationState.Replicate))
+            if (
+                request.Question.Term != raft.Term
+                || !raft.Followers.Any(f => f.Id == to && f.State != ReplicationState.Replicate)
+            )
                 _requests.RemoveAt(i);
             else if (request.HasEnded)
                 continue;
-            else if (++request.WaitedTicks > PatienceTimeouts * config.Raft.ElectionTimeoutTicks + config.Topology.ExtraTicks)
+            else if (
+                ++request.WaitedTicks
+                > PatienceTimeouts * config.Raft.ElectionTimeoutTicks + config.Topology.ExtraTicks
+            )
                 End(request, delivered: false);
             else
                 Send(request.Delegate, request.Question);
@@ -69,7 +91,11 @@ internal sealed class SnapshotDelegates(IPeerView peer, RaftNode raft, PeerConfi
             return;
         if (message.State == DelegatedSnapshot.Types.State.Wanted)
             Answer(from, message);
-        else if (_requests.TryGetValue(message.ForPeerId, out var request) && !request.HasEnded && Matches(message, request.Question))
+        else if (
+            _requests.TryGetValue(message.ForPeerId, out var request)
+            && !request.HasEnded
+            && Matches(message, request.Question)
+        )
             OnAnswer(request, message);
     }
 
@@ -79,7 +105,12 @@ internal sealed class SnapshotDelegates(IPeerView peer, RaftNode raft, PeerConfi
         if (!_answers.TryGetValue(to, out var answer))
             return;
         var state = region is null ? DelegatedSnapshot.Types.State.Failed : DelegatedSnapshot.Types.State.Offered;
-        _answers[to] = new DelegatedSnapshot(answer) { State = state, Region = region, Index = index };
+        _answers[to] = new DelegatedSnapshot(answer)
+        {
+            State = state,
+            Region = region,
+            Index = index,
+        };
     }
 
     public void OnEnded(ulong to, bool delivered)
@@ -96,7 +127,11 @@ internal sealed class SnapshotDelegates(IPeerView peer, RaftNode raft, PeerConfi
 
     private void Answer(Protocol.Metapb.Peer leader, DelegatedSnapshot question)
     {
-        if (_answers.TryGetValue(question.ForPeerId, out var known) && known.Term == question.Term && known.Number >= question.Number)
+        if (
+            _answers.TryGetValue(question.ForPeerId, out var known)
+            && known.Term == question.Term
+            && known.Number >= question.Number
+        )
         {
             if (known.State != DelegatedSnapshot.Types.State.Wanted)
                 Send(leader, known);
@@ -104,7 +139,11 @@ internal sealed class SnapshotDelegates(IPeerView peer, RaftNode raft, PeerConfi
         else if (raft.AppliedIndex >= question.Index)
         {
             _answers[question.ForPeerId] = question;
-            peer.Out.SnapshotRequests = [.. peer.Out.SnapshotRequests, new SnapshotRequest(question.ForPeerId, question.Index)];
+            peer.Out.SnapshotRequests =
+            [
+                .. peer.Out.SnapshotRequests,
+                new SnapshotRequest(question.ForPeerId, question.Index),
+            ];
         }
     }
 
@@ -112,7 +151,11 @@ internal sealed class SnapshotDelegates(IPeerView peer, RaftNode raft, PeerConfi
     {
         if (answer.State != DelegatedSnapshot.Types.State.Offered)
         {
-            End(request, delivered: answer.State == DelegatedSnapshot.Types.State.Delivered && answer.Index == request.OfferedIndex);
+            End(
+                request,
+                delivered: answer.State == DelegatedSnapshot.Types.State.Delivered
+                    && answer.Index == request.OfferedIndex
+            );
             return;
         }
 
@@ -133,14 +176,17 @@ internal sealed class SnapshotDelegates(IPeerView peer, RaftNode raft, PeerConfi
         raft.ReportSnapshot(request.Question.ForPeerId, delivered);
     }
 
-    private void Send(Protocol.Metapb.Peer to, DelegatedSnapshot message) => peer.Out.Messages.Add(new RaftMessage
-    {
-        RegionId = peer.Region.Id,
-        FromPeer = peer.Self,
-        ToPeer = to,
-        RegionEpoch = peer.Region.RegionEpoch,
-        DelegatedSnapshot = message,
-    });
+    private void Send(Protocol.Metapb.Peer to, DelegatedSnapshot message) =>
+        peer.Out.Messages.Add(
+            new RaftMessage
+            {
+                RegionId = peer.Region.Id,
+                FromPeer = peer.Self,
+                ToPeer = to,
+                RegionEpoch = peer.Region.RegionEpoch,
+                DelegatedSnapshot = message,
+            }
+        );
 
     private sealed record Request(Protocol.Metapb.Peer Delegate, DelegatedSnapshot Question)
     {

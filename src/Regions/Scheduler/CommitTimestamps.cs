@@ -22,7 +22,9 @@ internal sealed class CommitTimestamps(PeerConfig config)
 
     /// <returns>The highest timestamp at which the region was ever read; null if a new timestamp from PD is needed to know it.</returns>
     public ulong? HighestReadTs(ulong term, TimeSpan now) =>
-        _termOfKnownReads == term && _highestReadTs <= ReadTsLimit(_issued.Timestamp, now - _issued.At) ? _highestReadTs : null;
+        _termOfKnownReads == term && _highestReadTs <= ReadTsLimit(_issued.Timestamp, now - _issued.At)
+            ? _highestReadTs
+            : null;
 
     /// <returns>What the leader knows of write records; null until PD has issued a timestamp for the term.</returns>
     public KnownWrites? KnownWritesIn(ulong term) => _termOfKnownReads == term ? _knownWrites : null;

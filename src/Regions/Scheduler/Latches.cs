@@ -19,14 +19,20 @@ internal sealed class Latches<T>
 
     public bool IsHeld(ByteString key) => _queues.ContainsKey(key);
 
-    public bool IsHeld(LatchRange range) => _rangeHolders.Any(h => h.Overlaps(range)) || _queues.Keys.Any(range.Contains);
+    public bool IsHeld(LatchRange range) =>
+        _rangeHolders.Any(h => h.Overlaps(range)) || _queues.Keys.Any(range.Contains);
 
     /// <param name="isNext">
     /// True to go before all holders that wait. This takes effect only if the owner needs a single key and no ranges are held: overtaking
     /// in several queues could cause a deadlock.
     /// </param>
     /// <returns>True if the owner may go on at once; false if it waits and a later <see cref="Release"/> will return it.</returns>
-    public bool Acquire(T owner, IEnumerable<ByteString> keys, IReadOnlyList<LatchRange>? ranges = null, bool isNext = false)
+    public bool Acquire(
+        T owner,
+        IEnumerable<ByteString> keys,
+        IReadOnlyList<LatchRange>? ranges = null,
+        bool isNext = false
+    )
     {
         var holder = new Holder(owner, keys.ToHashSet(), ranges ?? []);
         foreach (var earlier in _rangeHolders)
@@ -129,8 +135,10 @@ internal sealed class Latches<T>
 /// <param name="End">Exclusive; empty: to the end of all keys.</param>
 internal readonly record struct LatchRange(ByteString Start, ByteString End)
 {
-    public bool Contains(ByteString key) => KeyRanges.Compare(key, Start) >= 0 && (End.IsEmpty || KeyRanges.Compare(key, End) < 0);
+    public bool Contains(ByteString key) =>
+        KeyRanges.Compare(key, Start) >= 0 && (End.IsEmpty || KeyRanges.Compare(key, End) < 0);
 
     public bool Overlaps(LatchRange other) =>
-        (End.IsEmpty || KeyRanges.Compare(other.Start, End) < 0) && (other.End.IsEmpty || KeyRanges.Compare(Start, other.End) < 0);
+        (End.IsEmpty || KeyRanges.Compare(other.Start, End) < 0)
+        && (other.End.IsEmpty || KeyRanges.Compare(Start, other.End) < 0);
 }

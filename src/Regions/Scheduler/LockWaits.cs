@@ -21,7 +21,10 @@ internal sealed class LockWaits
 
     public LockWait Add(LatchedRequest request, LatchedStep.Wait wait, TimeSpan since, TimeSpan until)
     {
-        var waiting = new LockWait(request, wait.Key, wait.StartTs, since, until, ++_lastNumber) { LockTs = wait.LockTs };
+        var waiting = new LockWait(request, wait.Key, wait.StartTs, since, until, ++_lastNumber)
+        {
+            LockTs = wait.LockTs,
+        };
         _waits.Add(request, waiting);
         if (!_byKey.TryGetValue(wait.Key, out var queue))
             _byKey.Add(wait.Key, queue = new SortedSet<LockWait>(LockWait.OldestFirst));
@@ -65,11 +68,19 @@ internal sealed class LockWaits
 /// <param name="StartTs">The start timestamp of the transaction that waits.</param>
 /// <param name="Since">When the wait began, in monotonic time, like <paramref name="Until"/>.</param>
 internal sealed record LockWait(
-    LatchedRequest Request, ByteString Key, ulong StartTs, TimeSpan Since, TimeSpan Until, long Number)
+    LatchedRequest Request,
+    ByteString Key,
+    ulong StartTs,
+    TimeSpan Since,
+    TimeSpan Until,
+    long Number
+)
 {
     /// <summary>The start timestamp of the transaction that holds the lock.</summary>
     public required ulong LockTs { get; set; }
 
-    public static IComparer<LockWait> OldestFirst { get; } = Comparer<LockWait>.Create(
-        (a, b) => a.StartTs != b.StartTs ? a.StartTs.CompareTo(b.StartTs) : a.Number.CompareTo(b.Number));
+    public static IComparer<LockWait> OldestFirst { get; } =
+        Comparer<LockWait>.Create(
+            (a, b) => a.StartTs != b.StartTs ? a.StartTs.CompareTo(b.StartTs) : a.Number.CompareTo(b.Number)
+        );
 }

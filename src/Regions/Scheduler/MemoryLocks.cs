@@ -19,7 +19,10 @@ internal sealed class MemoryLocks(PeerConfig config)
     private const int LockOverheadBytes = 200;
 
     private static readonly string _lockFamily = ColumnFamilies.NameOf(ColumnFamily.Lock);
-    private static readonly ImmutableDictionary<ByteString, LockRecord> _noLocks = ImmutableDictionary<ByteString, LockRecord>.Empty;
+    private static readonly ImmutableDictionary<ByteString, LockRecord> _noLocks = ImmutableDictionary<
+        ByteString,
+        LockRecord
+    >.Empty;
 
     /// <summary>The dictionary is replaced, never modified: readers on other threads go on with the one that they were given.</summary>
     private ImmutableDictionary<ByteString, LockRecord> _locks = _noLocks;
@@ -62,7 +65,8 @@ internal sealed class MemoryLocks(PeerConfig config)
         return true;
     }
 
-    private static long BytesOf(ByteString key, LockRecord held) => key.Length + held.Primary.Length + LockOverheadBytes;
+    private static long BytesOf(ByteString key, LockRecord held) =>
+        key.Length + held.Primary.Length + LockOverheadBytes;
 
     /// <summary>Returns the keys whose locks the mutations replace or delete once they are applied.</summary>
     public IReadOnlyList<ByteString> ReplacedBy(IReadOnlyList<Request> mutations, ulong term)
@@ -70,12 +74,13 @@ internal sealed class MemoryLocks(PeerConfig config)
         var locks = In(term);
         return locks.IsEmpty ? [] : [.. mutations.Select(LockKey).OfType<ByteString>().Where(locks.ContainsKey)];
 
-        static ByteString? LockKey(Request mutation) => mutation switch
-        {
-            { Put: { } put } when put.Cf == _lockFamily => put.Key,
-            { Delete: { } delete } when delete.Cf == _lockFamily => delete.Key,
-            _ => null,
-        };
+        static ByteString? LockKey(Request mutation) =>
+            mutation switch
+            {
+                { Put: { } put } when put.Cf == _lockFamily => put.Key,
+                { Delete: { } delete } when delete.Cf == _lockFamily => delete.Key,
+                _ => null,
+            };
     }
 
     public void Remove(IEnumerable<ByteString> keys, ulong term)
@@ -120,8 +125,9 @@ internal sealed class MemoryLocks(PeerConfig config)
     }
 
     private IEnumerable<KeyValuePair<ByteString, LockRecord>> Unchanged(
-        IEnumerable<KeyValuePair<ByteString, LockRecord>> locks, ulong term) =>
-        locks.Where(l => In(term).TryGetValue(l.Key, out var now) && ReferenceEquals(now, l.Value));
+        IEnumerable<KeyValuePair<ByteString, LockRecord>> locks,
+        ulong term
+    ) => locks.Where(l => In(term).TryGetValue(l.Key, out var now) && ReferenceEquals(now, l.Value));
 }
 
 /// <summary>Writes in-memory locks to the log. No client waits for it.</summary>
@@ -132,7 +138,5 @@ internal sealed class LockTransfer(IReadOnlyList<KeyValuePair<ByteString, LockRe
 
     public override Error? CheckKeys(Region region) => null;
 
-    public override void Fail(Error error)
-    {
-    }
+    public override void Fail(Error error) { }
 }

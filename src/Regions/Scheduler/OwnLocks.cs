@@ -45,7 +45,8 @@ internal sealed class OwnLocks
     {
         Invariant.Check(
             !_isComplete || inRows is null || inRows == _locks.Count,
-            $"the region has {inRows} locks, but the leader knows {_locks.Count}");
+            $"the region has {inRows} locks, but the leader knows {_locks.Count}"
+        );
         _isComplete |= inRows == _locks.Count;
     }
 

@@ -169,23 +169,32 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
             Conclude(request, now, mayWait: false);
     }
 
-    private static RaftCmdRequest FlashbackCommand(ulong flashbackStartTs) => new()
-    {
-        AdminRequest = flashbackStartTs == 0
-            ? new AdminRequest { CmdType = AdminCmdType.FinishFlashback, FinishFlashback = new FinishFlashbackRequest() }
-            : new AdminRequest
-            {
-                CmdType = AdminCmdType.PrepareFlashback,
-                PrepareFlashback = new PrepareFlashbackRequest { StartTs = flashbackStartTs },
-            },
-    };
+    private static RaftCmdRequest FlashbackCommand(ulong flashbackStartTs) =>
+        new()
+        {
+            AdminRequest =
+                flashbackStartTs == 0
+                    ? new AdminRequest
+                    {
+                        CmdType = AdminCmdType.FinishFlashback,
+                        FinishFlashback = new FinishFlashbackRequest(),
+                    }
+                    : new AdminRequest
+                    {
+                        CmdType = AdminCmdType.PrepareFlashback,
+                        PrepareFlashback = new PrepareFlashbackRequest { StartTs = flashbackStartTs },
+                    },
+        };
 
     /// <summary>Fails a request because the store could not read its keys. Nothing was proposed.</summary>
     public void DecisionFailed(LatchedRequest request, string why) => EndRequest(request, null, new ReadFailure(why));
 
     private void ProposeStep(LatchedRequest request, LatchedState state, LatchedStep.Write write)
     {
-        if ((request.CheckKeys(region.Region) ?? request.CheckOpen(region.Region) ?? CheckNoImportSince(state)) is { } moved)
+        if (
+            (request.CheckKeys(region.Region) ?? request.CheckOpen(region.Region) ?? CheckNoImportSince(state)) is
+            { } moved
+        )
         {
             EndStep(request, moved);
             return;
@@ -199,7 +208,10 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
         if (write.Bytes > config.MaxEntryBytes)
         {
-            EndStep(request, RegionErrors.RaftEntryTooLarge(region.Region.Id, (ulong)write.Bytes, (ulong)config.MaxEntryBytes));
+            EndStep(
+                request,
+                RegionErrors.RaftEntryTooLarge(region.Region.Id, (ulong)write.Bytes, (ulong)config.MaxEntryBytes)
+            );
             return;
         }
 
@@ -225,7 +237,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
     /// <summary>Refuses a decision that is older than an import. The import may have deleted what was read, without the latches.</summary>
     private Error? CheckNoImportSince(LatchedState state) =>
-        state.ImportId == region.Region.ImportId ? null : RegionErrors.StaleCommand("an import has changed the region meanwhile");
+        state.ImportId == region.Region.ImportId
+            ? null
+            : RegionErrors.StaleCommand("an import has changed the region meanwhile");
 
     /// <summary>Makes the write records among mutations known to later checks for conflicts. Called before they are proposed.</summary>
     public void NoteWriteRecords(IReadOnlyList<Request> mutations)
@@ -243,20 +257,24 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
 
     /// <returns>False if the step has to be proposed.</returns>
     private bool KeepInMemory(LatchedStep.Write write) =>
-        write.Pessimistic.Count > 0 && !region.IsSplitting && !region.IsTransferring
+        write.Pessimistic.Count > 0
+        && !region.IsSplitting
+        && !region.IsTransferring
         && _memoryLocks.TryTake(write.Pessimistic, region.Term);
 
     /// <summary>
     /// Returns whether a blind write, or the current step of a request, may end when its entry is committed, before it is applied. If it
     /// replaces locks in memory, those locks have to stay until then.
     /// </summary>
-    public bool MayEndEarly(RegionRequest request) => request switch
-    {
-        EraseRequest => false,
-        WriteRequest write => !ChangesLocks(write),
-        LatchedRequest latched => _latched.TryGetValue(latched, out var state) && state is { Proposed: not null, Replaced.Count: 0 },
-        _ => false,
-    };
+    public bool MayEndEarly(RegionRequest request) =>
+        request switch
+        {
+            EraseRequest => false,
+            WriteRequest write => !ChangesLocks(write),
+            LatchedRequest latched => _latched.TryGetValue(latched, out var state)
+                && state is { Proposed: not null, Replaced.Count: 0 },
+            _ => false,
+        };
 
     private static bool ChangesLocks(WriteRequest write) =>
         write.Mutations.Any(m => (m.Put?.Cf ?? m.PutRows?.Cf ?? m.Delete?.Cf ?? m.DeleteRange.Cf) == _lockFamily);
@@ -408,7 +426,10 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     private void RefuseExpiredErasures(TimeSpan now)
     {
         foreach (var erasure in _erasures.TakeExpired(now))
-            region.Refuse(erasure, RegionErrors.ServerIsBusy("PD has issued no timestamp for the deletion", config.BusyBackoff));
+            region.Refuse(
+                erasure,
+                RegionErrors.ServerIsBusy("PD has issued no timestamp for the deletion", config.BusyBackoff)
+            );
     }
 
     /// <summary>
@@ -525,11 +546,18 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         if (left.Count == 0)
             return;
         var command = new RaftCmdRequest();
-        command.Requests.AddRange(left.Select(l => new Request
-        {
-            CmdType = CmdType.Put,
-            Put = new PutRequest { Cf = _lockFamily, Key = l.Key, Value = UnsafeByteOperations.UnsafeWrap(l.Value.Encode()) },
-        }));
+        command.Requests.AddRange(
+            left.Select(l => new Request
+            {
+                CmdType = CmdType.Put,
+                Put = new PutRequest
+                {
+                    Cf = _lockFamily,
+                    Key = l.Key,
+                    Value = UnsafeByteOperations.UnsafeWrap(l.Value.Encode()),
+                },
+            })
+        );
         region.Propose(new LockTransfer(left), command, region.Term);
     }
 
@@ -578,7 +606,10 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         if (isSplit)
         {
             _ownLocks.Clear();
-            _memoryLocks.Remove(_memoryLocks.In(region.Term).Keys.Where(k => !KeyRanges.Contains(region.Region, k)), region.Term);
+            _memoryLocks.Remove(
+                _memoryLocks.In(region.Term).Keys.Where(k => !KeyRanges.Contains(region.Region, k)),
+                region.Term
+            );
         }
 
         _ownLocks.Compare(locks);

@@ -15,8 +15,13 @@ namespace TiKvActors.Regions.Snapshots;
 /// <see cref="PeerMessage.ReadFailed"/> if the disk has failed.
 /// </param>
 internal sealed class SnapshotOffers<TPeer>(
-    IDataEngine engine, TimeSpan patience, ulong clusterId, ulong storeId, Action<TPeer, object> tell, IRegionEvents events)
-    : IDisposable
+    IDataEngine engine,
+    TimeSpan patience,
+    ulong clusterId,
+    ulong storeId,
+    Action<TPeer, object> tell,
+    IRegionEvents events
+) : IDisposable
 {
     private sealed class Offer(IRegionSnapshotReader reader, TPeer peer, TimeSpan now)
     {
@@ -42,8 +47,10 @@ internal sealed class SnapshotOffers<TPeer>(
                 IsComplete = _unstored[^1].Last;
             }
 
-            return IsComplete && request.Chunk >= _read ? null : _unstored.Find(chunk => chunk.Index == request.Chunk)
-                ?? throw new InvalidOperationException($"chunk {request.Chunk} was requested out of turn");
+            return IsComplete && request.Chunk >= _read
+                ? null
+                : _unstored.Find(chunk => chunk.Index == request.Chunk)
+                    ?? throw new InvalidOperationException($"chunk {request.Chunk} was requested out of turn");
         }
     }
 
@@ -67,12 +74,16 @@ internal sealed class SnapshotOffers<TPeer>(
             {
                 reader.Dispose();
                 throw new InvalidOperationException(
-                    $"the applied index {reader.ApplyState.AppliedIndex} is below {minIndex}, the first index of the log");
+                    $"the applied index {reader.ApplyState.AppliedIndex} is below {minIndex}, the first index of the log"
+                );
             }
 
             _open.Add(key, new Offer(reader, peer, now));
             events.SnapshotReady(
-                regionId, reader.State.Region.Peers.FirstOrDefault(p => p.Id == toPeer)?.StoreId ?? 0, reader.ApplyState.AppliedIndex);
+                regionId,
+                reader.State.Region.Peers.FirstOrDefault(p => p.Id == toPeer)?.StoreId ?? 0,
+                reader.ApplyState.AppliedIndex
+            );
             tell(peer, new PeerMessage.SnapshotMade(toPeer, reader.State.Region, reader.ApplyState.AppliedIndex));
         }
         catch (Exception e)
@@ -93,9 +104,12 @@ internal sealed class SnapshotOffers<TPeer>(
         {
             Header = StoreProtocol.Header(clusterId, storeId, request.Header.FromStoreId),
             Key = key,
-            Chunk = request.Chunk
+            Chunk = request.Chunk,
         };
-        if (!_open.TryGetValue((key.RegionId, key.ToPeer.Id), out var offer) || offer.Reader.ApplyState.AppliedIndex != key.Index)
+        if (
+            !_open.TryGetValue((key.RegionId, key.ToPeer.Id), out var offer)
+            || offer.Reader.ApplyState.AppliedIndex != key.Index
+        )
         {
             response.Error =
                 $"store {storeId} has no open snapshot of region {key.RegionId} at index {key.Index} for peer {key.ToPeer.Id}";

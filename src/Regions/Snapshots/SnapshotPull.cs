@@ -36,7 +36,7 @@ internal sealed class SnapshotPull : IDisposable
             RegionId = announcement.RegionId,
             ToPeer = announcement.ToPeer,
             Index = metadata.Index,
-            Term = metadata.Term
+            Term = metadata.Term,
         };
         _staged = engine.BeginStaged(_key.RegionId, _key.Index, _key.Term);
     }
@@ -67,7 +67,7 @@ internal sealed class SnapshotPull : IDisposable
     /// <summary>Returns the requests after which this many chunks are under way.</summary>
     public IEnumerable<SnapshotChunkRequest> TakeRequests(int window)
     {
-        for (_requested = Math.Max(_requested, _staged.NextChunk); (long)(_requested - _staged.NextChunk) < window;)
+        for (_requested = Math.Max(_requested, _staged.NextChunk); (long)(_requested - _staged.NextChunk) < window; )
         {
             yield return new SnapshotChunkRequest
             {
@@ -102,8 +102,14 @@ internal sealed class SnapshotPull : IDisposable
         var families = ColumnFamilies.Of(RegionId).Where(f => ColumnFamilies.NameOf(f) == response.Cf).ToList();
         if (families.Count == 0)
             return $"chunk {response.Chunk} is from column family {response.Cf}, which region {RegionId} does not use";
-        if (response.Chunk < _staged.NextChunk || response.Chunk >= _staged.NextChunk + MaxWindow
-            || !_early.TryAdd(response.Chunk, new SnapshotChunk(response.Chunk, families[0], response.Rows, response.Last)))
+        if (
+            response.Chunk < _staged.NextChunk
+            || response.Chunk >= _staged.NextChunk + MaxWindow
+            || !_early.TryAdd(
+                response.Chunk,
+                new SnapshotChunk(response.Chunk, families[0], response.Rows, response.Last)
+            )
+        )
             return null;
         isNew = true;
         try

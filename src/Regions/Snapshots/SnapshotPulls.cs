@@ -14,8 +14,12 @@ namespace TiKvActors.Regions.Snapshots;
 /// <param name="start">Starts a receiver. <see cref="ReceiverStopped"/> must be called when it has stopped for any reason.</param>
 /// <param name="stop">Tells a receiver to stop. May be called again for a receiver that is already stopping.</param>
 internal sealed class SnapshotPulls<TPeer, TReceiver>(
-    int max, TimeSpan patience, Func<TPeer, RaftMessage, TReceiver> start, Action<TReceiver> stop,
-    Action<TPeer, PeerMessage.SnapshotPullFailed> fail)
+    int max,
+    TimeSpan patience,
+    Func<TPeer, RaftMessage, TReceiver> start,
+    Action<TReceiver> stop,
+    Action<TPeer, PeerMessage.SnapshotPullFailed> fail
+)
     where TPeer : class
     where TReceiver : class
 {
@@ -31,8 +35,13 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
     public void Pull(TPeer peer, RaftMessage announcement, TimeSpan now)
     {
         if (_byRegion.ContainsKey(announcement.RegionId))
-            fail(peer,
-                new PeerMessage.SnapshotPullFailed(announcement, "an earlier transfer of a snapshot of the region has not ended yet"));
+            fail(
+                peer,
+                new PeerMessage.SnapshotPullFailed(
+                    announcement,
+                    "an earlier transfer of a snapshot of the region has not ended yet"
+                )
+            );
         else if (!HasRoomFor(peer))
             _waiting.Add((peer, announcement, now));
         else
@@ -100,13 +109,19 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
             }
 
             _urgent.Remove(pull.Peer);
-            fail(pull.Peer, new PeerMessage.SnapshotPullFailed(
-                pull.Announcement, "it has waited too long for other snapshots (tikv.snapshot.max-receiving)"));
+            fail(
+                pull.Peer,
+                new PeerMessage.SnapshotPullFailed(
+                    pull.Announcement,
+                    "it has waited too long for other snapshots (tikv.snapshot.max-receiving)"
+                )
+            );
         }
     }
 
     private bool HasRoomFor(TPeer peer) =>
         (_urgent.Contains(peer) ? _byRegion.Values.Count(pull => _urgent.Contains(pull.Peer)) : _byRegion.Count) < max;
 
-    private TReceiver? ReceiverOf(TPeer peer) => _byRegion.Values.FirstOrDefault(pull => pull.Peer.Equals(peer)).Receiver;
+    private TReceiver? ReceiverOf(TPeer peer) =>
+        _byRegion.Values.FirstOrDefault(pull => pull.Peer.Equals(peer)).Receiver;
 }

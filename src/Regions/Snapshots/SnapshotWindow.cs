@@ -13,8 +13,8 @@ internal sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
     private readonly TimeSpan _slowAnswer = TimeSpan.FromMilliseconds(Math.Min(roundTrip.TotalMilliseconds, 300) + 150);
 
     /// <summary>The factor allows for the pauses and the work of both stores.</summary>
-    private readonly int _maxSize = (int)Math.Min(
-        1 + 3 * roundTrip.TotalSeconds * bytesPerSecond / UsualChunkBytes, SnapshotPull.MaxWindow);
+    private readonly int _maxSize = (int)
+        Math.Min(1 + 3 * roundTrip.TotalSeconds * bytesPerSecond / UsualChunkBytes, SnapshotPull.MaxWindow);
 
     private readonly Dictionary<ulong, (TimeSpan At, int Size)> _requests = [];
 

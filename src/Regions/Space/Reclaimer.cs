@@ -60,9 +60,15 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
         var due = _plan.Sections.ToLookup(section => section.UrgencyAt(Space.Expiry.Before, isFull));
         foreach (var section in due[Urgency.Removed])
             yield return new(UrgentPause, () => Survey(section));
-        foreach (var piece in engines.Data.Damage is null ? _plan.FindPieces(engines.Data.Files.TableBytes, isFull) : [])
+        foreach (
+            var piece in engines.Data.Damage is null ? _plan.FindPieces(engines.Data.Files.TableBytes, isFull) : []
+        )
         {
-            if (piece.TrueForAll(s => s.RetryRound <= _round && (s.Survey!.GarbageBytes <= 0 || !Space.HasSnapshotBefore(s.Sequence))))
+            if (
+                piece.TrueForAll(s =>
+                    s.RetryRound <= _round && (s.Survey!.GarbageBytes <= 0 || !Space.HasSnapshotBefore(s.Sequence))
+                )
+            )
                 yield return new(UrgentPause, () => Compact(piece));
         }
 
@@ -122,8 +128,10 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
             return;
         if (tableBytes != _journal.TableBytes || _round % RoundsBetweenJournalEstimates == 0)
             _journal = (tableBytes, journal.EstimateGarbage());
-        if (!SpacePlan.IsWorthCompacting(_journal.GarbageBytes, tableBytes, tableBytes, isDiskFull)
-            || !(isDiskFull || Section.HasCalmed(recent, _journal.GarbageBytes)))
+        if (
+            !SpacePlan.IsWorthCompacting(_journal.GarbageBytes, tableBytes, tableBytes, isDiskFull)
+            || !(isDiskFull || Section.HasCalmed(recent, _journal.GarbageBytes))
+        )
             return;
         _journal.GarbageBytes = 0;
         var before = SizeOf(journal.Files);
@@ -161,7 +169,11 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
             ReportSize(section);
         }
 
-        host.Compacted($"the keys from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)}", before, SizeOf(files));
+        host.Compacted(
+            $"the keys from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)}",
+            before,
+            SizeOf(files)
+        );
     }
 
     private void ReportSize(Section section)
@@ -191,7 +203,9 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
         return free - files.BufferedBytes >= floor ? floor : throw NoRoom();
     }
 
-    private StorageException NoRoom() => new(
-        $"the disk of {engines.Directory} has too little free space to rewrite the remaining data: "
-            + "delete more keys, free some space, or make the disk larger");
+    private StorageException NoRoom() =>
+        new(
+            $"the disk of {engines.Directory} has too little free space to rewrite the remaining data: "
+                + "delete more keys, free some space, or make the disk larger"
+        );
 }

@@ -94,15 +94,19 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
         {
             return _hasDeletedRange || (isDiskFull && HasDeletions) ? Urgency.Removed
                 : !isCalm ? Urgency.None
-                : isNew || _changes != default ? Urgency.Written : Urgency.Unknown;
+                : isNew || _changes != default ? Urgency.Written
+                : Urgency.Unknown;
         }
 
-        if ((isDiskFull ? last.FirstExpiry : last.PartExpiry) < expiredBefore
+        if (
+            (isDiskFull ? last.FirstExpiry : last.PartExpiry) < expiredBefore
             || (HasDeletions && (isDiskFull || last.Live.Bytes < SmallBytes || _changes.DeletedRows >= last.RowsOfPart))
-            || (_hasDeletedRange && _deletedBytes * RangeSurvey.Parts >= last.FileBytes))
+            || (_hasDeletedRange && _deletedBytes * RangeSurvey.Parts >= last.FileBytes)
+        )
             return Urgency.Removed;
         var (stored, rows) = (_changes.Stored, _changes.Stored.Rows + _changes.DeletedRows);
-        var hasChanged = stored.Rows > 0 && (rows >= last.RowsOfPart || stored.Bytes * RangeSurvey.Parts >= last.Live.Bytes);
+        var hasChanged =
+            stored.Rows > 0 && (rows >= last.RowsOfPart || stored.Bytes * RangeSurvey.Parts >= last.Live.Bytes);
         return _mustSurvey || (hasChanged && isCalm) ? Urgency.Written : Urgency.None;
     }
 
@@ -121,7 +125,11 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
         if (Survey is not { } last)
             return;
         _mustSurvey |= _hasNewerGarbage;
-        Survey = last with { FileBytes = last.FileBytes - Math.Clamp(last.GarbageBytes, 0, last.FileBytes), GarbageBytes = 0 };
+        Survey = last with
+        {
+            FileBytes = last.FileBytes - Math.Clamp(last.GarbageBytes, 0, last.FileBytes),
+            GarbageBytes = 0,
+        };
     }
 
     /// <summary>Has the section surveyed again, because a compaction may have removed rows of which the store didn't know.</summary>

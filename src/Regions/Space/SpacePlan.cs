@@ -26,18 +26,29 @@ internal sealed class SpacePlan
     public static bool IsWorthCompacting(long garbageBytes, long fileBytes, long engineBytes, bool isDiskFull) =>
         HasMuchGarbage(garbageBytes, fileBytes, isDiskFull)
         // However small a range is, its compaction rewrites whole files on every level. A larger engine has more levels.
-        && garbageBytes >= (isDiskFull ? MinGarbageBytes : Math.Clamp(engineBytes / 64, MinGarbageBytes, 16 * MinGarbageBytes));
+        && garbageBytes
+            >= (isDiskFull ? MinGarbageBytes : Math.Clamp(engineBytes / 64, MinGarbageBytes, 16 * MinGarbageBytes));
 
     private static bool HasMuchGarbage(long garbageBytes, long fileBytes, bool isDiskFull) =>
         garbageBytes * (isDiskFull ? 20 : 5) >= fileBytes;
 
     /// <summary>Begins a round with what has happened since the last one.</summary>
     /// <param name="regions">The regions whose rows are on the store, in any order.</param>
-    public void Update(IEnumerable<Region> regions, IReadOnlyDictionary<ulong, RowChanges> changes, IEnumerable<DeletedRange> deleted)
+    public void Update(
+        IEnumerable<Region> regions,
+        IReadOnlyDictionary<ulong, RowChanges> changes,
+        IEnumerable<DeletedRange> deleted
+    )
     {
         var known = _sections.ToDictionary(s => (s.RegionId, s.Version, s.Start, s.End));
-        _sections = [.. Divide(regions).Select(
-            s => known.GetValueOrDefault(s) ?? new Section(s.RegionId, s.Version, s.Start, s.End, isNew: known.Count > 0))];
+        _sections =
+        [
+            .. Divide(regions)
+                .Select(s =>
+                    known.GetValueOrDefault(s)
+                    ?? new Section(s.RegionId, s.Version, s.Start, s.End, isNew: known.Count > 0)
+                ),
+        ];
         foreach (var section in _sections)
             section.Written(changes.GetValueOrDefault(section.RegionId));
         foreach (var range in deleted)
@@ -54,13 +65,18 @@ internal sealed class SpacePlan
     public List<List<Section>> FindPieces(long engineBytes, bool isDiskFull)
     {
         var pieces = new List<List<Section>>();
-        for (var next = 0; next < _sections.Count;)
+        for (var next = 0; next < _sections.Count; )
         {
             var first = next;
-            long garbage = 0, files = 0;
-            while (next < _sections.Count && files < PieceBytes && _sections[next].Survey is { IsFailed: false } survey
+            long garbage = 0,
+                files = 0;
+            while (
+                next < _sections.Count
+                && files < PieceBytes
+                && _sections[next].Survey is { IsFailed: false } survey
                 && HasMuchGarbage(garbage + survey.GarbageBytes, files + survey.FileBytes, isDiskFull)
-                && (next > first || survey.GarbageBytes > 0))
+                && (next > first || survey.GarbageBytes > 0)
+            )
             {
                 (garbage, files) = (garbage + survey.GarbageBytes, files + survey.FileBytes);
                 next++;
@@ -80,7 +96,9 @@ internal sealed class SpacePlan
         return pieces;
     }
 
-    private static IEnumerable<(ulong RegionId, ulong Version, ByteString Start, ByteString End)> Divide(IEnumerable<Region> regions)
+    private static IEnumerable<(ulong RegionId, ulong Version, ByteString Start, ByteString End)> Divide(
+        IEnumerable<Region> regions
+    )
     {
         var from = ByteString.Empty;
         foreach (var region in regions.OrderBy(r => r.StartKey, Comparer<ByteString>.Create(KeyRanges.Compare)))
@@ -105,7 +123,8 @@ internal sealed class SpacePlan
     /// <summary>Returns the index of the section that contains a key.</summary>
     private int IndexOf(ByteString key)
     {
-        int low = 0, high = _sections.Count - 1;
+        int low = 0,
+            high = _sections.Count - 1;
         while (low < high)
         {
             var middle = (low + high) / 2;

@@ -16,7 +16,9 @@ internal sealed class LoadSplitter(SplitSettings settings)
     private const double MinShare = 0.25;
 
     private static readonly TimeSpan _second = TimeSpan.FromSeconds(1);
-    private static readonly Comparer<ByteString> _order = Comparer<ByteString>.Create((a, b) => a.Span.SequenceCompareTo(b.Span));
+    private static readonly Comparer<ByteString> _order = Comparer<ByteString>.Create(
+        (a, b) => a.Span.SequenceCompareTo(b.Span)
+    );
 
     /// <summary>The samples of each second since the load became high. There are none of the first second.</summary>
     private readonly List<ByteString[]> _samples = [];
@@ -71,7 +73,8 @@ internal sealed class LoadSplitter(SplitSettings settings)
     }
 
     private bool IsHigh(LoadTotals load, double seconds) =>
-        load.ReadRequests > settings.ReadsPerSecond * seconds || load.ReadBytes > settings.ReadBytesPerSecond * seconds
+        load.ReadRequests > settings.ReadsPerSecond * seconds
+        || load.ReadBytes > settings.ReadBytesPerSecond * seconds
         || load.ScanTime > settings.ScanTimePerSecond * seconds;
 
     private void Clear()
@@ -84,16 +87,19 @@ internal sealed class LoadSplitter(SplitSettings settings)
     private ByteString? Choose()
     {
         var half = _samples.Count / 2;
-        ByteString[] early = [.. _samples.Take(half).SelectMany(s => s)], late = [.. _samples.Skip(half).SelectMany(s => s)];
+        ByteString[] early = [.. _samples.Take(half).SelectMany(s => s)],
+            late = [.. _samples.Skip(half).SelectMany(s => s)];
         ByteString[] all = [.. early, .. late];
         if (all.Length == 0)
             return null;
         Array.Sort(all, _order);
         var median = all[all.Length / 2];
         // The median is the first key of the right part. If it gets much of the load by itself, the key behind it may be better.
-        var key = Array.Find(all, k => _order.Compare(k, median) > 0) is { } behind && Balance(all, behind) > Balance(all, median)
-            ? behind
-            : median;
+        var key =
+            Array.Find(all, k => _order.Compare(k, median) > 0) is { } behind
+            && Balance(all, behind) > Balance(all, median)
+                ? behind
+                : median;
         return Balance(early, key) >= MinShare && Balance(late, key) >= MinShare ? key : null;
     }
 

@@ -52,8 +52,15 @@ internal sealed class SizeWatch(SplitSettings settings)
     /// <summary>Whether the region is too large, and no search has shown since that it needs no split or cannot be split.</summary>
     public bool IsSplitDue =>
         IsTooLarge(_size)
-        && (!_hasSearched || IsTooLarge(new RangeSize(
-            SearchesPerSize * (_grown.Bytes - _grownAtSearch.Bytes), SearchesPerSize * (_grown.Rows - _grownAtSearch.Rows))));
+        && (
+            !_hasSearched
+            || IsTooLarge(
+                new RangeSize(
+                    SearchesPerSize * (_grown.Bytes - _grownAtSearch.Bytes),
+                    SearchesPerSize * (_grown.Rows - _grownAtSearch.Rows)
+                )
+            )
+        );
 
     /// <summary>Forgets the size: the peer has become the leader, or the region's range may have changed.</summary>
     public void Reset()
@@ -91,7 +98,8 @@ internal sealed class SizeWatch(SplitSettings settings)
     {
         if (_running != Measurement.None)
             return Measurement.None;
-        _running = !_isKnown ? Measurement.Estimate
+        _running =
+            !_isKnown ? Measurement.Estimate
             : IsSplitDue && now >= _searchAgainAt ? Measurement.Search
             : _hasChanged && now - _measuredAt >= _estimateInterval ? Measurement.Estimate
             : Measurement.None;
@@ -111,7 +119,10 @@ internal sealed class SizeWatch(SplitSettings settings)
     {
         var wasSearch = _running == Measurement.Search;
         _running = Measurement.None;
-        var grownSince = new RangeSize(_grown.Bytes - _grownAtMeasurement.Bytes, _grown.Rows - _grownAtMeasurement.Rows);
+        var grownSince = new RangeSize(
+            _grown.Bytes - _grownAtMeasurement.Bytes,
+            _grown.Rows - _grownAtMeasurement.Rows
+        );
         var size = result.Size + grownSince;
         // An estimate counts overwritten rows, too, until RocksDB has removed them. So it never raises a size that is known.
         _size = _isKnown && !result.IsExact ? Min(_size, size) : size;

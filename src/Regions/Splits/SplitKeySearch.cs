@@ -18,7 +18,12 @@ internal static class SplitKeySearch
     private const int CandidatesPerPart = 16;
 
     /// <param name="isTransactional">Returns whether a region key with this first byte is transactional. Otherwise it is raw.</param>
-    public static RegionMeasured Run(IDataSnapshot snapshot, Region region, SplitSettings settings, Func<byte, bool> isTransactional)
+    public static RegionMeasured Run(
+        IDataSnapshot snapshot,
+        Region region,
+        SplitSettings settings,
+        Func<byte, bool> isTransactional
+    )
     {
         // A row counts as at least the size that rows have if both limits are reached together. So one number is enough to find
         // equal parts.
@@ -53,7 +58,11 @@ internal static class SplitKeySearch
 
         var isTooLarge = size.Bytes >= settings.Bytes || size.Rows >= settings.Rows;
         return new RegionMeasured(
-            region.RegionEpoch.Version, size, IsExact: true, isTooLarge ? Choose(candidates, weight, partWeight) : []);
+            region.RegionEpoch.Version,
+            size,
+            IsExact: true,
+            isTooLarge ? Choose(candidates, weight, partWeight) : []
+        );
     }
 
     private static List<ByteString> Choose(List<(ByteString Key, long Weight)> candidates, long weight, long partWeight)
@@ -64,8 +73,10 @@ internal static class SplitKeySearch
         for (var part = 1; part < parts && next < candidates.Count; part++)
         {
             var wanted = weight / parts * part;
-            while (next + 1 < candidates.Count
-                && Math.Abs(candidates[next + 1].Weight - wanted) <= Math.Abs(candidates[next].Weight - wanted))
+            while (
+                next + 1 < candidates.Count
+                && Math.Abs(candidates[next + 1].Weight - wanted) <= Math.Abs(candidates[next].Weight - wanted)
+            )
                 next++;
             keys.Add(candidates[next++].Key);
         }
@@ -104,7 +115,8 @@ internal static class SplitKeySearch
         public ReadOnlySpan<byte> Key => _cursors[_current].Rows.Key;
 
         /// <summary>The key that all versions of a transactional key have in common.</summary>
-        public ReadOnlySpan<byte> KeyWithoutTimestamp => _cursors[_current].Family == ColumnFamily.Lock ? Key : MvccKeys.RegionKeyOf(Key);
+        public ReadOnlySpan<byte> KeyWithoutTimestamp =>
+            _cursors[_current].Family == ColumnFamily.Lock ? Key : MvccKeys.RegionKeyOf(Key);
 
         public int ValueBytes => _cursors[_current].Rows.Value.Length;
 

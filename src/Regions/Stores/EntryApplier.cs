@@ -20,9 +20,15 @@ namespace TiKvActors.Regions.Stores;
 /// <param name="flushGathered">Schedules a call of <see cref="WriteGathered"/> after the gather time.</param>
 /// <param name="hash">Calls <see cref="ReplicaHashes.Begin"/> at once, and has its job run for the peer. Null: nothing is hashed.</param>
 internal sealed class EntryApplier<TPeer>(
-    IDataEngine engine, int batchBytes, Action<TPeer, object> tell, Action flushLater, Action flushGathered, IRegionEvents events,
-    Action<TPeer, ApplyEffect.HashWanted>? hash = null, IChangeSink? changes = null)
-    : IDisposable
+    IDataEngine engine,
+    int batchBytes,
+    Action<TPeer, object> tell,
+    Action flushLater,
+    Action flushGathered,
+    IRegionEvents events,
+    Action<TPeer, ApplyEffect.HashWanted>? hash = null,
+    IChangeSink? changes = null
+) : IDisposable
 {
     private sealed class OpenBatch(IDataEngine engine)
     {
@@ -253,7 +259,10 @@ internal sealed class EntryApplier<TPeer>(
                 changes?.Publish(applier.Region, region.WrittenIndex, applier.AppliedIndex, applier.Unpublished!);
                 applier.Unpublished!.Clear();
                 region.WrittenIndex = applier.AppliedIndex;
-                tell(region.Peer, new PeerMessage.Applied(applier.AppliedIndex, region.Effects, applier.LockCount, applier.Written));
+                tell(
+                    region.Peer,
+                    new PeerMessage.Applied(applier.AppliedIndex, region.Effects, applier.LockCount, applier.Written)
+                );
                 region.Effects = [];
             }
         }

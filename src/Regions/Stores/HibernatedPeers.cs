@@ -34,7 +34,12 @@ internal enum WakeReason
 /// </param>
 /// <param name="sendSignOfLife">Sends a sign of life to the store with this id.</param>
 internal sealed class HibernatedPeers<TPeer>(
-    TimeSpan lossAfter, TimeSpan checkAfter, Random random, Action<TPeer, WakeReason, ulong> wake, Action<ulong> sendSignOfLife)
+    TimeSpan lossAfter,
+    TimeSpan checkAfter,
+    Random random,
+    Action<TPeer, WakeReason, ulong> wake,
+    Action<ulong> sendSignOfLife
+)
     where TPeer : class
 {
     private sealed class Sleeper(TPeer peer, Hibernation hibernation)
@@ -86,7 +91,8 @@ internal sealed class HibernatedPeers<TPeer>(
 
     public int Count => _sleepers.Count;
 
-    public IEnumerable<RegionHeartbeat> Heartbeats => _sleepers.Values.Select(s => s.Hibernation.Heartbeat).OfType<RegionHeartbeat>();
+    public IEnumerable<RegionHeartbeat> Heartbeats =>
+        _sleepers.Values.Select(s => s.Hibernation.Heartbeat).OfType<RegionHeartbeat>();
 
     public void Slept(TPeer peer, Hibernation hibernation, TimeSpan now)
     {
@@ -199,7 +205,9 @@ internal sealed class HibernatedPeers<TPeer>(
     {
         // Regions that fell asleep together should not wake together.
         var after =
-            sleeper.Hibernation.IsIncomplete && AbsentCheckPeriods * lossAfter < checkAfter ? AbsentCheckPeriods * lossAfter : checkAfter;
+            sleeper.Hibernation.IsIncomplete && AbsentCheckPeriods * lossAfter < checkAfter
+                ? AbsentCheckPeriods * lossAfter
+                : checkAfter;
         sleeper.CheckAt = now + after * (1 + random.NextDouble());
         if (sleeper.CheckAt < _nextCheck)
             _nextCheck = sleeper.CheckAt;
@@ -210,7 +218,11 @@ internal sealed class HibernatedPeers<TPeer>(
     {
         foreach (var sleeper in _sleepers.Values)
         {
-            if (onlyFollowers ? sleeper.Hibernation.LeaderStoreId == storeId : sleeper.Hibernation.Stores.Contains(storeId))
+            if (
+                onlyFollowers
+                    ? sleeper.Hibernation.LeaderStoreId == storeId
+                    : sleeper.Hibernation.Stores.Contains(storeId)
+            )
                 wake(sleeper.Peer, reason, storeId);
         }
     }

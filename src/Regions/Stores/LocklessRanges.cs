@@ -14,7 +14,11 @@ internal static class LocklessRanges
 {
     /// <param name="snapshot">A snapshot taken after the request has arrived, or shortly before.</param>
     /// <returns>The ranges of regions that are led here and have no lock older than the safe point, by start key.</returns>
-    public static IReadOnlyList<(ByteString Start, ByteString End)> Find(ReadProgressTable peers, IDataSnapshot snapshot, ulong safePoint)
+    public static IReadOnlyList<(ByteString Start, ByteString End)> Find(
+        ReadProgressTable peers,
+        IDataSnapshot snapshot,
+        ulong safePoint
+    )
     {
         var ranges = new List<(ByteString Start, ByteString End)>();
         foreach (var (_, progress) in peers.All)
@@ -31,7 +35,9 @@ internal static class LocklessRanges
         var locked = new HashSet<int>();
         var next = 0;
         using var reader = new MvccReader(snapshot);
-        foreach (var (key, _) in reader.ReadLocks(ByteString.Empty, ByteString.Empty).Where(l => l.Lock.StartTs < safePoint))
+        foreach (
+            var (key, _) in reader.ReadLocks(ByteString.Empty, ByteString.Empty).Where(l => l.Lock.StartTs < safePoint)
+        )
         {
             while (next < ranges.Count && !ranges[next].End.IsEmpty && KeyRanges.Compare(key, ranges[next].End) >= 0)
                 next++;

@@ -22,7 +22,8 @@ internal sealed class PdTime(MonotonicClock clock)
     /// that of PD's node.
     /// </summary>
     public long DropExpiredBefore =>
-        Math.Min(clock.UnixMilliseconds, Volatile.Read(ref _majoritySeconds) * 1000) - (long)RawValue.ExpiryGrace.TotalMilliseconds;
+        Math.Min(clock.UnixMilliseconds, Volatile.Read(ref _majoritySeconds) * 1000)
+        - (long)RawValue.ExpiryGrace.TotalMilliseconds;
 
     /// <summary>The milliseconds since 1970 UTC; null until PD has reported its time.</summary>
     public long? Milliseconds => Volatile.Read(ref _offset) is not Unknown and var offset ? Now + offset : null;

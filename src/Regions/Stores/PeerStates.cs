@@ -9,7 +9,10 @@ namespace TiKvActors.Regions.Stores;
 /// <summary>The states of all peers that a store finds on disk when it is opened.</summary>
 /// <param name="Merged">The regions that were merged into others here, with the index of PrepareMerge in their logs.</param>
 internal sealed record StoreStates(
-    IReadOnlyList<PeerStart> Peers, IReadOnlyDictionary<ulong, Region> Tombstones, IReadOnlyDictionary<ulong, ulong> Merged);
+    IReadOnlyList<PeerStart> Peers,
+    IReadOnlyDictionary<ulong, Region> Tombstones,
+    IReadOnlyDictionary<ulong, ulong> Merged
+);
 
 /// <summary>The state of a region that is on disk after the region's peer has failed.</summary>
 /// <param name="Start">
@@ -21,7 +24,12 @@ internal sealed record StoreStates(
 /// that moment.
 /// </param>
 internal sealed record FailedPeerState(
-    ulong RegionId, PeerStart? Start, Region? Tombstone, IReadOnlyList<PeerStart> Unstarted, params IReadOnlyList<RegionLocalState> Merged);
+    ulong RegionId,
+    PeerStart? Start,
+    Region? Tombstone,
+    IReadOnlyList<PeerStart> Unstarted,
+    params IReadOnlyList<RegionLocalState> Merged
+);
 
 /// <summary>Reads the states of a store's peers from the data engine. Only for threads that may wait for the disk.</summary>
 internal static class PeerStates
@@ -53,7 +61,12 @@ internal static class PeerStates
 
     /// <summary>Returns the regions that have a peer with data on this store.</summary>
     public static IReadOnlyList<Region> RegionsIn(IDataEngine engine) =>
-        [.. engine.ReadRegionStates().Where(s => s.State != PeerState.Tombstone && s.Region.Id != MetaRegion.Id).Select(s => s.Region)];
+        [
+            .. engine
+                .ReadRegionStates()
+                .Where(s => s.State != PeerState.Tombstone && s.Region.Id != MetaRegion.Id)
+                .Select(s => s.Region),
+        ];
 
     /// <summary>
     /// Writes the initial state of a region's first peer. A store does this for the first region, and for an empty one that replaces lost
@@ -88,7 +101,12 @@ internal static class PeerStates
     }
 
     /// <param name="known">Regions that have a peer, or will have one again.</param>
-    public static FailedPeerState ReadFailedPeer(IDataEngine engine, ulong storeId, ulong regionId, IReadOnlySet<ulong> known)
+    public static FailedPeerState ReadFailedPeer(
+        IDataEngine engine,
+        ulong storeId,
+        ulong regionId,
+        IReadOnlySet<ulong> known
+    )
     {
         // Sync first. The peer will write to its journal, or reset it, based on what is read here. Some of that may not be synced yet: a
         // split that the appliers could not sync (see EntryApplier), or rows or the record of an installation that failed before its sync.
@@ -109,8 +127,13 @@ internal static class PeerStates
     /// that moment.
     /// </summary>
     /// <param name="known">Regions that have a peer, or will have one again.</param>
-    public static IReadOnlyList<PeerStart> FindUnstarted(IDataEngine engine, ulong storeId, IReadOnlySet<ulong> known) =>
-        engine.ReadRegionStates()
+    public static IReadOnlyList<PeerStart> FindUnstarted(
+        IDataEngine engine,
+        ulong storeId,
+        IReadOnlySet<ulong> known
+    ) =>
+        engine
+            .ReadRegionStates()
             .Where(s => s.State == PeerState.Normal && s.Region.Id != MetaRegion.Id && !known.Contains(s.Region.Id))
             .Select(s => StartOf(engine, storeId, s))
             .OfType<PeerStart>()

@@ -53,7 +53,10 @@ internal sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, Monoton
         if (TryPin(wanted) is not { } rows)
             return () => Without(wanted, $"its store has {MaxPinned} other replicas to hash");
         // Read the clock after the rows are pinned: whatever the store has dropped had expired a grace period before now.
-        if (mode != APIVersion.V1 && clock.UnixSeconds >= wanted.Command.ExpiredAt + (ulong)RawValue.ExpiryGrace.TotalSeconds)
+        if (
+            mode != APIVersion.V1
+            && clock.UnixSeconds >= wanted.Command.ExpiredAt + (ulong)RawValue.ExpiryGrace.TotalSeconds
+        )
         {
             Release(rows);
             return () => Without(wanted, "it has applied the entry too late, or the clock of its store is ahead");

@@ -18,7 +18,8 @@ internal sealed class ReplicaSurvey
     /// <param name="Serving">The stores whose replica takes part in Raft, and is not about to stop.</param>
     private sealed record Surveyed(Region Region, MetaPeer Own, ReplicaReport? Leader, HashSet<ulong> Serving)
     {
-        public bool IsUpToDate(MetaPeer peer) => Leader?.LaggingPeerIds.Contains(peer.Id) == false && Serving.Contains(peer.StoreId);
+        public bool IsUpToDate(MetaPeer peer) =>
+            Leader?.LaggingPeerIds.Contains(peer.Id) == false && Serving.Contains(peer.StoreId);
     }
 
     private readonly List<Surveyed> _regions = [];
@@ -32,7 +33,9 @@ internal sealed class ReplicaSurvey
         var own = answers.FirstOrDefault(a => a.StoreId == storeId);
         _isComplete = own is { IsComplete: true };
         _outOfService = [.. own?.Replicas.Where(r => r.IsOutOfService).Select(r => r.RegionId) ?? []];
-        var reports = answers.SelectMany(a => a.Replicas.Where(r => r.Peers.Count > 0).Select(r => (Store: a, Replica: r)));
+        var reports = answers.SelectMany(a =>
+            a.Replicas.Where(r => r.Peers.Count > 0).Select(r => (Store: a, Replica: r))
+        );
         foreach (var group in reports.GroupBy(r => r.Replica.RegionId).OrderBy(g => g.Key))
         {
             var term = group.Max(r => r.Replica.Term);
@@ -60,14 +63,18 @@ internal sealed class ReplicaSurvey
         var behind = _regions.Where(r => !r.IsUpToDate(r.Own) && !_outOfService.Contains(r.Region.Id)).ToList();
         if (Name(behind.Where(r => r.Leader is not null)) is { } lagging)
             yield return $"this node has not caught up with {lagging}";
-        if (Name(behind.Where(r => r.Leader is null && r.Region.IsMajority(p => r.Serving.Contains(p.StoreId)))) is { } electing)
+        if (
+            Name(behind.Where(r => r.Leader is null && r.Region.IsMajority(p => r.Serving.Contains(p.StoreId)))) is
+            { } electing
+        )
             yield return $"no leader is elected yet for {electing}";
     }
 
     /// <summary>Returns why the store should not stop now; nothing if every region keeps a majority of up-to-date voters.</summary>
-    public IEnumerable<string> WhyUnsafeToStop() => Name(NeedingStore(hasOtherMajority: false)) is { } small
-        ? WhyStopShouldWait().Append($"{small} would have no majority, because there are too few replicas")
-        : WhyStopShouldWait();
+    public IEnumerable<string> WhyUnsafeToStop() =>
+        Name(NeedingStore(hasOtherMajority: false)) is { } small
+            ? WhyStopShouldWait().Append($"{small} would have no majority, because there are too few replicas")
+            : WhyStopShouldWait();
 
     /// <summary>Returns those reasons of <see cref="WhyUnsafeToStop"/> that waiting can cure.</summary>
     public IEnumerable<string> WhyStopShouldWait()
@@ -82,15 +89,20 @@ internal sealed class ReplicaSurvey
 
     /// <summary>Returns the regions that have no majority of up-to-date voters without the store.</summary>
     /// <param name="hasOtherMajority">Whether the other voters would be a majority if all of them were up to date.</param>
-    private IEnumerable<Surveyed> NeedingStore(bool hasOtherMajority) => _regions.Where(r =>
-        r.Leader is not null && !r.Region.IsMajority(p => p.Id != r.Own.Id && r.IsUpToDate(p))
-        && r.Region.IsMajority(p => p.Id != r.Own.Id) == hasOtherMajority);
+    private IEnumerable<Surveyed> NeedingStore(bool hasOtherMajority) =>
+        _regions.Where(r =>
+            r.Leader is not null
+            && !r.Region.IsMajority(p => p.Id != r.Own.Id && r.IsUpToDate(p))
+            && r.Region.IsMajority(p => p.Id != r.Own.Id) == hasOtherMajority
+        );
 
     /// <returns>Null if there are no regions.</returns>
-    private static string? Name(IEnumerable<Surveyed> regions) => regions.Select(r => r.Region.Id).ToList() switch
-    {
-        [] => null,
-        [var id] => MetaRegion.Describe(id),
-        var ids => $"{ids.Count} regions ({string.Join(", ", ids.Take(MaxNamed))}{(ids.Count > MaxNamed ? ", ..." : "")})",
-    };
+    private static string? Name(IEnumerable<Surveyed> regions) =>
+        regions.Select(r => r.Region.Id).ToList() switch
+        {
+            [] => null,
+            [var id] => MetaRegion.Describe(id),
+            var ids =>
+                $"{ids.Count} regions ({string.Join(", ", ids.Take(MaxNamed))}{(ids.Count > MaxNamed ? ", ..." : "")})",
+        };
 }

@@ -19,8 +19,13 @@ namespace TiKvActors.Regions.Stores;
 /// <param name="resolve">Asks the region's leader on this store, whose answer goes to <see cref="Resolved"/>.</param>
 /// <param name="check">Asks another store, whose answer goes to <see cref="Checked"/>.</param>
 internal sealed class SafeTimestamps(
-    ulong storeId, ReadProgressTable peers, TimeSpan keepFor, Action<ulong> want, Action<ulong, ulong> resolve,
-    Action<ulong, CheckLeaderRequest> check)
+    ulong storeId,
+    ReadProgressTable peers,
+    TimeSpan keepFor,
+    Action<ulong> want,
+    Action<ulong, ulong> resolve,
+    Action<ulong, CheckLeaderRequest> check
+)
 {
     /// <summary>The maximum number of leaders in one message. Keeps the message well below the maximum frame size.</summary>
     private const int MaxLeaders = 4096;
@@ -83,8 +88,11 @@ internal sealed class SafeTimestamps(
         {
             if (peers.Find(regionId) is not { } progress || progress.AsLeader() is not var (region, leader))
                 continue;
-            if (_candidates.TryGetValue(regionId, out var open) && open.Term == leader.Term
-                && TimestampLayout.Physical((long)(timestamp - open.Round)) < MaxRoundMillis)
+            if (
+                _candidates.TryGetValue(regionId, out var open)
+                && open.Term == leader.Term
+                && TimestampLayout.Physical((long)(timestamp - open.Round)) < MaxRoundMillis
+            )
                 continue;
             _candidates[regionId] = new Candidate(progress, region, leader.Term, timestamp);
             resolve(regionId, timestamp);
@@ -113,7 +121,11 @@ internal sealed class SafeTimestamps(
     /// <param name="term">The term in which the peer is the leader.</param>
     public void Resolved(ulong regionId, ulong timestamp, ulong term, ReadState state)
     {
-        if (!_candidates.TryGetValue(regionId, out var candidate) || candidate.Round != timestamp || candidate.Term != term)
+        if (
+            !_candidates.TryGetValue(regionId, out var candidate)
+            || candidate.Round != timestamp
+            || candidate.Term != term
+        )
             return;
         candidate.State = state;
         candidate.Followers.Add(storeId);
@@ -124,7 +136,11 @@ internal sealed class SafeTimestamps(
     {
         foreach (var regionId in response.Regions)
         {
-            if (_candidates.TryGetValue(regionId, out var candidate) && candidate.Round == response.Ts && candidate.Followers.Add(store))
+            if (
+                _candidates.TryGetValue(regionId, out var candidate)
+                && candidate.Round == response.Ts
+                && candidate.Followers.Add(store)
+            )
                 Conclude(regionId, candidate);
         }
     }

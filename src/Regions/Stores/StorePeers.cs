@@ -55,7 +55,12 @@ internal interface IStoreHost<TPeer>
 /// the host carries out the decisions.
 /// </summary>
 internal sealed class StorePeers<TPeer>(
-    IStoreHost<TPeer> host, IDataEngine engine, RegionRanges ranges, StoreSettings settings, ulong storeId)
+    IStoreHost<TPeer> host,
+    IDataEngine engine,
+    RegionRanges ranges,
+    StoreSettings settings,
+    ulong storeId
+)
     where TPeer : class
 {
     private sealed class Entry(TPeer peer, MetaPeer self)
@@ -109,7 +114,10 @@ internal sealed class StorePeers<TPeer>(
     /// </summary>
     /// <returns>False if such a message has already created a peer. That peer gets its data from the other stores.</returns>
     public bool ExpectFirst(Region region) =>
-        !_peers.ContainsKey(region.Id) && !_expected.Contains(region.Id) && ranges.TryReserve(region) && _expected.Add(region.Id);
+        !_peers.ContainsKey(region.Id)
+        && !_expected.Contains(region.Id)
+        && ranges.TryReserve(region)
+        && _expected.Add(region.Id);
 
     /// <param name="start">The start of the peer; null if the region was already here.</param>
     public void FirstWritten(ulong regionId, PeerStart? start)
@@ -173,8 +181,12 @@ internal sealed class StorePeers<TPeer>(
             engine.FailPoints.Hit(StoreFailPoints.BeforePartStart);
             var self = region.Peers.First(p => p.StoreId == storeId);
             var start = new PeerStart(
-                region.Id, self, new RegionLocalState { State = PeerState.Normal, Region = region }, RegionState.InitialApplyState(),
-                Campaign: campaign);
+                region.Id,
+                self,
+                new RegionLocalState { State = PeerState.Normal, Region = region },
+                RegionState.InitialApplyState(),
+                Campaign: campaign
+            );
             if (!_peers.TryGetValue(region.Id, out var earlier))
             {
                 Start(start);
@@ -195,7 +207,10 @@ internal sealed class StorePeers<TPeer>(
             AnswerForMerged(message, preparedAt);
         else if (message.Message is { } content && Peer.MayCreatePeer(content) && IsForFuturePeer(message))
             CreatePeer(message);
-        else if (message is { ExtraMsg.Type: ExtraMessageType.MsgHibernateRequest, FromPeer: not null } && IsForFuturePeer(message))
+        else if (
+            message is { ExtraMsg.Type: ExtraMessageType.MsgHibernateRequest, FromPeer: not null }
+            && IsForFuturePeer(message)
+        )
             KeepLeaderAwake(message);
     }
 
@@ -205,8 +220,13 @@ internal sealed class StorePeers<TPeer>(
     /// </summary>
     private void AnswerForMerged(RaftMessage message, ulong preparedAt)
     {
-        if (message.FromPeer is null || message.ToPeer?.StoreId != storeId || message.IsTombstone || message.Merge is not null
-            || !_tombstones.TryGetValue(message.RegionId, out var last))
+        if (
+            message.FromPeer is null
+            || message.ToPeer?.StoreId != storeId
+            || message.IsTombstone
+            || message.Merge is not null
+            || !_tombstones.TryGetValue(message.RegionId, out var last)
+        )
             return;
         engine.FailPoints.Hit(MergeFailPoints.MergedRegionCalled);
         var answer = new RaftMessage
@@ -230,9 +250,13 @@ internal sealed class StorePeers<TPeer>(
     {
         if (_expected.Contains(message.RegionId) || message.IsTombstone || message.ToPeer?.StoreId != storeId)
             return false;
-        var wasRemoved = _tombstones.TryGetValue(message.RegionId, out var removed)
-            && (message.RegionEpoch is null || message.RegionEpoch.ConfVer <= removed.RegionEpoch.ConfVer
-                || removed.Peers.Any(p => p.Id == message.ToPeer.Id && p.StoreId == storeId));
+        var wasRemoved =
+            _tombstones.TryGetValue(message.RegionId, out var removed)
+            && (
+                message.RegionEpoch is null
+                || message.RegionEpoch.ConfVer <= removed.RegionEpoch.ConfVer
+                || removed.Peers.Any(p => p.Id == message.ToPeer.Id && p.StoreId == storeId)
+            );
         if (wasRemoved)
             engine.FailPoints.Hit(StoreFailPoints.RemovedPeerCalled);
         return !wasRemoved;
@@ -241,19 +265,25 @@ internal sealed class StorePeers<TPeer>(
     /// <summary>
     /// Keeps the leader from hibernating without the peer. Only the leader's heartbeats create it, and they may have to wait for its range.
     /// </summary>
-    private void KeepLeaderAwake(RaftMessage request) => host.Send(new RaftMessage
-    {
-        RegionId = request.RegionId,
-        FromPeer = request.ToPeer,
-        ToPeer = request.FromPeer,
-        RegionEpoch = request.RegionEpoch,
-        ExtraMsg = new ExtraMessage { Type = ExtraMessageType.MsgRegionWakeUp },
-    });
+    private void KeepLeaderAwake(RaftMessage request) =>
+        host.Send(
+            new RaftMessage
+            {
+                RegionId = request.RegionId,
+                FromPeer = request.ToPeer,
+                ToPeer = request.FromPeer,
+                RegionEpoch = request.RegionEpoch,
+                ExtraMsg = new ExtraMessage { Type = ExtraMessageType.MsgRegionWakeUp },
+            }
+        );
 
     /// <summary>Creates the peer, unless another region has its range. In that case, this store has yet to apply its own split.</summary>
     private void CreatePeer(RaftMessage message)
     {
-        if (message.RegionEpoch is null || ranges.FindOverlapping(message.RegionId, message.StartKey, message.EndKey) is not null)
+        if (
+            message.RegionEpoch is null
+            || ranges.FindOverlapping(message.RegionId, message.StartKey, message.EndKey) is not null
+        )
         {
             engine.FailPoints.Hit(StoreFailPoints.PeerWaitsForRange);
             return;
@@ -308,15 +338,21 @@ internal sealed class StorePeers<TPeer>(
     {
         engine.FailPoints.Hit(StoreFailPoints.FailedPeerRead);
         // Their peers may have been created, and even destroyed, since the disk was read.
-        var parts = read.Unstarted
-            .Where(p => !_peers.ContainsKey(p.RegionId) && !_expected.Contains(p.RegionId) && !_tombstones.ContainsKey(p.RegionId))
+        var parts = read
+            .Unstarted.Where(p =>
+                !_peers.ContainsKey(p.RegionId)
+                && !_expected.Contains(p.RegionId)
+                && !_tombstones.ContainsKey(p.RegionId)
+            )
             .ToDictionary(p => p.RegionId);
         // First reduce the parent's range to what the split left to it; then the new regions can take theirs. New regions of another parent
         // still overlap that parent's range. They wait until it reports its split, or its own failure is handled.
         // Regions that were merged into the parent pass their ranges on in the same step.
         var changed = parts.Count + read.Merged.Count > 0;
         var parent =
-            changed && _expected.Contains(read.RegionId) && !RegionState.IsMerged(read.Start?.State) ? read.Start?.State?.Region : null;
+            changed && _expected.Contains(read.RegionId) && !RegionState.IsMerged(read.Start?.State)
+                ? read.Start?.State?.Region
+                : null;
         var merged = parent is null ? [] : read.Merged.Select(m => m.Region.Id);
         foreach (var part in ranges.OwnIfFree(parent, parts.Values.Select(p => p.State!.Region), merged))
         {
@@ -352,8 +388,10 @@ internal sealed class StorePeers<TPeer>(
     {
         var (now, max) = (host.Now, settings.PeerRestartBackoffMax);
         // A peer that ran for a while has recovered from its earlier failures, so its back-off starts over.
-        var backoff = _backoffs.TryGetValue(start.RegionId, out var last) && now - last.At < 2 * max
-            ? last.Backoff * 2 : settings.PeerRestartBackoff;
+        var backoff =
+            _backoffs.TryGetValue(start.RegionId, out var last) && now - last.At < 2 * max
+                ? last.Backoff * 2
+                : settings.PeerRestartBackoff;
         if (backoff > max)
             backoff = max;
         _backoffs[start.RegionId] = (backoff, now);

@@ -35,8 +35,7 @@ internal sealed class QueueLength
     {
         var now = Interlocked.Add(ref _now, count);
         int most;
-        do
-            most = Most;
+        do most = Most;
         while (now > most && Interlocked.CompareExchange(ref _most, now, most) != most);
     }
 

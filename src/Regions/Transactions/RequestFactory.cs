@@ -28,84 +28,185 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
     private const long MaxMillisecondsAhead = 24 * 60 * 60 * 1000;
 
     /// <param name="Now">The current time in milliseconds since 1970 UTC.</param>
-    private readonly record struct Arrival(TimeSpan Deadline, RequestScope Scope, long Now, Func<PinnedSnapshots?>? Pins);
+    private readonly record struct Arrival(
+        TimeSpan Deadline,
+        RequestScope Scope,
+        long Now,
+        Func<PinnedSnapshots?>? Pins
+    );
 
     /// <param name="Keys">The kind of keys in the request.</param>
     /// <param name="Check">Returns why the request is invalid, independently of its region; null if it is valid.</param>
     /// <param name="Create">Creates the request after the check. Returns the request, or the reason why it is invalid nevertheless.</param>
     private sealed record Handler(
-        Type Message, KeyKind Keys, Func<IRegionRequest, APIVersion, string?> Check,
-        Func<IRegionRequest, Arrival, (RegionRequest? Request, string? Refusal)> Create);
+        Type Message,
+        KeyKind Keys,
+        Func<IRegionRequest, APIVersion, string?> Check,
+        Func<IRegionRequest, Arrival, (RegionRequest? Request, string? Refusal)> Create
+    );
 
     /// <summary>All requests that a region serves.</summary>
-    private static readonly FrozenDictionary<Type, Handler> _all = ((Handler[])
-    [
-        Raw<RawGetRequest>((m, mode) => RawKeys.CheckKey(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
-            (m, at) => new RawGet(m, at.Deadline, at.Scope)),
-        Raw<RawBatchGetRequest>((m, mode) => First(m.Keys, k => RawKeys.CheckKey(k, mode)) ?? RawKeys.CheckFamily(m.Cf, mode),
-            (m, at) => new RawBatchGet(m, at.Deadline, at.Scope)),
-        Raw<RawGetKeyTTLRequest>(
-            (m, mode) => mode == APIVersion.V1
-                ? "ttl is not enabled in API mode v1" : RawKeys.CheckKey(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
-            (m, at) => new RawGetTtl(m, at.Deadline, at.Scope)),
-        Raw<RawScanRequest>(
-            (m, mode) => (m.Reverse ? CheckReverse(m.StartKey, m.EndKey, mode) : RawKeys.CheckRange(m.StartKey, m.EndKey, mode))
-                ?? CheckLimit(m.Limit) ?? RawKeys.CheckFamily(m.Cf, mode),
-            (m, at) => new RawScan(m, at.Deadline, at.Scope)),
-        Raw<RawBatchScanRequest>(
-            (m, mode) => First(
-                m.Ranges, r => m.Reverse ? CheckReverse(r.StartKey, r.EndKey, mode) : RawKeys.CheckRange(r.StartKey, r.EndKey, mode))
-                ?? CheckLimit(m.EachLimit) ?? RawKeys.CheckFamily(m.Cf, mode),
-            (m, at) => new RawBatchScan(m, at.Deadline, at.Scope)),
-        Raw<RawChecksumRequest>(
-            (m, mode) => m.Algorithm == ChecksumAlgorithm.Crc64Xor
-                ? First(m.Ranges, r => RawKeys.CheckRange(r.StartKey, r.EndKey, mode))
-                : $"checksum algorithm {m.Algorithm} is unknown: only Crc64_Xor is supported",
-            (m, at) => new RawChecksum(m, at.Deadline, at.Scope)),
-        Raw<RawPutRequest>(
-            (m, mode) =>
-                RawKeys.CheckEntry(m.Key, m.Value.Length, mode) ?? RawKeys.CheckTtl(m.Ttl, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
-            (m, at) => Write(m, new RawPutResponse(), at, [RawWrite.Put(at.Scope.Mode, m.Cf, m.Key, m.Value, m.Ttl, at.Now)])),
-        Raw<RawDeleteRequest>((m, mode) => RawKeys.CheckKey(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
-            (m, at) => Write(m, new RawDeleteResponse(), at, [RawWrite.Delete(at.Scope.Mode, m.Cf, m.Key)])),
-        Raw<RawBatchPutRequest>(CheckBatch, (m, at) => Write(m, new RawBatchPutResponse(), at, Puts(m, at))),
-        Raw<RawBatchDeleteRequest>((m, mode) => First(m.Keys, k => RawKeys.CheckKey(k, mode)) ?? RawKeys.CheckFamily(m.Cf, mode),
-            (m, at) => Write(m, new RawBatchDeleteResponse(), at, [.. m.Keys.Select(k => RawWrite.Delete(at.Scope.Mode, m.Cf, k))])),
-        Raw<RawDeleteRangeRequest>((m, mode) => RawKeys.CheckRange(m.StartKey, m.EndKey, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
-            (m, at) => Write(m, new RawDeleteRangeResponse(), at, [RawWrite.DeleteRange(at.Scope.Mode, m.Cf, m.StartKey, m.EndKey)])),
-        Raw<RawCASRequest>(
-            (m, mode) =>
-                RawKeys.CheckEntry(m.Key, m.Value.Length, mode) ?? RawKeys.CheckTtl(m.Ttl, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
-            (m, at) => new RawCompareAndSwap(m, at.Deadline, at.Scope)),
-        Txn<GetRequest>((m, keys) => keys.CheckKey(m.Key), (m, at) => new KvGet(m, at.Deadline, at.Scope)),
-        Txn<BatchGetRequest>((m, keys) => First(m.Keys, keys.CheckKey), (m, at) => new KvBatchGet(m, at.Deadline, at.Scope)),
-        Txn<ScanRequest>(
-            (m, keys) => m.Reverse ? keys.CheckRange(m.EndKey, m.StartKey) : keys.CheckRange(m.StartKey, m.EndKey),
-            (m, at) => new KvScan(m, at.Deadline, at.Scope)),
-        Txn<Protocol.Coprocessorpb.Request>(CoprocessorRead.Check, (m, at) => new CoprocessorRead(m, at.Deadline, at.Scope)),
-        Txn<ScanLockRequest>((m, keys) => m.AllKeyspaces ? null : keys.CheckRange(m.StartKey, m.EndKey),
-            (m, at) => new KvScanLock(m, at.Deadline, at.Scope)),
-        Txn<MvccGetByKeyRequest>((m, keys) => keys.CheckKey(m.Key), (m, at) => new MvccGetByKey(m, at.Deadline, at.Scope)),
-        Txn<MvccGetByStartTsRequest>((_, _) => null, (m, at) => new MvccGetByStartTs(m, at.Deadline, at.Scope)),
-        Txn<DeleteRangeRequest>((m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
-            (m, at) => Erase(m, m.StartKey, m.EndKey, at)),
-        // TiKV's clients send this request to every store, without a region. In TiKV, each store then deletes its own data without
-        // replicating that. Here the request is routed to the regions and replicated like other writes, so each copy of it deletes the
-        // whole range.
-        Txn<UnsafeDestroyRangeRequest>((m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
-            (m, at) => Erase(m, m.StartKey, m.EndKey, at)),
-        .. TxnCommands.Requests.Select(Command),
-        Of<SplitRegionRequest>(KeyKind.Unknown, CheckSplit, (m, at) => new RawSplit(m, SplitKeys(m, at.Scope.Mode), at.Deadline, at.Scope)),
-        Of<ReadIndexRequest>(KeyKind.Unknown, (_, _) => null, (m, at) => new ReadIndex(m, at.Deadline, at.Scope)),
-        Of<ExportRowsRequest>(KeyKind.Unknown, ExportRows.Check, (m, at) => new ExportRows(m, at.Deadline, at.Scope, at.Pins?.Invoke())),
-        Of<FenceRegionRequest>(KeyKind.Unknown, FenceRegion.Check, (m, at) => new FenceRegion(m, at.Deadline, at.Scope)),
-        new(typeof(ImportRowsRequest), KeyKind.Unknown, (m, mode) => ImportRows.Check((ImportRowsRequest)m, mode),
-            (m, at) => ImportRows.Create((ImportRowsRequest)m, at.Deadline, at.Scope)),
-    ]).ToFrozenDictionary(served => served.Message);
+    private static readonly FrozenDictionary<Type, Handler> _all = (
+        (Handler[])
+            [
+                Raw<RawGetRequest>(
+                    (m, mode) => RawKeys.CheckKey(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, at) => new RawGet(m, at.Deadline, at.Scope)
+                ),
+                Raw<RawBatchGetRequest>(
+                    (m, mode) => First(m.Keys, k => RawKeys.CheckKey(k, mode)) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, at) => new RawBatchGet(m, at.Deadline, at.Scope)
+                ),
+                Raw<RawGetKeyTTLRequest>(
+                    (m, mode) =>
+                        mode == APIVersion.V1
+                            ? "ttl is not enabled in API mode v1"
+                            : RawKeys.CheckKey(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, at) => new RawGetTtl(m, at.Deadline, at.Scope)
+                ),
+                Raw<RawScanRequest>(
+                    (m, mode) =>
+                        (
+                            m.Reverse
+                                ? CheckReverse(m.StartKey, m.EndKey, mode)
+                                : RawKeys.CheckRange(m.StartKey, m.EndKey, mode)
+                        )
+                        ?? CheckLimit(m.Limit)
+                        ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, at) => new RawScan(m, at.Deadline, at.Scope)
+                ),
+                Raw<RawBatchScanRequest>(
+                    (m, mode) =>
+                        First(m.Ranges, r =>
+                            m.Reverse
+                                ? CheckReverse(r.StartKey, r.EndKey, mode)
+                                : RawKeys.CheckRange(r.StartKey, r.EndKey, mode)
+                        )
+                        ?? CheckLimit(m.EachLimit)
+                        ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, at) => new RawBatchScan(m, at.Deadline, at.Scope)
+                ),
+                Raw<RawChecksumRequest>(
+                    (m, mode) =>
+                        m.Algorithm == ChecksumAlgorithm.Crc64Xor
+                            ? First(m.Ranges, r => RawKeys.CheckRange(r.StartKey, r.EndKey, mode))
+                            : $"checksum algorithm {m.Algorithm} is unknown: only Crc64_Xor is supported",
+                    (m, at) => new RawChecksum(m, at.Deadline, at.Scope)
+                ),
+                Raw<RawPutRequest>(
+                    (m, mode) =>
+                        RawKeys.CheckEntry(m.Key, m.Value.Length, mode)
+                        ?? RawKeys.CheckTtl(m.Ttl, mode)
+                        ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, at) =>
+                        Write(
+                            m,
+                            new RawPutResponse(),
+                            at,
+                            [RawWrite.Put(at.Scope.Mode, m.Cf, m.Key, m.Value, m.Ttl, at.Now)]
+                        )
+                ),
+                Raw<RawDeleteRequest>(
+                    (m, mode) => RawKeys.CheckKey(m.Key, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, at) => Write(m, new RawDeleteResponse(), at, [RawWrite.Delete(at.Scope.Mode, m.Cf, m.Key)])
+                ),
+                Raw<RawBatchPutRequest>(CheckBatch, (m, at) => Write(m, new RawBatchPutResponse(), at, Puts(m, at))),
+                Raw<RawBatchDeleteRequest>(
+                    (m, mode) => First(m.Keys, k => RawKeys.CheckKey(k, mode)) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, at) =>
+                        Write(
+                            m,
+                            new RawBatchDeleteResponse(),
+                            at,
+                            [.. m.Keys.Select(k => RawWrite.Delete(at.Scope.Mode, m.Cf, k))]
+                        )
+                ),
+                Raw<RawDeleteRangeRequest>(
+                    (m, mode) => RawKeys.CheckRange(m.StartKey, m.EndKey, mode) ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, at) =>
+                        Write(
+                            m,
+                            new RawDeleteRangeResponse(),
+                            at,
+                            [RawWrite.DeleteRange(at.Scope.Mode, m.Cf, m.StartKey, m.EndKey)]
+                        )
+                ),
+                Raw<RawCASRequest>(
+                    (m, mode) =>
+                        RawKeys.CheckEntry(m.Key, m.Value.Length, mode)
+                        ?? RawKeys.CheckTtl(m.Ttl, mode)
+                        ?? RawKeys.CheckFamily(m.Cf, mode),
+                    (m, at) => new RawCompareAndSwap(m, at.Deadline, at.Scope)
+                ),
+                Txn<GetRequest>((m, keys) => keys.CheckKey(m.Key), (m, at) => new KvGet(m, at.Deadline, at.Scope)),
+                Txn<BatchGetRequest>(
+                    (m, keys) => First(m.Keys, keys.CheckKey),
+                    (m, at) => new KvBatchGet(m, at.Deadline, at.Scope)
+                ),
+                Txn<ScanRequest>(
+                    (m, keys) =>
+                        m.Reverse ? keys.CheckRange(m.EndKey, m.StartKey) : keys.CheckRange(m.StartKey, m.EndKey),
+                    (m, at) => new KvScan(m, at.Deadline, at.Scope)
+                ),
+                Txn<Protocol.Coprocessorpb.Request>(CoprocessorRead.Check, (m, at) =>
+                    new CoprocessorRead(m, at.Deadline, at.Scope)
+                ),
+                Txn<ScanLockRequest>(
+                    (m, keys) => m.AllKeyspaces ? null : keys.CheckRange(m.StartKey, m.EndKey),
+                    (m, at) => new KvScanLock(m, at.Deadline, at.Scope)
+                ),
+                Txn<MvccGetByKeyRequest>(
+                    (m, keys) => keys.CheckKey(m.Key),
+                    (m, at) => new MvccGetByKey(m, at.Deadline, at.Scope)
+                ),
+                Txn<MvccGetByStartTsRequest>((_, _) => null, (m, at) => new MvccGetByStartTs(m, at.Deadline, at.Scope)),
+                Txn<DeleteRangeRequest>(
+                    (m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
+                    (m, at) => Erase(m, m.StartKey, m.EndKey, at)
+                ),
+                // TiKV's clients send this request to every store, without a region. In TiKV, each store then deletes its own data without
+                // replicating that. Here the request is routed to the regions and replicated like other writes, so each copy of it deletes the
+                // whole range.
+                Txn<UnsafeDestroyRangeRequest>(
+                    (m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
+                    (m, at) => Erase(m, m.StartKey, m.EndKey, at)
+                ),
+                .. TxnCommands.Requests.Select(Command),
+                Of<SplitRegionRequest>(KeyKind.Unknown, CheckSplit, (m, at) =>
+                    new RawSplit(m, SplitKeys(m, at.Scope.Mode), at.Deadline, at.Scope)
+                ),
+                Of<ReadIndexRequest>(
+                    KeyKind.Unknown,
+                    (_, _) => null,
+                    (m, at) => new ReadIndex(m, at.Deadline, at.Scope)
+                ),
+                Of<ExportRowsRequest>(KeyKind.Unknown, ExportRows.Check, (m, at) =>
+                    new ExportRows(m, at.Deadline, at.Scope, at.Pins?.Invoke())
+                ),
+                Of<FenceRegionRequest>(KeyKind.Unknown, FenceRegion.Check, (m, at) =>
+                    new FenceRegion(m, at.Deadline, at.Scope)
+                ),
+                new(
+                    typeof(ImportRowsRequest),
+                    KeyKind.Unknown,
+                    (m, mode) => ImportRows.Check((ImportRowsRequest)m, mode),
+                    (m, at) => ImportRows.Create((ImportRowsRequest)m, at.Deadline, at.Scope)
+                ),
+            ]
+    ).ToFrozenDictionary(served => served.Message);
 
-    private static Handler Of<T>(KeyKind keys, Func<T, APIVersion, string?> check, Func<T, Arrival, RegionRequest> create)
+    private static Handler Of<T>(
+        KeyKind keys,
+        Func<T, APIVersion, string?> check,
+        Func<T, Arrival, RegionRequest> create
+    )
         where T : IRegionRequest =>
-        new(typeof(T), keys, (message, mode) => check((T)message, mode), (message, at) => (create((T)message, at), null));
+        new(
+            typeof(T),
+            keys,
+            (message, mode) => check((T)message, mode),
+            (message, at) => (create((T)message, at), null)
+        );
 
     private static Handler Raw<T>(Func<T, APIVersion, string?> check, Func<T, Arrival, RegionRequest> create)
         where T : IRegionRequest =>
@@ -113,40 +214,59 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
 
     private static Handler Txn<T>(Func<T, TxnKeys, string?> check, Func<T, Arrival, RegionRequest> create)
         where T : IRegionRequest =>
-        Of(KeyKind.Transactional, (message, mode) => new TxnKeys(message.Context, mode) is var keys && keys.CheckMode() is { } refusal
-            ? refusal : check(message, keys), create);
+        Of(
+            KeyKind.Transactional,
+            (message, mode) =>
+                new TxnKeys(message.Context, mode) is var keys && keys.CheckMode() is { } refusal
+                    ? refusal
+                    : check(message, keys),
+            create
+        );
 
     /// <summary>Transaction commands are checked when they are created.</summary>
-    private static Handler Command(Type message) => new(
-        message, KeyKind.Transactional, (m, mode) => new TxnKeys(m.Context, mode).CheckMode(), (m, at) =>
-        {
-            var (command, refusal) = TxnCommands.Create(m, KeysOf(m, at).CheckEntry);
-            return (command is null ? null : new TxnRequest(m, command, at.Deadline, at.Scope), refusal);
-        });
+    private static Handler Command(Type message) =>
+        new(
+            message,
+            KeyKind.Transactional,
+            (m, mode) => new TxnKeys(m.Context, mode).CheckMode(),
+            (m, at) =>
+            {
+                var (command, refusal) = TxnCommands.Create(m, KeysOf(m, at).CheckEntry);
+                return (command is null ? null : new TxnRequest(m, command, at.Deadline, at.Scope), refusal);
+            }
+        );
 
     /// <returns>The request, or the reason why it is invalid independently of its region.</returns>
-    public (RegionRequest? Request, string? Refusal) Create(IRegionRequest message, TimeSpan deadline, RequestScope scope)
+    public (RegionRequest? Request, string? Refusal) Create(
+        IRegionRequest message,
+        TimeSpan deadline,
+        RequestScope scope
+    )
     {
         if (Check(message, scope.Mode) is { } refusal)
             return (null, refusal);
         var at = new Arrival(deadline, scope, clock.UnixMilliseconds, pins);
         var (request, why) = _all[message.GetType()].Create(message, at);
-        return request is not null && CheckTimestamp(message, request) is { } invalid ? (null, invalid) : (request, why);
+        return request is not null && CheckTimestamp(message, request) is { } invalid
+            ? (null, invalid)
+            : (request, why);
     }
 
     /// <returns>The reason why the request is invalid, independently of its region; null if it is valid.</returns>
-    public static string? Check(IRegionRequest message, APIVersion mode) => _all.TryGetValue(message.GetType(), out var served)
-        ? served.Check(message, mode)
-        // The request is part of the protocol, but regions do not implement it yet.
-        : $"{message.Descriptor.Name} is not supported";
+    public static string? Check(IRegionRequest message, APIVersion mode) =>
+        _all.TryGetValue(message.GetType(), out var served)
+            ? served.Check(message, mode)
+            // The request is part of the protocol, but regions do not implement it yet.
+            : $"{message.Descriptor.Name} is not supported";
 
     /// <summary>Returns the kind of keys in a request that has passed <see cref="Check"/>. Unknown if it has no keys.</summary>
-    public static KeyKind KeysOf(IRegionRequest message) => message switch
-    {
-        SplitRegionRequest split => split.IsRawKv ? KeyKind.Raw : KeyKind.Transactional,
-        IBulkRequest bulk => bulk.Kind,
-        _ => _all[message.GetType()].Keys,
-    };
+    public static KeyKind KeysOf(IRegionRequest message) =>
+        message switch
+        {
+            SplitRegionRequest split => split.IsRawKv ? KeyKind.Raw : KeyKind.Transactional,
+            IBulkRequest bulk => bulk.Kind,
+            _ => _all[message.GetType()].Keys,
+        };
 
     /// <summary>
     /// Refuses timestamps that are far in the future. Commit timestamps are chosen above all timestamps that were used for reads. After a
@@ -167,7 +287,8 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
         if (timestamp == ulong.MaxValue || pdTime.Milliseconds is not { } now)
             return null;
         var ahead = TimestampLayout.Physical((long)Math.Min(timestamp, long.MaxValue)) - now;
-        return ahead < MaxMillisecondsAhead ? null
+        return ahead < MaxMillisecondsAhead
+            ? null
             : $"invalid max_ts update: timestamp {timestamp} is {ahead / 1000} s ahead of PD's clock";
     }
 
@@ -178,7 +299,12 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
 
     /// <summary>If the range also contains data of another API version, that data is kept.</summary>
     private static EraseRange Erase(IRegionRequest message, ByteString start, ByteString end, Arrival at) =>
-        new(message, KeysOf(message, at).PartsOf(RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end)), at.Deadline, at.Scope);
+        new(
+            message,
+            KeysOf(message, at).PartsOf(RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end)),
+            at.Deadline,
+            at.Scope
+        );
 
     private static string? First<T>(IEnumerable<T> items, Func<T, string?> check)
     {
@@ -195,7 +321,8 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
         limit is > 0 and <= int.MaxValue ? null : $"scan limit {limit} is out of range: it must be 1 to {int.MaxValue}";
 
     /// <summary>Checks the range of a reverse scan. Its start is the upper bound; if that is empty, there is no upper limit.</summary>
-    private static string? CheckReverse(ByteString start, ByteString end, APIVersion mode) => RawKeys.CheckRange(end, start, mode);
+    private static string? CheckReverse(ByteString start, ByteString end, APIVersion mode) =>
+        RawKeys.CheckRange(end, start, mode);
 
     private static string? CheckBatch(RawBatchPutRequest request, APIVersion mode)
     {
@@ -216,7 +343,14 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
         var puts = new Request[request.Pairs.Count];
         for (var i = 0; i < puts.Length; i++)
         {
-            puts[i] = RawWrite.Put(at.Scope.Mode, request.Cf, request.Pairs[i].Key, request.Pairs[i].Value, TtlOf(request, i), at.Now);
+            puts[i] = RawWrite.Put(
+                at.Scope.Mode,
+                request.Cf,
+                request.Pairs[i].Key,
+                request.Pairs[i].Value,
+                TtlOf(request, i),
+                at.Now
+            );
         }
 
         return puts;
@@ -226,14 +360,21 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
     public static ulong TtlOf(RawBatchPutRequest request, int pair)
     {
 #pragma warning disable CS0612 // Old clients set one TTL for all.
-        return request.Ttls.Count switch { 0 => request.Ttl, 1 => request.Ttls[0], _ => request.Ttls[pair] };
+        return request.Ttls.Count switch
+        {
+            0 => request.Ttl,
+            1 => request.Ttls[0],
+            _ => request.Ttls[pair],
+        };
 #pragma warning restore CS0612
     }
 
     /// <summary>Checks a split request, which may name raw or transactional keys.</summary>
     private static string? CheckSplit(SplitRegionRequest request, APIVersion mode)
     {
-        var refusal = request.IsRawKv ? RawKeys.CheckMode(request.Context, mode) : new TxnKeys(request.Context, mode).CheckMode();
+        var refusal = request.IsRawKv
+            ? RawKeys.CheckMode(request.Context, mode)
+            : new TxnKeys(request.Context, mode).CheckMode();
         if (refusal is not null)
             return refusal;
         var keys = SplitKeysOf(request);
@@ -255,10 +396,14 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
     /// for raw keys, it depends on the mode.
     /// </summary>
     private static List<ByteString> SplitKeys(SplitRegionRequest request, APIVersion mode) =>
-        [.. SplitKeysOf(request)
-            .Select(k => request.IsRawKv
-                ? RegionKeys.FromRawRequestKey(mode, k)
-                : UnsafeByteOperations.UnsafeWrap(Memcomparable.Encode(k.Span)))
-            .Distinct()
-            .Order(Comparer<ByteString>.Create(KeyRanges.Compare))];
+        [
+            .. SplitKeysOf(request)
+                .Select(k =>
+                    request.IsRawKv
+                        ? RegionKeys.FromRawRequestKey(mode, k)
+                        : UnsafeByteOperations.UnsafeWrap(Memcomparable.Encode(k.Span))
+                )
+                .Distinct()
+                .Order(Comparer<ByteString>.Create(KeyRanges.Compare)),
+        ];
 }

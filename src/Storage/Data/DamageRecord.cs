@@ -43,7 +43,8 @@ internal sealed partial class DamageRecord
 
     /// <summary>Returns whether RocksDB's error reports corruption in a table file of this engine.</summary>
     public bool IsAboutTable(RocksDbException error) =>
-        error.Message.StartsWith("Corruption", StringComparison.Ordinal) && TableName().Match(error.Message) is { Success: true } table
+        error.Message.StartsWith("Corruption", StringComparison.Ordinal)
+        && TableName().Match(error.Message) is { Success: true } table
         && error.Message.Contains(Path.Combine(_directory, table.Value), StringComparison.Ordinal);
 
     /// <summary>Records the damage, unless some is known already. Blocks on the disk.</summary>

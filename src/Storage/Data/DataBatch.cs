@@ -62,7 +62,9 @@ public sealed class DataBatch : IDataBatch
         var order = from.AsSpan().SequenceCompareTo(to);
         if (order > 0)
             throw new ArgumentException(
-                $"inverted range: {Protocol.Keys.KeyText.Brief(start)} is greater than {Protocol.Keys.KeyText.Brief(end)}", nameof(end));
+                $"inverted range: {Protocol.Keys.KeyText.Brief(start)} is greater than {Protocol.Keys.KeyText.Brief(end)}",
+                nameof(end)
+            );
         if (order == 0)
             return;
         Writes.DeleteRange(from, to, _engine.Handle(family));
@@ -70,16 +72,20 @@ public sealed class DataBatch : IDataBatch
             DeletedRanges.Add((family, ByteString.CopyFrom(start), ByteString.CopyFrom(end)));
     }
 
-    public void PutRegionState(RegionLocalState state) => PutLocal(ColumnFamily.Raft, Keys.RegionState(IdOf(state)), state);
+    public void PutRegionState(RegionLocalState state) =>
+        PutLocal(ColumnFamily.Raft, Keys.RegionState(IdOf(state)), state);
 
-    public void PutApplyState(ulong regionId, RaftApplyState state) => PutLocal(ColumnFamily.Raft, Keys.ApplyState(regionId), state);
+    public void PutApplyState(ulong regionId, RaftApplyState state) =>
+        PutLocal(ColumnFamily.Raft, Keys.ApplyState(regionId), state);
 
     public void PutApplyingSnapshot(ulong regionId, ApplyingSnapshot snapshot) =>
         PutLocal(ColumnFamily.Raft, Keys.ApplyingSnapshot(regionId), snapshot);
 
-    public void DeleteApplyingSnapshot(ulong regionId) => Writes.Delete(Keys.ApplyingSnapshot(regionId), _engine.Handle(ColumnFamily.Raft));
+    public void DeleteApplyingSnapshot(ulong regionId) =>
+        Writes.Delete(Keys.ApplyingSnapshot(regionId), _engine.Handle(ColumnFamily.Raft));
 
-    public void DeleteApplyState(ulong regionId) => Writes.Delete(Keys.ApplyState(regionId), _engine.Handle(ColumnFamily.Raft));
+    public void DeleteApplyState(ulong regionId) =>
+        Writes.Delete(Keys.ApplyState(regionId), _engine.Handle(ColumnFamily.Raft));
 
     /// <summary>Sets a save point, to which <see cref="RollbackToSavePoint"/> returns.</summary>
     public void SetSavePoint() => Writes.SetSavePoint();
@@ -110,7 +116,8 @@ public sealed class DataBatch : IDataBatch
         return buffer[..(prefix.Length + regionKey.Length)];
     }
 
-    private static ulong IdOf(RegionLocalState state) => state.Region is { Id: not 0 } region
-        ? region.Id
-        : throw new ArgumentException("the region state has no region id", nameof(state));
+    private static ulong IdOf(RegionLocalState state) =>
+        state.Region is { Id: not 0 } region
+            ? region.Id
+            : throw new ArgumentException("the region state has no region id", nameof(state));
 }

@@ -15,7 +15,8 @@ public sealed partial class DataEngine
         ReadLocal(ColumnFamily.Raft, Keys.RegionState(regionId), RegionLocalState.Parser);
 
     /// <inheritdoc cref="ReadRegionState"/>
-    public RaftApplyState? ReadApplyState(ulong regionId) => ReadLocal(ColumnFamily.Raft, Keys.ApplyState(regionId), RaftApplyState.Parser);
+    public RaftApplyState? ReadApplyState(ulong regionId) =>
+        ReadLocal(ColumnFamily.Raft, Keys.ApplyState(regionId), RaftApplyState.Parser);
 
     /// <summary>
     /// Returns the record from which a restart finishes the installation of a snapshot. It exists while the region is in state Applying.
@@ -32,10 +33,21 @@ public sealed partial class DataEngine
         try
         {
             var states = new List<RegionLocalState>();
-            using var iterator = _db.NewRangeIterator(Keys.RegionMetaStart, Keys.RegionMetaEnd, Handle(ColumnFamily.Raft));
+            using var iterator = _db.NewRangeIterator(
+                Keys.RegionMetaStart,
+                Keys.RegionMetaEnd,
+                Handle(ColumnFamily.Raft)
+            );
             for (iterator.SeekToFirst(); iterator.ValidOrThrow(); iterator.Next())
-                states.Add(iterator.Value(
-                    new RecordReader<RegionLocalState>(NameOf(ColumnFamily.Raft), iterator.Key(), RegionLocalState.Parser)));
+                states.Add(
+                    iterator.Value(
+                        new RecordReader<RegionLocalState>(
+                            NameOf(ColumnFamily.Raft),
+                            iterator.Key(),
+                            RegionLocalState.Parser
+                        )
+                    )
+                );
             return states;
         }
         finally

@@ -30,7 +30,12 @@ public sealed partial class DataEngine
         return size;
     }
 
-    private RangeSize EstimateSize(DataSnapshot snapshot, ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
+    private RangeSize EstimateSize(
+        DataSnapshot snapshot,
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end
+    )
     {
         var sample = new RangeSize();
         using (var cursor = snapshot.OpenCursor(family, start, end, fillCache: false))
@@ -46,7 +51,8 @@ public sealed partial class DataEngine
         }
 
         var (handle, from, to) = (Handle(family), Keys.Data(family, start), Keys.DataRangeEnd(family, end));
-        var bytes = _db.ApproximateSize(handle, from, to, SizeApproximationFlags.IncludeFiles) * ExpansionOf(family)
+        var bytes =
+            _db.ApproximateSize(handle, from, to, SizeApproximationFlags.IncludeFiles) * ExpansionOf(family)
             + _db.ApproximateSize(handle, from, to, SizeApproximationFlags.IncludeMemtable);
         var rowBytes = (double)sample.Bytes / sample.Rows;
         var rows = Math.Max(sample.Rows, bytes / (rowBytes + RowOverheadBytes));
@@ -62,7 +68,11 @@ public sealed partial class DataEngine
         var fileBytes = Files.TableBytesOf(Handle(family));
         lock (_expansionGate)
         {
-            if (_expansions.TryGetValue(family, out var known) && fileBytes < 2 * known.FileBytes && 2 * fileBytes > known.FileBytes)
+            if (
+                _expansions.TryGetValue(family, out var known)
+                && fileBytes < 2 * known.FileBytes
+                && 2 * fileBytes > known.FileBytes
+            )
                 return known.Factor;
         }
 
@@ -73,7 +83,9 @@ public sealed partial class DataEngine
             _expansions[family] = (fileBytes, factor);
         return factor;
 
-        double Read(string name) => Regex.Match(properties, $"(?:^|; ){name}=([0-9]+)") is { Success: true } match
-            ? double.Parse(match.Groups[1].Value, CultureInfo.InvariantCulture) : 0;
+        double Read(string name) =>
+            Regex.Match(properties, $"(?:^|; ){name}=([0-9]+)") is { Success: true } match
+                ? double.Parse(match.Groups[1].Value, CultureInfo.InvariantCulture)
+                : 0;
     }
 }

@@ -21,7 +21,9 @@ public sealed partial class DataEngine : IDataEngine
     private readonly Lock _syncGate = new();
     private readonly CallWatch _watch;
     private readonly DamageRecord _damage;
-    private readonly TaskCompletionSource<DataEngineFailedException> _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<DataEngineFailedException> _failed = new(
+        TaskCreationOptions.RunContinuationsAsynchronously
+    );
     private DataEngineFailedException? _failure;
     private volatile bool _isClosed;
     private long _writes;
@@ -41,13 +43,21 @@ public sealed partial class DataEngine : IDataEngine
         // the rest again from the Raft log. If a synced part is missing, the watermark notices.
         LogDamage = WriteAheadLog.CutAtDamage(path);
         WriteAheadLog.CreateIfMissing(path);
-        var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.PointInTime).TrackAndVerifyWals();
+        var databaseOptions = EngineOptions
+            .Database(settings)
+            .SetWalRecoveryMode(Recovery.PointInTime)
+            .TrackAndVerifyWals();
         var familyOptions = EngineOptions.Family(settings, cache).FilterWriteBuffers();
         _damage = new DamageRecord(path);
         familyOptions.SetDisableAutoCompactions(_damage.ExistedAtOpen ? 1 : 0);
         var expiry = new ExpiryFilter();
         expiry.AddTo(familyOptions);
-        _db = EngineOptions.Open(databaseOptions.WithoutPreallocation(), path, familyOptions, [.. families.Select(ColumnFamilies.NameOf)]);
+        _db = EngineOptions.Open(
+            databaseOptions.WithoutPreallocation(),
+            path,
+            familyOptions,
+            [.. families.Select(ColumnFamilies.NameOf)]
+        );
         try
         {
             _watermark = new Watermark(_db, path);
@@ -59,14 +69,27 @@ public sealed partial class DataEngine : IDataEngine
         }
         if (_damage.ExistedAtOpen)
             Native.Instance.rocksdb_disable_manual_compaction(_db.Handle);
-        _watch = new CallWatch(options.Settings.DataWriteTimeout, options.Time, age => Fail(new DataEngineFailedException(
-            $"a write to the data engine {path} has taken {age.TotalSeconds:0.#} s "
-                + $"(limit {options.Settings.DataWriteTimeout.TotalSeconds:0.#} s): the disk may hang",
-            null)));
+        _watch = new CallWatch(options.Settings.DataWriteTimeout, options.Time, age =>
+            Fail(
+                new DataEngineFailedException(
+                    $"a write to the data engine {path} has taken {age.TotalSeconds:0.#} s "
+                        + $"(limit {options.Settings.DataWriteTimeout.TotalSeconds:0.#} s): the disk may hang",
+                    null
+                )
+            )
+        );
         // The rows of the meta group are in the column family default, too.
-        _families = [.. families.Append(ColumnFamily.Default).Select(f => _db.GetColumnFamily(ColumnFamilies.NameOf(f)))];
+        _families =
+        [
+            .. families.Append(ColumnFamily.Default).Select(f => _db.GetColumnFamily(ColumnFamilies.NameOf(f))),
+        ];
         Files = new EngineFiles(_db, _gate, path, [.. families.Select(Handle)]);
-        Counters = new EngineCounters(_db, _gate, databaseOptions, [.. families.Select(f => (ColumnFamilies.NameOf(f), Handle(f)))]);
+        Counters = new EngineCounters(
+            _db,
+            _gate,
+            databaseOptions,
+            [.. families.Select(f => (ColumnFamilies.NameOf(f), Handle(f)))]
+        );
         Space = new DataSpace(this, expiry);
         Pins = new PinnedSnapshots(this, options.Time);
     }
@@ -117,37 +140,42 @@ public sealed partial class DataEngine : IDataEngine
     /// </summary>
     /// <exception cref="RocksDbException">The disk failed. The peer must stop.</exception>
     /// <exception cref="DataEngineFailedException">An earlier write failed.</exception>
-    public void Write(DataBatch batch) => Change(() =>
-    {
-        _failPoints.Hit(FailPoints.DataWrite);
-        var deleted = batch.DeletedRanges.Count == 0 ? null : batch.DeletedRanges.ConvertAll(r => Space.Measure(r.Family, r.Start, r.End));
-        _db.Write(batch.Writes);
-        deleted?.ForEach(Space.NoteDeleted);
-        Interlocked.Increment(ref _writes);
-        _failPoints.Hit(FailPoints.DataWritten);
-    });
+    public void Write(DataBatch batch) =>
+        Change(() =>
+        {
+            _failPoints.Hit(FailPoints.DataWrite);
+            var deleted =
+                batch.DeletedRanges.Count == 0
+                    ? null
+                    : batch.DeletedRanges.ConvertAll(r => Space.Measure(r.Family, r.Start, r.End));
+            _db.Write(batch.Writes);
+            deleted?.ForEach(Space.NoteDeleted);
+            Interlocked.Increment(ref _writes);
+            _failPoints.Hit(FailPoints.DataWritten);
+        });
 
     /// <summary>Makes everything written before the call durable. Concurrent calls share one sync.</summary>
     /// <exception cref="RocksDbException">The disk failed, and it is unknown what is durable. The peer must stop.</exception>
     /// <exception cref="DataEngineFailedException">An earlier write failed.</exception>
-    public void Sync() => Change(() =>
-    {
-        var wanted = Volatile.Read(ref _writes);
-        lock (_syncGate)
+    public void Sync() =>
+        Change(() =>
         {
-            if (_syncedWrites >= wanted)
-                return;
-            var covered = Volatile.Read(ref _writes);
-            _failPoints.Hit(FailPoints.DataSync);
-            using var stamp = new WriteBatch();
-            _watermark.Stamp(stamp);
-            _db.Write(stamp);
-            _db.SyncWal();
-            _watermark.Raise();
-            _syncedWrites = covered;
-            Interlocked.Increment(ref _syncs);
-        }
-    });
+            var wanted = Volatile.Read(ref _writes);
+            lock (_syncGate)
+            {
+                if (_syncedWrites >= wanted)
+                    return;
+                var covered = Volatile.Read(ref _writes);
+                _failPoints.Hit(FailPoints.DataSync);
+                using var stamp = new WriteBatch();
+                _watermark.Stamp(stamp);
+                _db.Write(stamp);
+                _db.SyncWal();
+                _watermark.Raise();
+                _syncedWrites = covered;
+                Interlocked.Increment(ref _syncs);
+            }
+        });
 
     /// <summary>
     /// Returns a snapshot of the current state, which later writes don't change. Dispose it soon: it keeps old values on the disk, and the
@@ -176,11 +204,14 @@ public sealed partial class DataEngine : IDataEngine
 
     IDataSnapshot IDataEngine.NewSnapshot() => NewSnapshot();
 
-    IStagedSnapshot IDataEngine.BeginStaged(ulong regionId, ulong index, ulong term) => StagedSnapshot.Begin(this, regionId, index, term);
+    IStagedSnapshot IDataEngine.BeginStaged(ulong regionId, ulong index, ulong term) =>
+        StagedSnapshot.Begin(this, regionId, index, term);
 
-    IStagedSnapshot? IDataEngine.FindStaged(ulong regionId, ulong index, ulong term) => StagedSnapshot.Find(this, regionId, index, term);
+    IStagedSnapshot? IDataEngine.FindStaged(ulong regionId, ulong index, ulong term) =>
+        StagedSnapshot.Find(this, regionId, index, term);
 
-    void IDataEngine.DeleteStagedExcept(IReadOnlySet<ulong> regionIds) => StagedSnapshot.DeleteAllExcept(this, regionIds);
+    void IDataEngine.DeleteStagedExcept(IReadOnlySet<ulong> regionIds) =>
+        StagedSnapshot.DeleteAllExcept(this, regionIds);
 
     IRegionSnapshotReader IDataEngine.OpenRegionSnapshot(ulong regionId) => new RegionSnapshotReader(this, regionId);
 
@@ -229,7 +260,13 @@ public sealed partial class DataEngine : IDataEngine
     {
         Native.Instance.rocksdb_disable_manual_compaction(_db.Handle);
         foreach (var family in ColumnFamilies.Physical)
-            Native.Instance.rocksdb_set_options_cf(_db.Handle, Handle(family).Handle, 1, ["disable_auto_compactions"], ["true"]);
+            Native.Instance.rocksdb_set_options_cf(
+                _db.Handle,
+                Handle(family).Handle,
+                1,
+                ["disable_auto_compactions"],
+                ["true"]
+            );
     }
 
     internal void WriteIdentity(StoreIdentity identity)
@@ -283,7 +320,10 @@ public sealed partial class DataEngine : IDataEngine
             // A compaction has met the damage. Without compactions the engine works again once it is reopened, so the failure has no
             // cause that would count as damage: that would end the store, and blame the replica that happens to write.
             _damage.Add(e, stopCompactions: () => { });
-            var failure = new DataEngineFailedException($"a compaction of the data engine {_path} failed: {e.Message}", null);
+            var failure = new DataEngineFailedException(
+                $"a compaction of the data engine {_path} failed: {e.Message}",
+                null
+            );
             Fail(failure);
             throw failure;
         }
@@ -299,7 +339,8 @@ public sealed partial class DataEngine : IDataEngine
         }
     }
 
-    private T? ReadLocal<T>(ColumnFamily family, ReadOnlySpan<byte> key, MessageParser<T> parser) where T : class, IMessage<T>, new()
+    private T? ReadLocal<T>(ColumnFamily family, ReadOnlySpan<byte> key, MessageParser<T> parser)
+        where T : class, IMessage<T>, new()
     {
         _gate.Enter();
         try

@@ -62,20 +62,31 @@ public sealed class DataSnapshot : IDataSnapshot
     /// <param name="fillCache">
     /// False for large reads, such as a region's snapshot, which would push frequently used blocks out of the cache.
     /// </param>
-    public RangeCursor OpenCursor(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, bool fillCache = true)
+    public RangeCursor OpenCursor(
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool fillCache = true
+    )
     {
         ObjectDisposedException.ThrowIf(_disposed != 0, this);
         return new RangeCursor(this, family, start, end, fillCache);
     }
 
-    IRangeCursor IDataSnapshot.OpenCursor(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, bool fillCache) =>
-        OpenCursor(family, start, end, fillCache);
+    IRangeCursor IDataSnapshot.OpenCursor(
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool fillCache
+    ) => OpenCursor(family, start, end, fillCache);
 
     /// <inheritdoc cref="DataEngine.ReadRegionState"/>
-    public RegionLocalState? ReadRegionState(ulong regionId) => ReadLocal(Keys.RegionState(regionId), RegionLocalState.Parser);
+    public RegionLocalState? ReadRegionState(ulong regionId) =>
+        ReadLocal(Keys.RegionState(regionId), RegionLocalState.Parser);
 
     /// <inheritdoc cref="DataEngine.ReadRegionState"/>
-    public RaftApplyState? ReadApplyState(ulong regionId) => ReadLocal(Keys.ApplyState(regionId), RaftApplyState.Parser);
+    public RaftApplyState? ReadApplyState(ulong regionId) =>
+        ReadLocal(Keys.ApplyState(regionId), RaftApplyState.Parser);
 
     public void Dispose()
     {
@@ -86,10 +97,15 @@ public sealed class DataSnapshot : IDataSnapshot
         _engine.Gate.Exit();
     }
 
-    private T? ReadLocal<T>(byte[] key, MessageParser<T> parser) where T : class, IMessage<T>, new()
+    private T? ReadLocal<T>(byte[] key, MessageParser<T> parser)
+        where T : class, IMessage<T>, new()
     {
         ObjectDisposedException.ThrowIf(_disposed != 0, this);
         return _engine.Db.Get(
-            key, new RecordReader<T>(_engine.NameOf(ColumnFamily.Raft), key, parser), _engine.Handle(ColumnFamily.Raft), _options);
+            key,
+            new RecordReader<T>(_engine.NameOf(ColumnFamily.Raft), key, parser),
+            _engine.Handle(ColumnFamily.Raft),
+            _options
+        );
     }
 }

@@ -57,10 +57,16 @@ public sealed class DataSpace
     /// </param>
     /// <exception cref="RocksDbException">The disk failed, or a file is damaged.</exception>
     /// <exception cref="OperationCanceledException"/>
-    public RangeSurvey Survey(ByteString start, ByteString end, bool expectsCompression, CancellationToken cancellationToken)
+    public RangeSurvey Survey(
+        ByteString start,
+        ByteString end,
+        bool expectsCompression,
+        CancellationToken cancellationToken
+    )
     {
         var (live, rule) = (new LiveRows(), Expiry);
-        long fileBytes = 0, garbage = 0;
+        long fileBytes = 0,
+            garbage = 0;
         using var snapshot = _engine.NewSnapshot();
         var sequence = _engine.Db.GetLatestSequenceNumber();
         foreach (var family in ColumnFamilies.OfData)
@@ -87,27 +93,42 @@ public sealed class DataSpace
             fileBytes += stored;
         }
 
-        return live.ToSurvey() with { FileBytes = fileBytes, GarbageBytes = garbage, Sequence = sequence };
+        return live.ToSurvey() with
+        {
+            FileBytes = fileBytes,
+            GarbageBytes = garbage,
+            Sequence = sequence,
+        };
     }
 
     /// <summary>Returns whether a snapshot is open that is older than a <see cref="RangeSurvey.Sequence"/>.</summary>
     public bool HasSnapshotBefore(ulong sequence) =>
-        _engine.Files.Number("rocksdb.oldest-snapshot-sequence", _engine.Handle(ColumnFamily.Default)) is > 0 and var oldest
+        _engine.Files.Number("rocksdb.oldest-snapshot-sequence", _engine.Handle(ColumnFamily.Default))
+            is > 0
+                and var oldest
         && (ulong)oldest < sequence;
 
     /// <summary>Compacts the rows of regions in a range.</summary>
     /// <inheritdoc cref="EngineFiles.Compact"/>
-    public bool Compact(ByteString start, ByteString end, Func<bool> mustStop) => ColumnFamilies.OfData.All(family =>
-        Compact(family, Keys.Data(family, start.Span), Keys.DataRangeEnd(family, end.Span), mustStop));
+    public bool Compact(ByteString start, ByteString end, Func<bool> mustStop) =>
+        ColumnFamilies.OfData.All(family =>
+            Compact(family, Keys.Data(family, start.Span), Keys.DataRangeEnd(family, end.Span), mustStop)
+        );
 
     /// <summary>Compacts everything else: the states of the regions, and the rows of the meta group.</summary>
     /// <inheritdoc cref="EngineFiles.Compact"/>
-    public bool CompactLocal(Func<bool> mustStop) => ((ColumnFamily[])[ColumnFamily.Raft, ColumnFamily.Default]).All(family =>
-        Compact(family, Keys.LocalStart, Keys.LocalEnd, mustStop));
+    public bool CompactLocal(Func<bool> mustStop) =>
+        ((ColumnFamily[])[ColumnFamily.Raft, ColumnFamily.Default]).All(family =>
+            Compact(family, Keys.LocalStart, Keys.LocalEnd, mustStop)
+        );
 
     /// <summary>Returns a range with its size. Call it before the deletion: RocksDB may remove the rows at any time afterwards.</summary>
     internal DeletedRange Measure(ColumnFamily family, ByteString start, ByteString end) =>
-        new(start, end, SizeOf(family, start, end, SizeApproximationFlags.IncludeFiles | SizeApproximationFlags.IncludeMemtable));
+        new(
+            start,
+            end,
+            SizeOf(family, start, end, SizeApproximationFlags.IncludeFiles | SizeApproximationFlags.IncludeMemtable)
+        );
 
     internal void NoteDeleted(DeletedRange range)
     {
@@ -119,10 +140,18 @@ public sealed class DataSpace
         }
     }
 
-    private bool Compact(ColumnFamily family, byte[] start, byte[] end, Func<bool> mustStop) => _engine.Damage is { } damage
-        ? throw new StorageException($"the store compacts no more, because it has a damaged file and must be replaced: {damage}")
-        : _engine.Files.Compact(_engine.Handle(family), start, end, mustStop);
+    private bool Compact(ColumnFamily family, byte[] start, byte[] end, Func<bool> mustStop) =>
+        _engine.Damage is { } damage
+            ? throw new StorageException(
+                $"the store compacts no more, because it has a damaged file and must be replaced: {damage}"
+            )
+            : _engine.Files.Compact(_engine.Handle(family), start, end, mustStop);
 
     private long SizeOf(ColumnFamily family, ByteString start, ByteString end, SizeApproximationFlags include) =>
-        _engine.Files.SizeOf(_engine.Handle(family), Keys.Data(family, start.Span), Keys.DataRangeEnd(family, end.Span), include);
+        _engine.Files.SizeOf(
+            _engine.Handle(family),
+            Keys.Data(family, start.Span),
+            Keys.DataRangeEnd(family, end.Span),
+            include
+        );
 }

@@ -102,7 +102,12 @@ public interface IDataSnapshot : IDisposable
     byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> regionKey);
 
     /// <inheritdoc cref="DataSnapshot.OpenCursor"/>
-    IRangeCursor OpenCursor(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, bool fillCache = true);
+    IRangeCursor OpenCursor(
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool fillCache = true
+    );
 
     /// <inheritdoc cref="DataEngine.ReadRegionState"/>
     RegionLocalState? ReadRegionState(ulong regionId);

@@ -38,7 +38,13 @@ public sealed class PinnedSnapshots(IDataEngine engine, TimeProvider time) : IDi
             if (_isDisposed || _idle.Count >= MaxCount || _idle.ContainsKey(id))
                 snapshot.Data.Dispose();
             else
-                _idle.Add(id, (snapshot, time.CreateTimer(_ => Take(id)?.Data.Dispose(), null, IdleTime, Timeout.InfiniteTimeSpan)));
+                _idle.Add(
+                    id,
+                    (
+                        snapshot,
+                        time.CreateTimer(_ => Take(id)?.Data.Dispose(), null, IdleTime, Timeout.InfiniteTimeSpan)
+                    )
+                );
         }
     }
 

@@ -9,9 +9,12 @@ namespace TiKvActors.Storage.Data;
 public record struct RangeChecksum(ulong Crc64Xor, ulong TotalKvs, ulong TotalBytes)
 {
     /// <summary>CRC-64/XZ: ECMA-182's polynomial, reflected.</summary>
-    private static readonly Crc64ParameterSet _crc64 =
-        Crc64ParameterSet.Create(
-            polynomial: 0x42F0E1EBA9EA3693, initialValue: ulong.MaxValue, finalXorValue: ulong.MaxValue, reflectValues: true);
+    private static readonly Crc64ParameterSet _crc64 = Crc64ParameterSet.Create(
+        polynomial: 0x42F0E1EBA9EA3693,
+        initialValue: ulong.MaxValue,
+        finalXorValue: ulong.MaxValue,
+        reflectValues: true
+    );
 
     public void Add(ReadOnlySpan<byte> key, ReadOnlySpan<byte> value)
     {
@@ -46,7 +49,9 @@ public record struct RangeChecksum(ulong Crc64Xor, ulong TotalKvs, ulong TotalBy
                 crc.Append([(byte)family]);
                 crc.Append(cursor.Key);
                 crc.Append(cursor.Value);
-                sum.Add(new RangeChecksum(crc.GetCurrentHashAsUInt64(), 1, (ulong)(cursor.Key.Length + cursor.Value.Length)));
+                sum.Add(
+                    new RangeChecksum(crc.GetCurrentHashAsUInt64(), 1, (ulong)(cursor.Key.Length + cursor.Value.Length))
+                );
             }
         }
         return sum;

@@ -24,7 +24,13 @@ public sealed unsafe class RangeCursor : IRangeCursor
     private byte* _key;
     private int _keyBytes;
 
-    internal RangeCursor(DataSnapshot snapshot, ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, bool fillCache)
+    internal RangeCursor(
+        DataSnapshot snapshot,
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool fillCache
+    )
     {
         _engine = snapshot.Engine;
         _family = family;
@@ -63,7 +69,8 @@ public sealed unsafe class RangeCursor : IRangeCursor
     // RocksDbSharp checks neither of these two conditions, and RocksDB would crash the process.
     private Iterator OpenIterator => _iterator ?? throw new ObjectDisposedException(nameof(RangeCursor));
 
-    private Iterator PositionedIterator => Valid ? OpenIterator : throw new InvalidOperationException("the cursor is not at a key");
+    private Iterator PositionedIterator =>
+        Valid ? OpenIterator : throw new InvalidOperationException("the cursor is not at a key");
 
     public void SeekToFirst() => NoteMove(OpenIterator.SeekToFirst());
 
@@ -73,7 +80,8 @@ public sealed unsafe class RangeCursor : IRangeCursor
     public void Seek(ReadOnlySpan<byte> regionKey) => NoteMove(OpenIterator.Seek(Keys.Data(_family, regionKey)));
 
     /// <summary>Moves to the last key at or before the given one.</summary>
-    public void SeekForPrev(ReadOnlySpan<byte> regionKey) => NoteMove(OpenIterator.SeekForPrev(Keys.Data(_family, regionKey)));
+    public void SeekForPrev(ReadOnlySpan<byte> regionKey) =>
+        NoteMove(OpenIterator.SeekForPrev(Keys.Data(_family, regionKey)));
 
     public void Next() => NoteMove(PositionedIterator.Next());
 

@@ -5,5 +5,6 @@ namespace TiKvActors.Storage.Data;
 /// <param name="Rows">The number of rows. A transactional key has a row for each version.</param>
 public readonly record struct RangeSize(long Bytes, long Rows)
 {
-    public static RangeSize operator +(RangeSize left, RangeSize right) => new(left.Bytes + right.Bytes, left.Rows + right.Rows);
+    public static RangeSize operator +(RangeSize left, RangeSize right) =>
+        new(left.Bytes + right.Bytes, left.Rows + right.Rows);
 }

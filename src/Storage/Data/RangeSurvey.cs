@@ -58,13 +58,14 @@ internal sealed class LiveRows
         _bytesByExpiry[expiry] = _bytesByExpiry.GetValueOrDefault(expiry) + bytes;
     }
 
-    public RangeSurvey ToSurvey() => new()
-    {
-        Live = Size,
-        RowsOfPart = FewestRowsOf(Size.Bytes / RangeSurvey.Parts),
-        FirstExpiry = ExpiryOf(0),
-        PartExpiry = ExpiryOf(Size.Bytes / RangeSurvey.Parts),
-    };
+    public RangeSurvey ToSurvey() =>
+        new()
+        {
+            Live = Size,
+            RowsOfPart = FewestRowsOf(Size.Bytes / RangeSurvey.Parts),
+            FirstExpiry = ExpiryOf(0),
+            PartExpiry = ExpiryOf(Size.Bytes / RangeSurvey.Parts),
+        };
 
     private long FewestRowsOf(long bytes)
     {

@@ -24,9 +24,7 @@ public sealed class RegionSnapshotReader : IRegionSnapshotReader
 
     /// <exception cref="InvalidOperationException">The region has no peer in state Normal on this store.</exception>
     public RegionSnapshotReader(DataEngine engine, ulong regionId)
-        : this(engine.NewSnapshot(), engine.NameOf(ColumnFamily.Raft), engine.SnapshotChunkBytes, regionId)
-    {
-    }
+        : this(engine.NewSnapshot(), engine.NameOf(ColumnFamily.Raft), engine.SnapshotChunkBytes, regionId) { }
 
     /// <param name="snapshot">Disposed with the reader, and if this constructor throws.</param>
     /// <param name="file">Names the file with the regions' states in exceptions.</param>
@@ -41,9 +39,14 @@ public sealed class RegionSnapshotReader : IRegionSnapshotReader
             State = _snapshot.ReadRegionState(regionId) is { State: PeerState.Normal } state
                 ? state
                 : throw new InvalidOperationException(
-                    $"cannot take a snapshot: region {regionId} has no peer in state Normal on this store");
+                    $"cannot take a snapshot: region {regionId} has no peer in state Normal on this store"
+                );
             ApplyState = _snapshot.ReadApplyState(regionId)
-                ?? throw new CorruptionException(file, Keys.ApplyState(regionId), "a region in state Normal has no apply state");
+                ?? throw new CorruptionException(
+                    file,
+                    Keys.ApplyState(regionId),
+                    "a region in state Normal has no apply state"
+                );
         }
         catch
         {
@@ -69,7 +72,10 @@ public sealed class RegionSnapshotReader : IRegionSnapshotReader
         var next = _latest is null ? 0 : _latest.Index + 1;
         if (index != next || _latest is { Last: true })
             throw new ArgumentOutOfRangeException(
-                nameof(index), index, _latest is { Last: true } ? $"chunk {_latest.Index} is the last one" : $"the next chunk is {next}");
+                nameof(index),
+                index,
+                _latest is { Last: true } ? $"chunk {_latest.Index} is the last one" : $"the next chunk is {next}"
+            );
         return _latest = Read(next);
     }
 
@@ -83,12 +89,20 @@ public sealed class RegionSnapshotReader : IRegionSnapshotReader
             var family = _families[_family];
             var rows = new List<KeyValue>();
             long bytes = 0;
-            using (var cursor = _snapshot.OpenCursor(family, region.StartKey.Span, region.EndKey.Span, fillCache: false))
+            using (
+                var cursor = _snapshot.OpenCursor(family, region.StartKey.Span, region.EndKey.Span, fillCache: false)
+            )
             {
                 Position(cursor);
                 for (; cursor.Valid && bytes < _chunkBytes; cursor.Next())
                 {
-                    rows.Add(new KeyValue { Key = ByteString.CopyFrom(cursor.Key), Value = ByteString.CopyFrom(cursor.Value) });
+                    rows.Add(
+                        new KeyValue
+                        {
+                            Key = ByteString.CopyFrom(cursor.Key),
+                            Value = ByteString.CopyFrom(cursor.Value),
+                        }
+                    );
                     bytes += cursor.Key.Length + cursor.Value.Length;
                 }
                 var familyDone = !cursor.Valid;

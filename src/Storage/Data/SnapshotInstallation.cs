@@ -27,7 +27,10 @@ public static class SnapshotInstallation
     {
         using var batch = engine.NewBatch();
         // A region without members belongs to an uninitialized peer. Its empty range does not mean the whole key space.
-        if (engine.ReadRegionState(region.Id) is { State: PeerState.Normal or PeerState.Merging, Region: { Peers.Count: > 0 } previous })
+        if (
+            engine.ReadRegionState(region.Id) is
+            { State: PeerState.Normal or PeerState.Merging, Region: { Peers.Count: > 0 } previous }
+        )
             batch.DeleteData(previous);
         batch.PutRegionState(new RegionLocalState { State = PeerState.Applying, Region = region });
         batch.PutApplyingSnapshot(region.Id, record);
@@ -43,11 +46,15 @@ public static class SnapshotInstallation
     /// <exception cref="RocksDbException">The disk failed. The peer must stop; the installation continues after a restart.</exception>
     public static void Finish(IDataEngine engine, ulong regionId, IStagedSnapshot staged)
     {
-        if (engine.ReadRegionState(regionId) is not { State: PeerState.Applying, Region: { } region }
-            || engine.ReadApplyingSnapshot(regionId) is not { } record)
+        if (
+            engine.ReadRegionState(regionId) is not { State: PeerState.Applying, Region: { } region }
+            || engine.ReadApplyingSnapshot(regionId) is not { } record
+        )
             throw new InvalidOperationException($"region {regionId} is not in state Applying");
         if (!staged.IsComplete)
-            throw new InvalidOperationException($"the snapshot of region {regionId} at index {record.Snapshot.Index} is not complete");
+            throw new InvalidOperationException(
+                $"the snapshot of region {regionId} at index {record.Snapshot.Index} is not complete"
+            );
 
         using var batch = engine.NewBatch();
         DeleteRows(engine, region, batch);
@@ -59,7 +66,10 @@ public static class SnapshotInstallation
 
         batch.Clear();
         batch.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = region });
-        batch.PutApplyState(regionId, new RaftApplyState { AppliedIndex = record.Snapshot.Index, TruncatedState = record.Snapshot });
+        batch.PutApplyState(
+            regionId,
+            new RaftApplyState { AppliedIndex = record.Snapshot.Index, TruncatedState = record.Snapshot }
+        );
         batch.DeleteApplyingSnapshot(regionId);
         engine.Write(batch);
         engine.FailPoints.Hit(FailPoints.SnapshotNormalWritten);

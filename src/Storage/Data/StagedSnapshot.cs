@@ -60,7 +60,10 @@ public sealed class StagedSnapshot : IStagedSnapshot
         if (!Directory.Exists(engine.StagingFolder))
             return;
         foreach (var folder in Directory.GetDirectories(engine.StagingFolder))
-            if (!ulong.TryParse(Path.GetFileName(folder).Split('-')[0], out var regionId) || !regionIds.Contains(regionId))
+            if (
+                !ulong.TryParse(Path.GetFileName(folder).Split('-')[0], out var regionId)
+                || !regionIds.Contains(regionId)
+            )
                 Directory.Delete(folder, true);
     }
 
@@ -73,7 +76,10 @@ public sealed class StagedSnapshot : IStagedSnapshot
             return;
         if (chunk.Index > _nextChunk || IsComplete)
             throw new ArgumentOutOfRangeException(
-                nameof(chunk), chunk.Index, IsComplete ? "the snapshot already has all of its chunks" : $"chunk {_nextChunk} is missing");
+                nameof(chunk),
+                chunk.Index,
+                IsComplete ? "the snapshot already has all of its chunks" : $"chunk {_nextChunk} is missing"
+            );
         if (chunk.Rows.Count > 0)
         {
             var writer = WriterOf(chunk.Family);

@@ -12,8 +12,12 @@ public sealed class EngineCounters
     private readonly IReadOnlyList<(string Name, ColumnFamilyHandle Handle)> _families;
 
     /// <param name="options">The options with which the engine was opened. They own its tickers.</param>
-    internal EngineCounters(RocksDb db, UseGate gate, DbOptions options, IReadOnlyList<(string, ColumnFamilyHandle)> families) =>
-        (_db, _gate, _options, _families) = (db, gate, options, families);
+    internal EngineCounters(
+        RocksDb db,
+        UseGate gate,
+        DbOptions options,
+        IReadOnlyList<(string, ColumnFamilyHandle)> families
+    ) => (_db, _gate, _options, _families) = (db, gate, options, families);
 
     /// <summary>Returns a numeric property, such as <c>rocksdb.estimate-num-keys</c>, of each column family.</summary>
     /// <returns>Empty if the engine is closing or closed.</returns>
@@ -31,14 +35,20 @@ public sealed class EngineCounters
             _gate.Exit();
         }
 
-        double Parse(string? text) => double.Parse(
-            text ?? throw new ArgumentException($"RocksDB has no property {property}", nameof(property)), CultureInfo.InvariantCulture);
+        double Parse(string? text) =>
+            double.Parse(
+                text ?? throw new ArgumentException($"RocksDB has no property {property}", nameof(property)),
+                CultureInfo.InvariantCulture
+            );
     }
 
     /// <summary>Returns the bytes in the table files and write buffers of each column family.</summary>
     /// <returns>Empty if the engine is closing or closed.</returns>
-    public IEnumerable<(string Name, double Value)> ReadSizes() => ReadProperty("rocksdb.total-sst-files-size")
-        .Zip(ReadProperty("rocksdb.cur-size-all-mem-tables"), (tables, buffers) => (tables.Name, tables.Value + buffers.Value));
+    public IEnumerable<(string Name, double Value)> ReadSizes() =>
+        ReadProperty("rocksdb.total-sst-files-size")
+            .Zip(ReadProperty("rocksdb.cur-size-all-mem-tables"), (tables, buffers) =>
+                (tables.Name, tables.Value + buffers.Value)
+            );
 
     /// <summary>Returns RocksDB's counters with these names, such as <c>rocksdb.stall.micros</c>. They start at 0.</summary>
     /// <exception cref="ArgumentException">RocksDB has no such ticker.</exception>

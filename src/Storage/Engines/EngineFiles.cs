@@ -96,7 +96,9 @@ public sealed class EngineFiles
         if (!CompactOnThread(family, start, end, mustStop))
             return false;
         if (BackgroundErrors > errors)
-            throw new StorageException($"a compaction in {_path} failed: the disk is full or fails, or a table file is damaged");
+            throw new StorageException(
+                $"a compaction in {_path} failed: the disk is full or fails, or a table file is damaged"
+            );
         return true;
     }
 
@@ -106,8 +108,17 @@ public sealed class EngineFiles
         _gate.Enter();
         var options = native.rocksdb_compactoptions_create();
         native.rocksdb_compactoptions_set_bottommost_level_compaction(options, RewriteBottommostLevel);
-        var call = new Thread(() => native.rocksdb_compact_range_cf_opt(
-            _db.Handle, family.Handle, options, start, (nuint)start.Length, end, (nuint)end.Length))
+        var call = new Thread(() =>
+            native.rocksdb_compact_range_cf_opt(
+                _db.Handle,
+                family.Handle,
+                options,
+                start,
+                (nuint)start.Length,
+                end,
+                (nuint)end.Length
+            )
+        )
         {
             IsBackground = true,
             Name = "compaction",

@@ -18,7 +18,15 @@ internal static class EngineOptions
 
     // The upper two levels are rewritten soon, so compressing them isn't worth the time.
     private static readonly Compression[] _compressionPerLevel =
-        [Compression.No, Compression.No, Compression.Lz4, Compression.Lz4, Compression.Lz4, Compression.Lz4, Compression.Zstd];
+    [
+        Compression.No,
+        Compression.No,
+        Compression.Lz4,
+        Compression.Lz4,
+        Compression.Lz4,
+        Compression.Lz4,
+        Compression.Zstd,
+    ];
 
     /// <summary>Makes a write return only when it is durable.</summary>
     public static WriteOptions SyncedWrite { get; } = new WriteOptions().SetSync(true);
@@ -28,33 +36,37 @@ internal static class EngineOptions
     /// </summary>
     public static IngestExternalFileOptions IngestByLink { get; } = NewIngestByLink();
 
-    public static DbOptions Database(EngineSettings settings) => new DbOptions()
-        .TrackClosedWals()
-        .CountTickers()
-        .SetCreateIfMissing()
-        .SetCreateMissingColumnFamilies()
-        .SetMaxBackgroundCompactions(settings.MaxBackgroundCompactions)
-        .SetMaxBackgroundFlushes(settings.MaxBackgroundFlushes)
-        .SetMaxOpenFiles(settings.MaxOpenFiles)
-        // RocksDB rounds the limit up for each shard. With its 64 shards, it would keep far more files open than a low limit allows.
-        .SetTableCacheNumShardbits(settings.MaxOpenFiles is > 0 and < 1024 ? 2 : 6)
-        .SetMaxTotalWalSize((ulong)settings.MaxWalBytes)
-        .SetBytesPerSync(BytesPerSync)
-        .SetKeepLogFileNum(4)
-        .SetMaxLogFileSize(8 << 20)
-        // Errors go to our own log. If a RocksDB built with assertions has failed to write a log line because the disk was full, it ends
-        // the process at the next one.
-        .SetInfoLogLevel(InfoLogLevel.Fatal)
-        .SkipStatsUpdateOnOpen(true);
+    public static DbOptions Database(EngineSettings settings) =>
+        new DbOptions()
+            .TrackClosedWals()
+            .CountTickers()
+            .SetCreateIfMissing()
+            .SetCreateMissingColumnFamilies()
+            .SetMaxBackgroundCompactions(settings.MaxBackgroundCompactions)
+            .SetMaxBackgroundFlushes(settings.MaxBackgroundFlushes)
+            .SetMaxOpenFiles(settings.MaxOpenFiles)
+            // RocksDB rounds the limit up for each shard. With its 64 shards, it would keep far more files open than a low limit allows.
+            .SetTableCacheNumShardbits(settings.MaxOpenFiles is > 0 and < 1024 ? 2 : 6)
+            .SetMaxTotalWalSize((ulong)settings.MaxWalBytes)
+            .SetBytesPerSync(BytesPerSync)
+            .SetKeepLogFileNum(4)
+            .SetMaxLogFileSize(8 << 20)
+            // Errors go to our own log. If a RocksDB built with assertions has failed to write a log line because the disk was full, it ends
+            // the process at the next one.
+            .SetInfoLogLevel(InfoLogLevel.Fatal)
+            .SkipStatsUpdateOnOpen(true);
 
-    public static ColumnFamilyOptions Family(EngineSettings settings, SharedBlockCache cache) => new ColumnFamilyOptions()
-        .SetBlockBasedTableFactory(Table()
-            .SetBlockCache(cache.Cache)
-            .SetFilterPolicy(BloomFilterPolicy.Create(settings.BloomBitsPerKey, use_block_based_builder: false)))
-        .SetWriteBufferSize((ulong)settings.WriteBufferBytes)
-        .SetMaxWriteBufferNumber(settings.MaxWriteBuffers)
-        .SetLevelCompactionDynamicLevelBytes(true)
-        .SetCompressionPerLevel(_compressionPerLevel, (ulong)_compressionPerLevel.Length);
+    public static ColumnFamilyOptions Family(EngineSettings settings, SharedBlockCache cache) =>
+        new ColumnFamilyOptions()
+            .SetBlockBasedTableFactory(
+                Table()
+                    .SetBlockCache(cache.Cache)
+                    .SetFilterPolicy(BloomFilterPolicy.Create(settings.BloomBitsPerKey, use_block_based_builder: false))
+            )
+            .SetWriteBufferSize((ulong)settings.WriteBufferBytes)
+            .SetMaxWriteBufferNumber(settings.MaxWriteBuffers)
+            .SetLevelCompactionDynamicLevelBytes(true)
+            .SetCompressionPerLevel(_compressionPerLevel, (ulong)_compressionPerLevel.Length);
 
     /// <summary>
     /// Makes each log record the length of the previous one. Without that, recovery doesn't notice if an older log has lost whole records
@@ -89,7 +101,10 @@ internal static class EngineOptions
     /// <summary>Makes RocksDB count for <see cref="EngineCounters"/>, but without histograms and timers, which cost much more.</summary>
     private static DbOptions CountTickers(this DbOptions options)
     {
-        Native.Instance.rocksdb_options_set_statistics_level(options.EnableStatistics().Handle, ExceptHistogramOrTimers);
+        Native.Instance.rocksdb_options_set_statistics_level(
+            options.EnableStatistics().Handle,
+            ExceptHistogramOrTimers
+        );
         return options;
     }
 
@@ -115,7 +130,12 @@ internal static class EngineOptions
     /// <exception cref="RocksDbException">The disk failed, or RocksDB found damage.</exception>
     /// <exception cref="CorruptionException">There is damage that RocksDB doesn't detect.</exception>
     [SuppressMessage("Usage", "CA1816", Justification = "The finalizer of RocksDb must never run.")]
-    public static RocksDb Open(DbOptions options, string path, ColumnFamilyOptions familyOptions, params string[] families)
+    public static RocksDb Open(
+        DbOptions options,
+        string path,
+        ColumnFamilyOptions familyOptions,
+        params string[] families
+    )
     {
         // RocksDB would create the directory readable for all users, as it does with its files.
         DurableFile.CreatePrivateDirectory(path);
@@ -137,7 +157,10 @@ internal static class EngineOptions
         var environment = new EnvOptions();
         // Hand the file to the disk piece by piece. One large sync at the end would hold up the journal's syncs.
         Native.Instance.rocksdb_envoptions_set_bytes_per_sync(environment.Handle, BytesPerSync);
-        return new SstFileWriter(environment, new ColumnFamilyOptions().SetBlockBasedTableFactory(Table()).SetCompression(Compression.Lz4));
+        return new SstFileWriter(
+            environment,
+            new ColumnFamilyOptions().SetBlockBasedTableFactory(Table()).SetCompression(Compression.Lz4)
+        );
     }
 
     private static BlockBasedTableOptions Table() =>

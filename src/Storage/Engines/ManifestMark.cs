@@ -17,14 +17,21 @@ internal static class ManifestMark
     public static void Raise(string path)
     {
         var name = CurrentName(path);
-        using var manifest =
-            new FileStream(Path.Combine(path, name), FileMode.Open, FileAccess.Read, FileShare.ReadWrite | FileShare.Delete);
+        using var manifest = new FileStream(
+            Path.Combine(path, name),
+            FileMode.Open,
+            FileAccess.Read,
+            FileShare.ReadWrite | FileShare.Delete
+        );
         var length = manifest.Length;
         if (DurableLength(path, name) == length)
             return;
         // RocksDB may not have synced its last record yet.
         DurableFile.Sync(manifest);
-        DurableFile.Write(FileOf(path), Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{name} {length}\n")));
+        DurableFile.Write(
+            FileOf(path),
+            Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{name} {length}\n"))
+        );
     }
 
     /// <summary>Checks a closed engine without changing it.</summary>
@@ -39,7 +46,8 @@ internal static class ManifestMark
             throw new CorruptionException(
                 path,
                 $"durable writes are missing ({manifest.Name} had {durable} bytes, but was truncated to {manifest.Length}). "
-                + CorruptionException.RemedyForMissingFiles);
+                    + CorruptionException.RemedyForMissingFiles
+            );
         }
     }
 
@@ -49,7 +57,9 @@ internal static class ManifestMark
 
     /// <returns>0 if nothing is recorded for this MANIFEST. RocksDB begins a new one each time that it is opened.</returns>
     private static long DurableLength(string path, string name) =>
-        File.Exists(FileOf(path)) && File.ReadAllText(FileOf(path)).Split(' ') is [var marked, var text] && marked == name
+        File.Exists(FileOf(path))
+        && File.ReadAllText(FileOf(path)).Split(' ') is [var marked, var text]
+        && marked == name
         && long.TryParse(text, CultureInfo.InvariantCulture, out var length)
             ? length
             : 0;

@@ -12,8 +12,12 @@ internal static class RocksDbExtensions
     /// iterator on the stack and drop that field.
     /// </remarks>
     [MethodImpl(MethodImplOptions.NoInlining)]
-    public static Iterator NewRangeIterator(this RocksDb db, byte[] start, byte[] end, ColumnFamilyHandle? family = null) =>
-        db.NewIterator(family, new ReadOptions().SetIterateLowerBound(start).SetIterateUpperBound(end));
+    public static Iterator NewRangeIterator(
+        this RocksDb db,
+        byte[] start,
+        byte[] end,
+        ColumnFamilyHandle? family = null
+    ) => db.NewIterator(family, new ReadOptions().SetIterateLowerBound(start).SetIterateUpperBound(end));
 
     /// <summary>
     /// Returns true if the iterator is at a key. Use it instead of <see cref="Iterator.Valid"/>, which takes a failed read for the end of
@@ -29,8 +33,12 @@ internal static class RocksDbExtensions
     }
 
     /// <summary>Deletes the keys in [start, end).</summary>
-    public static void DeleteRange(this WriteBatch batch, byte[] start, byte[] end, ColumnFamilyHandle? family = null) =>
-        batch.DeleteRange(start, (ulong)start.Length, end, (ulong)end.Length, family);
+    public static void DeleteRange(
+        this WriteBatch batch,
+        byte[] start,
+        byte[] end,
+        ColumnFamilyHandle? family = null
+    ) => batch.DeleteRange(start, (ulong)start.Length, end, (ulong)end.Length, family);
 
     /// <summary>Makes everything written so far durable, by syncing the write-ahead log.</summary>
     /// <exception cref="RocksDbException"/>
@@ -43,17 +51,34 @@ internal static class RocksDbExtensions
     /// <returns>The size in bytes. Table files count as they are on disk, which means compressed.</returns>
     /// <exception cref="RocksDbException"/>
     public static unsafe ulong ApproximateSize(
-        this RocksDb db, ColumnFamilyHandle family, byte[] start, byte[] end, SizeApproximationFlags include)
+        this RocksDb db,
+        ColumnFamilyHandle family,
+        byte[] start,
+        byte[] end,
+        SizeApproximationFlags include
+    )
     {
         ulong size = 0;
         var (startLength, endLength) = ((nuint)start.Length, (nuint)end.Length);
-        fixed (byte* pinnedStart = start, pinnedEnd = end)
+        fixed (
+            byte* pinnedStart = start,
+                pinnedEnd = end
+        )
         {
             // RocksDB takes arrays of ranges and of sizes. Each variable stands for an array with one element.
-            byte* startKey = pinnedStart, endKey = pinnedEnd;
+            byte* startKey = pinnedStart,
+                endKey = pinnedEnd;
             Native.Instance.rocksdb_approximate_sizes_cf_with_flags(
-                db.Handle, family.Handle, num_ranges: 1, (nint)(&startKey), (nint)(&startLength), (nint)(&endKey), (nint)(&endLength),
-                (byte)include, (nint)(&size));
+                db.Handle,
+                family.Handle,
+                num_ranges: 1,
+                (nint)(&startKey),
+                (nint)(&startLength),
+                (nint)(&endKey),
+                (nint)(&endLength),
+                (byte)include,
+                (nint)(&size)
+            );
         }
         return size;
     }

@@ -45,7 +45,10 @@ public static class RocksDbLibrary
     {
         if (Path.GetRelativePath(AppContext.BaseDirectory, working) == ".")
             return;
-        var system = OperatingSystem.IsWindows() ? "win" : OperatingSystem.IsMacOS() ? "osx" : "linux";
+        var system =
+            OperatingSystem.IsWindows() ? "win"
+            : OperatingSystem.IsMacOS() ? "osx"
+            : "linux";
         var processor = RuntimeInformation.ProcessArchitecture.ToString().ToLowerInvariant();
         var alias = NativeImport.Importers.GetArchName(RuntimeInformation.ProcessArchitecture);
         string[] searched = [$"runtimes/{system}-{processor}/native", $"native/{alias}", "native", alias, ""];
@@ -54,7 +57,8 @@ public static class RocksDbLibrary
             if (FindLibrary(folder) is { } found)
             {
                 throw new StorageException(
-                    $"RocksDB would be loaded from the working directory ({found}): remove that, or start the program elsewhere");
+                    $"RocksDB would be loaded from the working directory ({found}): remove that, or start the program elsewhere"
+                );
             }
         }
     }

@@ -17,7 +17,10 @@ public sealed partial class SharedBlockCache(long capacityBytes)
     {
         Cache.SetCapacity(0);
         // glibc keeps freed memory for the threads that have allocated it. Other threads would fill the next cache with new memory.
-        if (OperatingSystem.IsLinux() && NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "malloc_trim", out _))
+        if (
+            OperatingSystem.IsLinux()
+            && NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "malloc_trim", out _)
+        )
             _ = ReturnFreeMemory(0);
     }
 

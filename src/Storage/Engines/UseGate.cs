@@ -69,14 +69,14 @@ internal sealed class UseGate(string name)
             users = Volatile.Read(ref _state);
             if (users < 0)
                 return false;
-        }
-        while (Interlocked.CompareExchange(ref _state, users + Closing, users) != users);
+        } while (Interlocked.CompareExchange(ref _state, users + Closing, users) != users);
 
         if (WaitUntilEmpty(timeout))
             return true;
         var left = Interlocked.Add(ref _state, -Closing);
         throw new StorageException(
-            $"{name} cannot be closed: {left} snapshots, cursors or calls are still in use after {timeout.TotalSeconds:0.#} s");
+            $"{name} cannot be closed: {left} snapshots, cursors or calls are still in use after {timeout.TotalSeconds:0.#} s"
+        );
     }
 
     private bool WaitUntilEmpty(TimeSpan timeout)

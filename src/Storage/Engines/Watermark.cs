@@ -39,13 +39,19 @@ internal sealed class Watermark : IDisposable
     {
         if (ReadFile(path) is not (> 0 and var durable))
             return;
-        using var db = RocksDb.OpenReadOnly(options, path, new RocksDbSharp.ColumnFamilies(familyOptions), errIfLogFileExists: false);
+        using var db = RocksDb.OpenReadOnly(
+            options,
+            path,
+            new RocksDbSharp.ColumnFamilies(familyOptions),
+            errIfLogFileExists: false
+        );
         if (ReadRow(db, path) is var found && found < durable)
         {
             throw new CorruptionException(
                 path,
                 $"durable writes are missing (sync {durable} was completed, but the files end with sync {found}). A file *.log was deleted "
-                    + $"or truncated, or the directory was replaced by an older copy. {CorruptionException.RemedyForMissingFiles}");
+                    + $"or truncated, or the directory was replaced by an older copy. {CorruptionException.RemedyForMissingFiles}"
+            );
         }
     }
 
@@ -81,10 +87,15 @@ internal sealed class Watermark : IDisposable
         return BinaryPrimitives.ReadUInt64BigEndian(bytes.AsSpan(sizeof(ulong))) == ~number ? number : 0;
     }
 
-    private static ulong ReadRow(RocksDb db, string path) => db.Get(Keys.Watermark) switch
-    {
-        null => 0,
-        { Length: sizeof(ulong) } row => BinaryPrimitives.ReadUInt64BigEndian(row),
-        var row => throw new CorruptionException(path, Keys.Watermark, $"{row.Length} bytes cannot be decoded as the number of a sync"),
-    };
+    private static ulong ReadRow(RocksDb db, string path) =>
+        db.Get(Keys.Watermark) switch
+        {
+            null => 0,
+            { Length: sizeof(ulong) } row => BinaryPrimitives.ReadUInt64BigEndian(row),
+            var row => throw new CorruptionException(
+                path,
+                Keys.Watermark,
+                $"{row.Length} bytes cannot be decoded as the number of a sync"
+            ),
+        };
 }

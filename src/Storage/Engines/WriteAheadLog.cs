@@ -12,7 +12,14 @@ namespace TiKvActors.Storage.Engines;
 /// </param>
 /// <param name="HangsRocksDb">True if RocksDB would never finish reading the damaged record.</param>
 internal sealed record LogDamage(
-    string File, long Offset, long FileBytes, string What, long? NextRecord, bool HasFlippedBit, bool HangsRocksDb);
+    string File,
+    long Offset,
+    long FileBytes,
+    string What,
+    long? NextRecord,
+    bool HasFlippedBit,
+    bool HangsRocksDb
+);
 
 /// <summary>
 /// Reads RocksDB's write-ahead logs, and its MANIFEST, which has the same format, to distinguish a torn end from damage. RocksDB's recovery
@@ -57,7 +64,13 @@ internal static class WriteAheadLog
         {
             if (Check(files[i]) is not { } damage)
                 continue;
-            if ((WhyNotTorn(damage) ?? (i < files.Count - 1 ? $"the newer log {Path.GetFileName(files[i + 1])} exists" : null)) is { } why)
+            if (
+                (
+                    WhyNotTorn(damage)
+                    ?? (i < files.Count - 1 ? $"the newer log {Path.GetFileName(files[i + 1])} exists" : null)
+                ) is
+                { } why
+            )
                 throw Refusal(damage, $"{why}: acknowledged entries are lost");
             DurableFile.Cut(damage.File, damage.Offset);
             return damage;
@@ -106,9 +119,15 @@ internal static class WriteAheadLog
             throw new CorruptionException(current, $"the file names no MANIFEST. {CorruptionException.Remedy}");
         var manifest = Path.Combine(directory, name);
         if (!File.Exists(manifest))
-            throw new CorruptionException(current, $"the file names {name}, which does not exist. {CorruptionException.Remedy}");
+            throw new CorruptionException(
+                current,
+                $"the file names {name}, which does not exist. {CorruptionException.Remedy}"
+            );
         CutZeroedEnd(manifest);
-        if (Check(manifest) is { } damage && (WhyNotTorn(damage) ?? (damage.HangsRocksDb ? "its type is damaged" : null)) is { } why)
+        if (
+            Check(manifest) is { } damage
+            && (WhyNotTorn(damage) ?? (damage.HangsRocksDb ? "its type is damaged" : null)) is { } why
+        )
             throw Refusal(damage, $"{why}: it is unknown which files belong to the store");
     }
 
@@ -129,7 +148,7 @@ internal static class WriteAheadLog
     {
         var bytes = File.ReadAllBytes(file);
         long? record = null;
-        for (var at = 0L; at < bytes.Length;)
+        for (var at = 0L; at < bytes.Length; )
         {
             var blockLeft = BlockBytes - (int)(at % BlockBytes);
             if (blockLeft < HeaderBytes)
@@ -144,7 +163,15 @@ internal static class WriteAheadLog
             if (what is not null)
             {
                 var next = NextRecord(bytes, type is Fragment.Full or Fragment.First ? at : at + 1);
-                return new LogDamage(file, record ?? at, bytes.Length, what, next, hasFlippedBit, HangsRocksDb(bytes, at));
+                return new LogDamage(
+                    file,
+                    record ?? at,
+                    bytes.Length,
+                    what,
+                    next,
+                    hasFlippedBit,
+                    HangsRocksDb(bytes, at)
+                );
             }
 
             record = type switch
@@ -156,24 +183,30 @@ internal static class WriteAheadLog
             at += HeaderBytes + length;
         }
 
-        return record is { } unfinished ? new LogDamage(file, unfinished, bytes.Length, "the record is cut off", null, false, false) : null;
+        return record is { } unfinished
+            ? new LogDamage(file, unfinished, bytes.Length, "the record is cut off", null, false, false)
+            : null;
     }
 
     /// <returns>The reason why the damage can't come from an interrupted write; null if it may.</returns>
-    private static string? WhyNotTorn(LogDamage damage) => damage switch
-    {
-        { NextRecord: { } next } => $"another record begins at offset {next}",
-        { HasFlippedBit: true } => "only one bit is wrong, so the record had been written completely",
-        _ => null,
-    };
+    private static string? WhyNotTorn(LogDamage damage) =>
+        damage switch
+        {
+            { NextRecord: { } next } => $"another record begins at offset {next}",
+            { HasFlippedBit: true } => "only one bit is wrong, so the record had been written completely",
+            _ => null,
+        };
 
     private static CorruptionException Refusal(LogDamage damage, string why) =>
         new(damage.File, $"offset {damage.Offset}: {damage.What}, and {why}. {CorruptionException.Remedy}");
 
-    private static List<string> FilesOf(string directory) => Directory.Exists(directory)
-        ? Directory.GetFiles(directory, "*.log")
-            .OrderBy(f => ulong.TryParse(Path.GetFileNameWithoutExtension(f), out var number) ? number : 0).ToList()
-        : [];
+    private static List<string> FilesOf(string directory) =>
+        Directory.Exists(directory)
+            ? Directory
+                .GetFiles(directory, "*.log")
+                .OrderBy(f => ulong.TryParse(Path.GetFileNameWithoutExtension(f), out var number) ? number : 0)
+                .ToList()
+            : [];
 
     /// <returns>A description of what is wrong with the fragment; null if it is intact.</returns>
     private static string? Read(byte[] bytes, long at, out Fragment type, out int length)
@@ -196,13 +229,14 @@ internal static class WriteAheadLog
         return null;
     }
 
-    private static string? CheckFragmentOrder(Fragment type, bool isWithinRecord) => type switch
-    {
-        Fragment.Full or Fragment.First or Fragment.Predecessor when isWithinRecord => "the record has no end",
-        Fragment.Middle or Fragment.Last when !isWithinRecord => "the record has no beginning",
-        Fragment.Full or Fragment.First or Fragment.Middle or Fragment.Last or Fragment.Predecessor => null,
-        _ => $"a record of unknown type {(byte)type}",
-    };
+    private static string? CheckFragmentOrder(Fragment type, bool isWithinRecord) =>
+        type switch
+        {
+            Fragment.Full or Fragment.First or Fragment.Predecessor when isWithinRecord => "the record has no end",
+            Fragment.Middle or Fragment.Last when !isWithinRecord => "the record has no beginning",
+            Fragment.Full or Fragment.First or Fragment.Middle or Fragment.Last or Fragment.Predecessor => null,
+            _ => $"a record of unknown type {(byte)type}",
+        };
 
     /// <summary>
     /// Returns the position of the next intact record; null if there is none. Lengths can't be trusted after damage, so the search tries
@@ -212,8 +246,11 @@ internal static class WriteAheadLog
     {
         for (var at = from; at <= bytes.Length - HeaderBytes; at++)
         {
-            if (bytes[at + 6] is (byte)Fragment.Full or (byte)Fragment.First && BlockBytes - at % BlockBytes >= HeaderBytes
-                && Read(bytes, at, out _, out _) is null)
+            if (
+                bytes[at + 6] is (byte)Fragment.Full or (byte)Fragment.First
+                && BlockBytes - at % BlockBytes >= HeaderBytes
+                && Read(bytes, at, out _, out _) is null
+            )
                 return at;
         }
 

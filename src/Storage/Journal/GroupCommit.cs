@@ -33,7 +33,12 @@ internal sealed class GroupCommit : IDisposable
     /// <param name="commit">Writes and syncs a batch. Runs on the writer thread.</param>
     /// <param name="failed">Called once, after the first failure, on the writer thread or on a timer's thread.</param>
     public GroupCommit(
-        string name, Action<WriteBatch> commit, Action<JournalFailedException> failed, TimeSpan writeTimeout, TimeProvider time)
+        string name,
+        Action<WriteBatch> commit,
+        Action<JournalFailedException> failed,
+        TimeSpan writeTimeout,
+        TimeProvider time
+    )
     {
         _commit = commit;
         _failed = failed;
@@ -135,8 +140,12 @@ internal sealed class GroupCommit : IDisposable
             }
             catch (Exception e)
             {
-                Fail(new JournalFailedException(
-                    $"a write to the journal failed, and it is unknown which of its events are on disk: {e.Message}", e));
+                Fail(
+                    new JournalFailedException(
+                        $"a write to the journal failed, and it is unknown which of its events are on disk: {e.Message}",
+                        e
+                    )
+                );
                 return;
             }
             if (!Finish(batch))
@@ -188,10 +197,13 @@ internal sealed class GroupCommit : IDisposable
             elapsed = _time.GetElapsedTime(_committing.StartedAt);
         }
         if (elapsed >= _writeTimeout)
-            Fail(new JournalFailedException(
-                $"a write to the journal has taken {elapsed.TotalSeconds:0.#} s (limit {_writeTimeout.TotalSeconds:0.#} s), "
-                    + "and its outcome is unknown: the disk may hang",
-                null));
+            Fail(
+                new JournalFailedException(
+                    $"a write to the journal has taken {elapsed.TotalSeconds:0.#} s (limit {_writeTimeout.TotalSeconds:0.#} s), "
+                        + "and its outcome is unknown: the disk may hang",
+                    null
+                )
+            );
     }
 
     private void Fail(JournalFailedException failure)
@@ -246,7 +258,13 @@ internal sealed class GroupCommit : IDisposable
 /// <param name="Batches">The number of synced writes.</param>
 /// <param name="Requests">The number of requests in these batches: groups of events, snapshots and deletions.</param>
 /// <param name="LargestBatch">The highest number of requests in one batch.</param>
-internal readonly record struct GroupCommitCounters(long Batches, long Requests, long Events, long Bytes, int LargestBatch)
+internal readonly record struct GroupCommitCounters(
+    long Batches,
+    long Requests,
+    long Events,
+    long Bytes,
+    int LargestBatch
+)
 {
     public GroupCommitCounters Add(int requests, int events, long bytes) =>
         new(Batches + 1, Requests + requests, Events + events, Bytes + bytes, Math.Max(LargestBatch, requests));

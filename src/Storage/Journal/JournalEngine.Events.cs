@@ -21,40 +21,58 @@ public sealed partial class JournalEngine
     {
         if (!_numbers.TryGetValue(persistenceId, out var number))
             return WhenDurable();
-        return _commits.Submit((Engine: this, persistenceId, number), static (batch, s) =>
-        {
-            if (!s.Engine.StillHasNumber(s.persistenceId, s.number))
-                return;
-            batch.DeleteRange(Keys.Event(s.number, 0), Keys.Event(s.number + 1, 0));
-            batch.DeleteRange(Keys.Snapshot(s.number, 0), Keys.Snapshot(s.number + 1, 0));
-            batch.Delete(Keys.Head(s.number));
-            batch.Delete(Keys.PersistenceId(s.persistenceId));
-            s.Engine._numbers.TryRemove(s.persistenceId, out _);
-            s.Engine._heads.TryRemove(s.number, out _);
-            s.Engine._purged.Enqueue(s.number);
-        }, 0, 0);
+        return _commits.Submit(
+            (Engine: this, persistenceId, number),
+            static (batch, s) =>
+            {
+                if (!s.Engine.StillHasNumber(s.persistenceId, s.number))
+                    return;
+                batch.DeleteRange(Keys.Event(s.number, 0), Keys.Event(s.number + 1, 0));
+                batch.DeleteRange(Keys.Snapshot(s.number, 0), Keys.Snapshot(s.number + 1, 0));
+                batch.Delete(Keys.Head(s.number));
+                batch.Delete(Keys.PersistenceId(s.persistenceId));
+                s.Engine._numbers.TryRemove(s.persistenceId, out _);
+                s.Engine._heads.TryRemove(s.number, out _);
+                s.Engine._purged.Enqueue(s.number);
+            },
+            0,
+            0
+        );
     }
 
-    internal IReadOnlyList<StoredEvent> ReadEvents(string persistenceId, long from, long to, long maxBytes, int maxEvents) => Use(() =>
-    {
-        var events = new List<StoredEvent>();
-        if (to < from || !_numbers.TryGetValue(persistenceId, out var number))
-            return events;
-        // Start after the deleted events, so that the iterator doesn't have to skip their tombstones.
-        var first = Math.Max(from, HeadOf(number).DeletedTo + 1);
-        if (to < first)
-            return events;
-        using var iterator = _db.NewRangeIterator(
-            Keys.Event(number, first), to == long.MaxValue ? Keys.Event(number + 1, 0) : Keys.Event(number, to + 1));
-        long bytes = 0;
-        for (iterator.SeekToFirst(); iterator.ValidOrThrow() && bytes < maxBytes && events.Count < maxEvents; iterator.Next())
+    internal IReadOnlyList<StoredEvent> ReadEvents(
+        string persistenceId,
+        long from,
+        long to,
+        long maxBytes,
+        int maxEvents
+    ) =>
+        Use(() =>
         {
-            var stored = JournalRecords.DecodeEvent(_path, iterator.GetKeySpan(), iterator.GetValueSpan());
-            bytes += stored.Payload.Length;
-            events.Add(stored);
-        }
-        return events;
-    });
+            var events = new List<StoredEvent>();
+            if (to < from || !_numbers.TryGetValue(persistenceId, out var number))
+                return events;
+            // Start after the deleted events, so that the iterator doesn't have to skip their tombstones.
+            var first = Math.Max(from, HeadOf(number).DeletedTo + 1);
+            if (to < first)
+                return events;
+            using var iterator = _db.NewRangeIterator(
+                Keys.Event(number, first),
+                to == long.MaxValue ? Keys.Event(number + 1, 0) : Keys.Event(number, to + 1)
+            );
+            long bytes = 0;
+            for (
+                iterator.SeekToFirst();
+                iterator.ValidOrThrow() && bytes < maxBytes && events.Count < maxEvents;
+                iterator.Next()
+            )
+            {
+                var stored = JournalRecords.DecodeEvent(_path, iterator.GetKeySpan(), iterator.GetValueSpan());
+                bytes += stored.Payload.Length;
+                events.Add(stored);
+            }
+            return events;
+        });
 
     /// <summary>
     /// Appends events in order, all with the same sync; they are durable when the task completes. The caller encodes the records, so that
@@ -65,27 +83,36 @@ public sealed partial class JournalEngine
         long bytes = 0;
         foreach (var e in events)
             bytes += Keys.JournalKeyBytes + e.Record.Length;
-        return _commits.Submit((Engine: this, events), static (batch, s) =>
-        {
-            foreach (var (persistenceId, sequenceNr, record) in s.events)
-                batch.Put(Keys.Event(s.Engine.Register(persistenceId, batch), sequenceNr), record);
-        }, events.Count, bytes);
+        return _commits.Submit(
+            (Engine: this, events),
+            static (batch, s) =>
+            {
+                foreach (var (persistenceId, sequenceNr, record) in s.events)
+                    batch.Put(Keys.Event(s.Engine.Register(persistenceId, batch), sequenceNr), record);
+            },
+            events.Count,
+            bytes
+        );
     }
 
     /// <summary>
     /// Returns the highest sequence number ever stored for the id, or 0 for an unknown id. Sees only durable events: await
     /// <see cref="WhenDurable"/> first.
     /// </summary>
-    internal long ReadHighestSequenceNr(string persistenceId) => Use(() =>
-    {
-        if (!_numbers.TryGetValue(persistenceId, out var number))
-            return 0;
-        var head = HeadOf(number);
-        using var iterator = _db.NewRangeIterator(Keys.Event(number, head.DeletedTo + 1), Keys.Event(number + 1, 0));
-        iterator.SeekToLast();
-        var last = iterator.ValidOrThrow() ? Keys.SequenceNrOf(iterator.GetKeySpan()) : 0;
-        return Math.Max(head.Highest, last);
-    });
+    internal long ReadHighestSequenceNr(string persistenceId) =>
+        Use(() =>
+        {
+            if (!_numbers.TryGetValue(persistenceId, out var number))
+                return 0;
+            var head = HeadOf(number);
+            using var iterator = _db.NewRangeIterator(
+                Keys.Event(number, head.DeletedTo + 1),
+                Keys.Event(number + 1, 0)
+            );
+            iterator.SeekToLast();
+            var last = iterator.ValidOrThrow() ? Keys.SequenceNrOf(iterator.GetKeySpan()) : 0;
+            return Math.Max(head.Highest, last);
+        });
 
     /// <summary>
     /// Deletes all events up to and including <paramref name="toSequenceNr"/>, but remembers the highest sequence number. Await
@@ -100,15 +127,20 @@ public sealed partial class JournalEngine
         if (head.DeletedTo <= Use(() => HeadOf(number)).DeletedTo)
             return Task.CompletedTask;
         _failPoints.Hit(FailPoints.JournalDeletion);
-        return _commits.Submit((Engine: this, persistenceId, number, head), static (batch, s) =>
-        {
-            // Don't write the head of a purged number: it would hide the first events of the next id that gets the same number.
-            if (!s.Engine.StillHasNumber(s.persistenceId, s.number))
-                return;
-            var merged = s.Engine._heads.AddOrUpdate(s.number, s.head, (_, known) => known.Merge(s.head));
-            batch.DeleteRange(Keys.Event(s.number, 0), Keys.Event(s.number, merged.DeletedTo + 1));
-            batch.Put(Keys.Head(s.number), JournalRecords.Encode(merged));
-        }, 0, 0);
+        return _commits.Submit(
+            (Engine: this, persistenceId, number, head),
+            static (batch, s) =>
+            {
+                // Don't write the head of a purged number: it would hide the first events of the next id that gets the same number.
+                if (!s.Engine.StillHasNumber(s.persistenceId, s.number))
+                    return;
+                var merged = s.Engine._heads.AddOrUpdate(s.number, s.head, (_, known) => known.Merge(s.head));
+                batch.DeleteRange(Keys.Event(s.number, 0), Keys.Event(s.number, merged.DeletedTo + 1));
+                batch.Put(Keys.Head(s.number), JournalRecords.Encode(merged));
+            },
+            0,
+            0
+        );
     }
 
     /// <summary>
@@ -130,12 +162,20 @@ public sealed partial class JournalEngine
     /// <summary>
     /// Returns false if the id was purged after the caller looked up its number. Call it only under the lock of the group commit.
     /// </summary>
-    private bool StillHasNumber(string persistenceId, ulong number) => _numbers.TryGetValue(persistenceId, out var now) && now == number;
+    private bool StillHasNumber(string persistenceId, ulong number) =>
+        _numbers.TryGetValue(persistenceId, out var now) && now == number;
 
     /// <summary>Returns the head of a persistence id's events. May read the database, so call it only inside the gate.</summary>
-    private JournalHead HeadOf(ulong number) => _heads.GetOrAdd(number, static (n, engine) =>
-    {
-        var key = Keys.Head(n);
-        return engine._db.Get(key) is { } record ? JournalRecords.DecodeHead(engine._path, key, record) : default;
-    }, this);
+    private JournalHead HeadOf(ulong number) =>
+        _heads.GetOrAdd(
+            number,
+            static (n, engine) =>
+            {
+                var key = Keys.Head(n);
+                return engine._db.Get(key) is { } record
+                    ? JournalRecords.DecodeHead(engine._path, key, record)
+                    : default;
+            },
+            this
+        );
 }

@@ -26,7 +26,9 @@ public sealed partial class JournalEngine
     private readonly GroupCommit _commits;
     private readonly string _path;
     private readonly FailPoints _failPoints;
-    private readonly TaskCompletionSource<JournalFailedException> _failed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<JournalFailedException> _failed = new(
+        TaskCreationOptions.RunContinuationsAsynchronously
+    );
 
     // Ids are registered under the lock of the group commit, in the batch of the id's first record. Reads need no lock.
     private readonly ConcurrentDictionary<string, ulong> _numbers = new();
@@ -66,13 +68,19 @@ public sealed partial class JournalEngine
         Files = new EngineFiles(_db, _gate, path, [_db.GetDefaultColumnFamily()]);
         Counters = new EngineCounters(_db, _gate, databaseOptions, [("default", _db.GetDefaultColumnFamily())]);
         ReplayChunkEvents = options.Settings.ReplayChunkEvents;
-        _commits = new GroupCommit($"journal {Path.GetFileName(Path.GetDirectoryName(path))}", batch =>
-        {
-            _failPoints.Hit(FailPoints.JournalCommit);
-            WriteDurably(batch);
-            _failPoints.Hit(WrittenFailPoint);
-            History.Advance(_watermark.Number);
-        }, failure => _failed.TrySetResult(failure), options.Settings.JournalWriteTimeout, options.Time);
+        _commits = new GroupCommit(
+            $"journal {Path.GetFileName(Path.GetDirectoryName(path))}",
+            batch =>
+            {
+                _failPoints.Hit(FailPoints.JournalCommit);
+                WriteDurably(batch);
+                _failPoints.Hit(WrittenFailPoint);
+                History.Advance(_watermark.Number);
+            },
+            failure => _failed.TrySetResult(failure),
+            options.Settings.JournalWriteTimeout,
+            options.Time
+        );
     }
 
     internal RocksDb Db => _db;
@@ -92,7 +100,13 @@ public sealed partial class JournalEngine
             var counters = _commits.Counters;
             var syncs = Counters.ReadTickers("rocksdb.wal.synced")[0];
             return new JournalStatistics(
-                counters.Batches, syncs, counters.Requests, counters.Events, counters.Bytes, counters.LargestBatch);
+                counters.Batches,
+                syncs,
+                counters.Requests,
+                counters.Events,
+                counters.Bytes,
+                counters.LargestBatch
+            );
         }
     }
 
@@ -117,7 +131,9 @@ public sealed partial class JournalEngine
     /// </summary>
     public long EstimateGarbage()
     {
-        var bytes = _heads.Where(h => h.Value.DeletedTo > 0).Sum(h => SizeOf(h.Key, Keys.Event(h.Key, h.Value.DeletedTo + 1)));
+        var bytes = _heads
+            .Where(h => h.Value.DeletedTo > 0)
+            .Sum(h => SizeOf(h.Key, Keys.Event(h.Key, h.Value.DeletedTo + 1)));
         for (var left = _purged.Count; left > 0 && _purged.TryDequeue(out var number); left--)
         {
             if (SizeOf(number, Keys.Event(number + 1, 0)) is > 0 and var size)
@@ -135,7 +151,8 @@ public sealed partial class JournalEngine
 
     /// <summary>Compacts the whole journal.</summary>
     /// <inheritdoc cref="EngineFiles.Compact"/>
-    public bool Compact(Func<bool> mustStop) => Files.Compact(_db.GetDefaultColumnFamily(), Keys.JournalStart, Keys.JournalEnd, mustStop);
+    public bool Compact(Func<bool> mustStop) =>
+        Files.Compact(_db.GetDefaultColumnFamily(), Keys.JournalStart, Keys.JournalEnd, mustStop);
 
     internal void WriteIdentity(StoreIdentity identity)
     {
@@ -145,13 +162,19 @@ public sealed partial class JournalEngine
     }
 
     internal StoreIdentity? ReadIdentity() =>
-        Use(() => _db.Get(Keys.StoreIdentity, new RecordReader<StoreIdentity>(_path, Keys.StoreIdentity.ToArray(), StoreIdentity.Parser)));
+        Use(() =>
+            _db.Get(
+                Keys.StoreIdentity,
+                new RecordReader<StoreIdentity>(_path, Keys.StoreIdentity.ToArray(), StoreIdentity.Parser)
+            )
+        );
 
     internal void Close(TimeSpan timeout)
     {
         if (!_commits.Close(timeout))
             throw new StorageException(
-                $"journal {_path} cannot be closed: a write to the disk has not ended within {timeout.TotalSeconds:0.#} s");
+                $"journal {_path} cannot be closed: a write to the disk has not ended within {timeout.TotalSeconds:0.#} s"
+            );
         if (!_gate.Close(timeout))
             return;
         _commits.Dispose();
@@ -172,11 +195,12 @@ public sealed partial class JournalEngine
         }
     }
 
-    private void Use(Action call) => Use(() =>
-    {
-        call();
-        return true;
-    });
+    private void Use(Action call) =>
+        Use(() =>
+        {
+            call();
+            return true;
+        });
 
     private void WriteDurably(WriteBatch batch)
     {
@@ -187,7 +211,11 @@ public sealed partial class JournalEngine
 
     private JournalHistory BeginIncarnation()
     {
-        var first = new JournalPosition { Incarnation = (ulong)Random.Shared.NextInt64(1, long.MaxValue), Number = _watermark.Number + 1 };
+        var first = new JournalPosition
+        {
+            Incarnation = (ulong)Random.Shared.NextInt64(1, long.MaxValue),
+            Number = _watermark.Number + 1,
+        };
         using var batch = new WriteBatch();
         batch.Put(Keys.Incarnation(first.Number), first.ToByteArray());
         WriteDurably(batch);
@@ -195,7 +223,9 @@ public sealed partial class JournalEngine
         var firstWrites = new List<JournalPosition>();
         using var iterator = _db.NewRangeIterator(Keys.IncarnationsStart, Keys.IncarnationsEnd);
         for (iterator.SeekToFirst(); iterator.ValidOrThrow(); iterator.Next())
-            firstWrites.Add(iterator.Value(new RecordReader<JournalPosition>(_path, iterator.Key(), JournalPosition.Parser)));
+            firstWrites.Add(
+                iterator.Value(new RecordReader<JournalPosition>(_path, iterator.Key(), JournalPosition.Parser))
+            );
         return new JournalHistory(firstWrites);
     }
 

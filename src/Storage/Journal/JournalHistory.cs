@@ -15,8 +15,10 @@ internal sealed class JournalHistory(IReadOnlyList<JournalPosition> firstWrites)
     public JournalPosition Position => _position;
 
     /// <summary>Records that the writes up to this number are durable.</summary>
-    public void Advance(ulong number) => _position = new JournalPosition { Incarnation = _position.Incarnation, Number = number };
+    public void Advance(ulong number) =>
+        _position = new JournalPosition { Incarnation = _position.Incarnation, Number = number };
 
-    public bool Contains(JournalPosition write) => write.Number <= _position.Number
+    public bool Contains(JournalPosition write) =>
+        write.Number <= _position.Number
         && firstWrites.LastOrDefault(first => first.Number <= write.Number)?.Incarnation == write.Incarnation;
 }

@@ -9,20 +9,32 @@ namespace TiKvActors.Storage.Journal;
 /// <param name="EventManifest">The manifest of the event adapter; usually empty.</param>
 /// <param name="WriterGuid">Identifies the instance of the actor that wrote the event.</param>
 public readonly record struct StoredEvent(
-    long SequenceNr, int SerializerId, string SerializerManifest, string EventManifest, string WriterGuid, long Timestamp,
-    ReadOnlyMemory<byte> Payload);
+    long SequenceNr,
+    int SerializerId,
+    string SerializerManifest,
+    string EventManifest,
+    string WriterGuid,
+    long Timestamp,
+    ReadOnlyMemory<byte> Payload
+);
 
 /// <summary>A snapshot as it is stored, with a payload that is still serialized.</summary>
 /// <param name="Timestamp">UTC, in ticks.</param>
 internal readonly record struct StoredSnapshot(
-    long SequenceNr, int SerializerId, string SerializerManifest, long Timestamp, ReadOnlyMemory<byte> Payload);
+    long SequenceNr,
+    int SerializerId,
+    string SerializerManifest,
+    long Timestamp,
+    ReadOnlyMemory<byte> Payload
+);
 
 /// <summary>The record that remains when events of a persistence id are deleted.</summary>
 /// <param name="Highest">The highest sequence number at the time of the deletion, whether its event still exists or not.</param>
 /// <param name="DeletedTo">All events up to and including this sequence number are deleted.</param>
 internal readonly record struct JournalHead(long Highest, long DeletedTo)
 {
-    public JournalHead Merge(JournalHead other) => new(Math.Max(Highest, other.Highest), Math.Max(DeletedTo, other.DeletedTo));
+    public JournalHead Merge(JournalHead other) =>
+        new(Math.Max(Highest, other.Highest), Math.Max(DeletedTo, other.DeletedTo));
 }
 
 /// <summary>
@@ -43,8 +55,14 @@ internal static class JournalRecords
 
     public static byte[] Encode(in StoredEvent e)
     {
-        var size = 1 + SizeOf((uint)e.SerializerId) + SizeOf(e.SerializerManifest) + SizeOf(e.EventManifest) + SizeOf(e.WriterGuid)
-            + SizeOf((ulong)e.Timestamp) + e.Payload.Length;
+        var size =
+            1
+            + SizeOf((uint)e.SerializerId)
+            + SizeOf(e.SerializerManifest)
+            + SizeOf(e.EventManifest)
+            + SizeOf(e.WriterGuid)
+            + SizeOf((ulong)e.Timestamp)
+            + e.Payload.Length;
         var writer = new Writer(size);
         writer.Number((uint)e.SerializerId);
         writer.Text(e.SerializerManifest);
@@ -57,7 +75,12 @@ internal static class JournalRecords
     public static byte[] Encode(in StoredSnapshot s)
     {
         var writer = new Writer(
-            1 + SizeOf((uint)s.SerializerId) + SizeOf(s.SerializerManifest) + SizeOf((ulong)s.Timestamp) + s.Payload.Length);
+            1
+                + SizeOf((uint)s.SerializerId)
+                + SizeOf(s.SerializerManifest)
+                + SizeOf((ulong)s.Timestamp)
+                + s.Payload.Length
+        );
         writer.Number((uint)s.SerializerId);
         writer.Text(s.SerializerManifest);
         writer.Number((ulong)s.Timestamp);
@@ -86,28 +109,51 @@ internal static class JournalRecords
     {
         var reader = new Reader(file, key, record);
         return new StoredEvent(
-            Keys.SequenceNrOf(key), (int)reader.Number(), reader.Text(), reader.Text(), reader.Text(), (long)reader.Number(),
-            reader.Rest());
+            Keys.SequenceNrOf(key),
+            (int)reader.Number(),
+            reader.Text(),
+            reader.Text(),
+            reader.Text(),
+            (long)reader.Number(),
+            reader.Rest()
+        );
     }
 
     /// <exception cref="CorruptionException"/>
     public static StoredSnapshot DecodeSnapshot(string file, ReadOnlySpan<byte> key, ReadOnlySpan<byte> record)
     {
         var reader = new Reader(file, key, record);
-        return new StoredSnapshot(Keys.SequenceNrOf(key), (int)reader.Number(), reader.Text(), (long)reader.Number(), reader.Rest());
+        return new StoredSnapshot(
+            Keys.SequenceNrOf(key),
+            (int)reader.Number(),
+            reader.Text(),
+            (long)reader.Number(),
+            reader.Rest()
+        );
     }
 
     /// <exception cref="CorruptionException"/>
     public static JournalHead DecodeHead(string file, ReadOnlySpan<byte> key, ReadOnlySpan<byte> record) =>
         record is [Version, ..] && record.Length == HeadBytes
-            ? new JournalHead(BinaryPrimitives.ReadInt64BigEndian(record[1..]), BinaryPrimitives.ReadInt64BigEndian(record[9..]))
-            : throw new CorruptionException(file, key, $"{record.Length} bytes cannot be decoded as the head of a journal");
+            ? new JournalHead(
+                BinaryPrimitives.ReadInt64BigEndian(record[1..]),
+                BinaryPrimitives.ReadInt64BigEndian(record[9..])
+            )
+            : throw new CorruptionException(
+                file,
+                key,
+                $"{record.Length} bytes cannot be decoded as the head of a journal"
+            );
 
     /// <exception cref="CorruptionException"/>
     public static ulong DecodeNumber(string file, ReadOnlySpan<byte> key, ReadOnlySpan<byte> record) =>
         record is [Version, ..] && record.Length == NumberBytes
             ? BinaryPrimitives.ReadUInt64BigEndian(record[1..])
-            : throw new CorruptionException(file, key, $"{record.Length} bytes cannot be decoded as the number of a persistence id");
+            : throw new CorruptionException(
+                file,
+                key,
+                $"{record.Length} bytes cannot be decoded as the number of a persistence id"
+            );
 
     private static int SizeOf(ulong number) => (BitOperations.Log2(number | 1) / 7) + 1;
 
@@ -163,9 +209,13 @@ internal static class JournalRecords
             _file = file;
             _key = key;
             if (record is not [Version, ..])
-                throw new CorruptionException(file, key, record.IsEmpty
-                    ? "the record is empty"
-                    : $"the record has version {record[0]}, this program knows version {Version}: a newer program may have written it");
+                throw new CorruptionException(
+                    file,
+                    key,
+                    record.IsEmpty
+                        ? "the record is empty"
+                        : $"the record has version {record[0]}, this program knows version {Version}: a newer program may have written it"
+                );
             _left = record[1..];
         }
 
@@ -190,7 +240,10 @@ internal static class JournalRecords
             var length = Number();
             if (length > (ulong)_left.Length)
                 throw new CorruptionException(
-                    _file, _key, $"a text has {length} bytes, but only {_left.Length} bytes of the record are left");
+                    _file,
+                    _key,
+                    $"a text has {length} bytes, but only {_left.Length} bytes of the record are left"
+                );
             var text = Encoding.UTF8.GetString(_left[..(int)length]);
             _left = _left[(int)length..];
             return text;

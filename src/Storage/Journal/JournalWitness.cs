@@ -21,7 +21,8 @@ public sealed class JournalWitness
     /// <summary>The position that each other node has last seen of this journal, and that the journal contains.</summary>
     private readonly Dictionary<string, JournalPosition> _confirmed = [];
 
-    internal JournalWitness(JournalHistory history, WitnessedPositions saved) => (_history, _seen) = (history, new(saved.Positions));
+    internal JournalWitness(JournalHistory history, WitnessedPositions saved) =>
+        (_history, _seen) = (history, new(saved.Positions));
 
     /// <summary>Returns the report for a batch to another node. Call it after the batch's messages were made.</summary>
     /// <param name="node">A name of the other node that never changes, such as "store 5".</param>
@@ -47,7 +48,10 @@ public sealed class JournalWitness
         lock (_gate)
         {
             _confirmed[node] = report.Seen ?? _none;
-            if (report.Position is { } position && Replaces(position, _seen.GetValueOrDefault(node, _none), report.Confirmed))
+            if (
+                report.Position is { } position
+                && Replaces(position, _seen.GetValueOrDefault(node, _none), report.Confirmed)
+            )
                 _seen[node] = position;
         }
 

@@ -42,7 +42,8 @@ public sealed class ClearedRanges(int minKeys = 64)
     /// <param name="Keys">The approximate number of keys.</param>
     private readonly record struct Range(byte[] Start, byte[] End, ulong Newest, long Keys)
     {
-        public bool Contains(ReadOnlySpan<byte> key) => key.SequenceCompareTo(Start) >= 0 && key.SequenceCompareTo(End) < 0;
+        public bool Contains(ReadOnlySpan<byte> key) =>
+            key.SequenceCompareTo(Start) >= 0 && key.SequenceCompareTo(End) < 0;
     }
 
     /// <summary>A range that a scan is still extending.</summary>
@@ -57,7 +58,10 @@ public sealed class ClearedRanges(int minKeys = 64)
 
         internal void Note(byte[] key)
         {
-            if (key.AsSpan().SequenceCompareTo(Start) >= 0 && (Written is null || key.AsSpan().SequenceCompareTo(Written) < 0))
+            if (
+                key.AsSpan().SequenceCompareTo(Start) >= 0
+                && (Written is null || key.AsSpan().SequenceCompareTo(Written) < 0)
+            )
                 Written = key;
         }
     }
@@ -174,7 +178,8 @@ public sealed class ClearedRanges(int minKeys = 64)
             var at = _ranges.FindIndex(r => r.Start.AsSpan().SequenceCompareTo(search.Start) > 0);
             if (at < 0)
                 at = _ranges.Count;
-            var overlaps = (at > 0 && _ranges[at - 1].End.AsSpan().SequenceCompareTo(search.Start) > 0)
+            var overlaps =
+                (at > 0 && _ranges[at - 1].End.AsSpan().SequenceCompareTo(search.Start) > 0)
                 || (at < _ranges.Count && end.SequenceCompareTo(_ranges[at].Start) > 0);
             if (overlaps || end.SequenceCompareTo(search.Start) <= 0)
                 return;
@@ -195,7 +200,12 @@ public sealed class ClearedRanges(int minKeys = 64)
         {
             if (left.Keys > right.Keys || !left.End.AsSpan().SequenceEqual(right.Start))
                 return;
-            _ranges[at - 1] = new Range(left.Start, right.End, Math.Max(left.Newest, right.Newest), left.Keys + right.Keys);
+            _ranges[at - 1] = new Range(
+                left.Start,
+                right.End,
+                Math.Max(left.Newest, right.Newest),
+                left.Keys + right.Keys
+            );
             _ranges.RemoveAt(at);
         }
     }

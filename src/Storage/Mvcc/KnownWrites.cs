@@ -18,7 +18,7 @@ public sealed class ProposedWrites(int slots)
             return;
         ref var newest = ref SlotOf(MvccKeys.RegionKeyOf(versioned));
         var timestamp = MvccKeys.TimestampOf(versioned);
-        for (var seen = Volatile.Read(ref newest); seen < timestamp;)
+        for (var seen = Volatile.Read(ref newest); seen < timestamp; )
         {
             var before = seen;
             seen = Interlocked.CompareExchange(ref newest, timestamp, before);
@@ -43,5 +43,6 @@ public sealed class ProposedWrites(int slots)
 public sealed class KnownWrites(ProposedWrites proposed, ulong highestTs)
 {
     /// <summary>Returns true if the key certainly has no write record at or above the timestamp.</summary>
-    public bool HasNoneSince(ReadOnlySpan<byte> key, ulong timestamp) => highestTs < timestamp && proposed.NewestOf(key) < timestamp;
+    public bool HasNoneSince(ReadOnlySpan<byte> key, ulong timestamp) =>
+        highestTs < timestamp && proposed.NewestOf(key) < timestamp;
 }

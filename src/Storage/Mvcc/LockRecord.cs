@@ -26,9 +26,7 @@ public sealed record LockRecord
     private const int MaxFixedBytes = 384;
     private const int MaxStackBytes = 1024;
 
-    public LockRecord()
-    {
-    }
+    public LockRecord() { }
 
     [SetsRequiredMembers]
     private LockRecord(ref RecordParser from)
@@ -163,31 +161,33 @@ public sealed record LockRecord
     }
 
     /// <summary>Returns the description of the lock for a response to a client.</summary>
-    public LockInfo ToLockInfo(ByteString userKey) => new()
-    {
-        PrimaryLock = Primary,
-        LockVersion = StartTs,
-        Key = userKey,
-        LockTtl = TtlMs,
-        TxnSize = TxnSize,
-        LockType = OpOf(Kind),
-        LockForUpdateTs = ForUpdateTs,
-        UseAsyncCommit = UseAsyncCommit,
-        MinCommitTs = MinCommitTs,
-        Secondaries = { Secondaries },
-    };
+    public LockInfo ToLockInfo(ByteString userKey) =>
+        new()
+        {
+            PrimaryLock = Primary,
+            LockVersion = StartTs,
+            Key = userKey,
+            LockTtl = TtlMs,
+            TxnSize = TxnSize,
+            LockType = OpOf(Kind),
+            LockForUpdateTs = ForUpdateTs,
+            UseAsyncCommit = UseAsyncCommit,
+            MinCommitTs = MinCommitTs,
+            Secondaries = { Secondaries },
+        };
 
     /// <inheritdoc cref="ToLockInfo(ByteString)"/>
     public LockInfo ToLockInfo(ReadOnlySpan<byte> regionKey) =>
         ToLockInfo(UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(regionKey)));
 
-    public static Op OpOf(LockKind kind) => kind switch
-    {
-        LockKind.Put => Op.Put,
-        LockKind.Delete => Op.Del,
-        LockKind.Lock => Op.Lock,
-        _ => Op.PessimisticLock,
-    };
+    public static Op OpOf(LockKind kind) =>
+        kind switch
+        {
+            LockKind.Put => Op.Put,
+            LockKind.Delete => Op.Del,
+            LockKind.Lock => Op.Lock,
+            _ => Op.PessimisticLock,
+        };
 
     private int MaxBytes()
     {

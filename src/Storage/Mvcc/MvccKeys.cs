@@ -26,9 +26,10 @@ public static class MvccKeys
     }
 
     /// <exception cref="CorruptionException">The key is too short to end with a timestamp.</exception>
-    public static ulong TimestampOf(ReadOnlySpan<byte> versioned) => versioned.Length > TimestampBytes
-        ? ~BinaryPrimitives.ReadUInt64BigEndian(versioned[^TimestampBytes..])
-        : throw new CorruptionException("data (write or default)", versioned, "no timestamp at the end of the key");
+    public static ulong TimestampOf(ReadOnlySpan<byte> versioned) =>
+        versioned.Length > TimestampBytes
+            ? ~BinaryPrimitives.ReadUInt64BigEndian(versioned[^TimestampBytes..])
+            : throw new CorruptionException("data (write or default)", versioned, "no timestamp at the end of the key");
 
     public static ReadOnlySpan<byte> RegionKeyOf(ReadOnlySpan<byte> versioned) => versioned[..^TimestampBytes];
 
@@ -36,5 +37,6 @@ public static class MvccKeys
         versioned.Length == regionKey.Length + TimestampBytes && versioned.StartsWith(regionKey);
 
     /// <summary>Returns the exclusive end of the key's rows, for any column family.</summary>
-    public static byte[] EndOf(ReadOnlySpan<byte> regionKey) => Memcomparable.Encode([.. Memcomparable.Decode(regionKey), 0]);
+    public static byte[] EndOf(ReadOnlySpan<byte> regionKey) =>
+        Memcomparable.Encode([.. Memcomparable.Decode(regionKey), 0]);
 }

@@ -22,7 +22,12 @@ public enum TxnFate
 /// <param name="NewerChangeTs">
 /// The commit timestamp of the next put or delete after <paramref name="Overlapped"/>; 0 if there is none.
 /// </param>
-public readonly record struct TxnRecord(TxnFate Fate, ulong CommitTs = 0, WriteRecord? Overlapped = null, ulong NewerChangeTs = 0);
+public readonly record struct TxnRecord(
+    TxnFate Fate,
+    ulong CommitTs = 0,
+    WriteRecord? Overlapped = null,
+    ulong NewerChangeTs = 0
+);
 
 /// <summary>The reads that commands need in addition to snapshot reads.</summary>
 public sealed partial class MvccReader
@@ -34,13 +39,20 @@ public sealed partial class MvccReader
     public TxnRecord FindTransaction(ReadOnlySpan<byte> key, ulong startTs)
     {
         var newerChangeTs = 0ul;
-        for (var found = SeekWrite(key, ulong.MaxValue); found is var (commitTs, write) && commitTs >= startTs; found = NextWrite(key))
+        for (
+            var found = SeekWrite(key, ulong.MaxValue);
+            found is var (commitTs, write) && commitTs >= startTs;
+            found = NextWrite(key)
+        )
         {
             if (write.StartTs == startTs)
-                return write.Kind == WriteKind.Rollback ? new TxnRecord(TxnFate.RolledBack) : new TxnRecord(TxnFate.Committed, commitTs);
+                return write.Kind == WriteKind.Rollback
+                    ? new TxnRecord(TxnFate.RolledBack)
+                    : new TxnRecord(TxnFate.Committed, commitTs);
             if (commitTs == startTs)
                 return write.HasOverlappedRollback
-                    ? new TxnRecord(TxnFate.RolledBack) : new TxnRecord(TxnFate.Unknown, Overlapped: write, NewerChangeTs: newerChangeTs);
+                    ? new TxnRecord(TxnFate.RolledBack)
+                    : new TxnRecord(TxnFate.Unknown, Overlapped: write, NewerChangeTs: newerChangeTs);
             if (write.ChangesData)
                 newerChangeTs = commitTs;
         }
@@ -57,7 +69,8 @@ public sealed partial class MvccReader
     {
         var writes = Seek(key, maxCommitTs);
         return VersionSearch.IsAt(writes, key) && VersionSearch.MoveToPut(writes, key, readTs, out var put)
-            ? new CommittedWrite(MvccKeys.TimestampOf(writes.Key), put.ToRecord()) : null;
+            ? new CommittedWrite(MvccKeys.TimestampOf(writes.Key), put.ToRecord())
+            : null;
     }
 
     /// <summary>Returns the hint for a new record that is written after <paramref name="newest"/>, the key's newest record.</summary>
@@ -87,7 +100,13 @@ public sealed partial class MvccReader
     /// <param name="moreLater">True if these or other keys will have more garbage when the safe point rises.</param>
     /// <inheritdoc cref="FindKeys"/>
     public (List<ByteString> Keys, ByteString? Last) FindGarbage(
-        ByteString start, ByteString end, ulong safePoint, int limit, int maxLooks, out bool moreLater)
+        ByteString start,
+        ByteString end,
+        ulong safePoint,
+        int limit,
+        int maxLooks,
+        out bool moreLater
+    )
     {
         var more = false;
         var found = FindKeys(start, end, CountGarbage, limit, maxLooks);
@@ -108,7 +127,13 @@ public sealed partial class MvccReader
     /// <summary>Finds keys in [start, end) whose newest record has a timestamp between the two given ones, both exclusive.</summary>
     /// <inheritdoc cref="FindKeys"/>
     public (List<ByteString> Keys, ByteString? Last) FindChanged(
-        ByteString start, ByteString end, ulong sinceTs, ulong untilTs, int limit, int maxLooks)
+        ByteString start,
+        ByteString end,
+        ulong sinceTs,
+        ulong untilTs,
+        int limit,
+        int maxLooks
+    )
     {
         return FindKeys(start, end, CountBetween, limit, maxLooks);
 
@@ -124,7 +149,12 @@ public sealed partial class MvccReader
     /// The keys found, and the last key that was looked at; null instead of the latter if the end of the range was reached.
     /// </returns>
     private (List<ByteString> Keys, ByteString? Last) FindKeys(
-        ByteString start, ByteString end, Func<IRangeCursor, byte[], int> count, int limit, int maxLooks)
+        ByteString start,
+        ByteString end,
+        Func<IRangeCursor, byte[], int> count,
+        int limit,
+        int maxLooks
+    )
     {
         var keys = new List<ByteString>();
         using var cursor = snapshot.OpenCursor(ColumnFamily.Write, start.Span, end.Span, fillCache: false);
@@ -177,6 +207,8 @@ public sealed partial class MvccReader
         return Current(_writes, key);
     }
 
-    private static CommittedWrite? Current(IRangeCursor writes, ReadOnlySpan<byte> key) => VersionSearch.IsAt(writes, key)
-        ? new CommittedWrite(MvccKeys.TimestampOf(writes.Key), WriteRecord.Decode(writes.Key, writes.Value)) : null;
+    private static CommittedWrite? Current(IRangeCursor writes, ReadOnlySpan<byte> key) =>
+        VersionSearch.IsAt(writes, key)
+            ? new CommittedWrite(MvccKeys.TimestampOf(writes.Key), WriteRecord.Decode(writes.Key, writes.Value))
+            : null;
 }

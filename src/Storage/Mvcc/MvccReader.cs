@@ -14,8 +14,10 @@ public readonly record struct CommittedWrite(ulong CommitTs, WriteRecord Write);
 /// <param name="memoryLocks">
 /// The pessimistic locks that the region's leader has in memory, by region key. The dictionary must not change while the reader is in use.
 /// </param>
-public sealed partial class MvccReader(IDataSnapshot snapshot, IReadOnlyDictionary<ByteString, LockRecord>? memoryLocks = null)
-    : IDisposable
+public sealed partial class MvccReader(
+    IDataSnapshot snapshot,
+    IReadOnlyDictionary<ByteString, LockRecord>? memoryLocks = null
+) : IDisposable
 {
     private IRangeCursor? _writes;
 
@@ -43,9 +45,11 @@ public sealed partial class MvccReader(IDataSnapshot snapshot, IReadOnlyDictiona
     /// <summary>Returns the locks on keys in [start, end) in ascending order. An empty end means no upper bound.</summary>
     public IEnumerable<(ByteString Key, LockRecord Lock)> ReadLocks(ByteString start, ByteString end)
     {
-        var held = new Queue<KeyValuePair<ByteString, LockRecord>>((memoryLocks ?? Enumerable.Empty<KeyValuePair<ByteString, LockRecord>>())
-            .Where(l => RegionKeys.Contains(start.Span, end.Span, l.Key.Span))
-            .OrderBy(l => l.Key, Comparer<ByteString>.Create((a, b) => a.Span.SequenceCompareTo(b.Span))));
+        var held = new Queue<KeyValuePair<ByteString, LockRecord>>(
+            (memoryLocks ?? Enumerable.Empty<KeyValuePair<ByteString, LockRecord>>())
+                .Where(l => RegionKeys.Contains(start.Span, end.Span, l.Key.Span))
+                .OrderBy(l => l.Key, Comparer<ByteString>.Create((a, b) => a.Span.SequenceCompareTo(b.Span)))
+        );
         using var cursor = snapshot.OpenCursor(ColumnFamily.Lock, start.Span, end.Span);
         for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
         {
@@ -101,7 +105,8 @@ public sealed partial class MvccReader(IDataSnapshot snapshot, IReadOnlyDictiona
 
     /// <summary>Returns the value that a put has written.</summary>
     /// <exception cref="CorruptionException">The value is neither in the record nor in column family default.</exception>
-    public ByteString ReadValue(ReadOnlySpan<byte> key, WriteRecord put) => put.ShortValue ?? ReadLongValue(snapshot, key, put.StartTs);
+    public ByteString ReadValue(ReadOnlySpan<byte> key, WriteRecord put) =>
+        put.ShortValue ?? ReadLongValue(snapshot, key, put.StartTs);
 
     internal static ByteString ReadValue(IDataSnapshot snapshot, ReadOnlySpan<byte> key, WriteRef put) =>
         put.IsValueInDefault ? ReadLongValue(snapshot, key, put.StartTs) : ByteString.CopyFrom(put.ShortValue);

@@ -55,7 +55,11 @@ public sealed class ReadView
 
     public LockEffect EffectOf(ReadOnlySpan<byte> regionKey, LockRecord found)
     {
-        if (!SeesLocks || found.Kind is LockKind.Lock or LockKind.Pessimistic || _resolved?.Contains(found.StartTs) == true)
+        if (
+            !SeesLocks
+            || found.Kind is LockKind.Lock or LockKind.Pessimistic
+            || _resolved?.Contains(found.StartTs) == true
+        )
             return LockEffect.None;
         if (Isolation == IsolationLevel.Si)
         {
@@ -63,16 +67,21 @@ public sealed class ReadView
                 return LockEffect.None;
             // A read of the newest version ignores a lock on its transaction's primary key: while that lock exists, the transaction isn't
             // committed.
-            if (Timestamp == Latest && !found.UseAsyncCommit && found.Primary.Span.SequenceEqual(Memcomparable.Decode(regionKey)))
+            if (
+                Timestamp == Latest
+                && !found.UseAsyncCommit
+                && found.Primary.Span.SequenceEqual(Memcomparable.Decode(regionKey))
+            )
                 return LockEffect.None;
         }
         return _committed?.Contains(found.StartTs) == true ? LockEffect.ReadThrough : LockEffect.Blocks;
     }
 
     /// <summary>Returns the error for a reader that is blocked by the lock.</summary>
-    public KeyError ErrorOf(ReadOnlySpan<byte> regionKey, LockRecord found) => Isolation == IsolationLevel.RccheckTs
-        ? NewerVersion(regionKey, new WriteConflict { ConflictTs = found.StartTs, Primary = found.Primary })
-        : new KeyError { Locked = found.ToLockInfo(regionKey) };
+    public KeyError ErrorOf(ReadOnlySpan<byte> regionKey, LockRecord found) =>
+        Isolation == IsolationLevel.RccheckTs
+            ? NewerVersion(regionKey, new WriteConflict { ConflictTs = found.StartTs, Primary = found.Primary })
+            : new KeyError { Locked = found.ToLockInfo(regionKey) };
 
     /// <summary>Returns the error for a reader with isolation level RCCheckTS when the key has a version above its timestamp.</summary>
     public KeyError NewerVersionError(ReadOnlySpan<byte> regionKey, ulong commitTs) =>

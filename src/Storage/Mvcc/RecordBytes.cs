@@ -96,7 +96,11 @@ internal ref struct RecordParser(ReadOnlySpan<byte> record, string file, ReadOnl
     }
 
     public readonly CorruptionException Damaged(string why) =>
-        new(file, _key, $"{why} in a record of {_record.Length} bytes: {Convert.ToHexString(_record[..Math.Min(64, _record.Length)])}");
+        new(
+            file,
+            _key,
+            $"{why} in a record of {_record.Length} bytes: {Convert.ToHexString(_record[..Math.Min(64, _record.Length)])}"
+        );
 
     private ReadOnlySpan<byte> Take(ulong count)
     {
@@ -108,5 +112,6 @@ internal ref struct RecordParser(ReadOnlySpan<byte> record, string file, ReadOnl
     }
 
     // Formatting the message in Take would slow down every read.
-    private readonly CorruptionException CutOff(ulong count) => Damaged($"{count} more bytes expected, {_rest.Length} left");
+    private readonly CorruptionException CutOff(ulong count) =>
+        Damaged($"{count} more bytes expected, {_rest.Length} left");
 }

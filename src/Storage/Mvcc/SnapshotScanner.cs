@@ -64,9 +64,17 @@ public sealed class SnapshotScanner : IDisposable
     /// <param name="cleared">The cleared ranges of the region; null if there are none to use.</param>
     /// <param name="appliedIndex">The region's applied index in the snapshot. Only used with <paramref name="cleared"/>.</param>
     public SnapshotScanner(
-        IDataSnapshot snapshot, ReadView view, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, bool isReverse = false,
-        bool keysOnly = false, bool fillCache = true, uint expectedKeys = uint.MaxValue, ClearedRanges? cleared = null,
-        ulong appliedIndex = 0)
+        IDataSnapshot snapshot,
+        ReadView view,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool isReverse = false,
+        bool keysOnly = false,
+        bool fillCache = true,
+        uint expectedKeys = uint.MaxValue,
+        ClearedRanges? cleared = null,
+        ulong appliedIndex = 0
+    )
     {
         _snapshot = snapshot;
         _view = view;
@@ -158,7 +166,11 @@ public sealed class SnapshotScanner : IDisposable
         _window.Clear();
         _next = 0;
         _keyStart = _keyEnd = 0;
-        for (var valueBytes = 0; _window.Count < _windowKeys && _keyEnd + valueBytes < MaxWindowBytes && _writes.Valid;)
+        for (
+            var valueBytes = 0;
+            _window.Count < _windowKeys && _keyEnd + valueBytes < MaxWindowBytes && _writes.Valid;
+
+        )
         {
             if (_cleared is not null && _maySkip && TrySkip(MvccKeys.RegionKeyOf(_writes.Key)))
                 continue;
@@ -222,7 +234,10 @@ public sealed class SnapshotScanner : IDisposable
         _locks?.Dispose();
         // The border between two windows: the first key of the next window in a forward scan, the last key of this window in a reverse
         // scan.
-        var border = _isLastWindow ? null : _isReverse ? Key.ToArray() : MvccKeys.RegionKeyOf(_writes.Key).ToArray();
+        var border =
+            _isLastWindow ? null
+            : _isReverse ? Key.ToArray()
+            : MvccKeys.RegionKeyOf(_writes.Key).ToArray();
         _locks = _isReverse
             ? _snapshot.OpenCursor(ColumnFamily.Lock, border ?? _start, _end, _fillCache)
             : _snapshot.OpenCursor(ColumnFamily.Lock, _start, border ?? _end, _fillCache);
@@ -246,7 +261,10 @@ public sealed class SnapshotScanner : IDisposable
                 Row = SnapshotRow.Failed(_view.ErrorOf(Key, found));
                 return true;
             case LockEffect.ReadThrough:
-                var value = _keysOnly && found.Kind == LockKind.Put ? ByteString.Empty : MvccReader.ReadLockedValue(_snapshot, Key, found);
+                var value =
+                    _keysOnly && found.Kind == LockKind.Put
+                        ? ByteString.Empty
+                        : MvccReader.ReadLockedValue(_snapshot, Key, found);
                 Row = new SnapshotRow(value);
                 return true;
             default:
@@ -263,9 +281,13 @@ public sealed class SnapshotScanner : IDisposable
         return VersionSearch.MoveTo(_writes, Key, _view.Timestamp) ? ReadFromHere() : SnapshotRow.Nothing;
     }
 
-    private SnapshotRow ReadFromHere() => VersionSearch.MoveToPut(_writes, Key, _view.Timestamp, out var put)
-        ? new SnapshotRow(_keysOnly ? ByteString.Empty : MvccReader.ReadValue(_snapshot, Key, put), MvccKeys.TimestampOf(_writes.Key))
-        : SnapshotRow.Nothing;
+    private SnapshotRow ReadFromHere() =>
+        VersionSearch.MoveToPut(_writes, Key, _view.Timestamp, out var put)
+            ? new SnapshotRow(
+                _keysOnly ? ByteString.Empty : MvccReader.ReadValue(_snapshot, Key, put),
+                MvccKeys.TimestampOf(_writes.Key)
+            )
+            : SnapshotRow.Nothing;
 
     /// <summary>
     /// Reads the current key in a reverse scan, where the cursor meets the key's oldest record first. Steps through the records and
@@ -291,23 +313,28 @@ public sealed class SnapshotScanner : IDisposable
         }
         if (last is not { } seen)
             return SnapshotRow.Nothing;
-        var value = _keysOnly ? ByteString.Empty : seen.Write.ShortValue ?? MvccReader.ReadLongValue(_snapshot, Key, seen.Write.StartTs);
+        var value = _keysOnly
+            ? ByteString.Empty
+            : seen.Write.ShortValue ?? MvccReader.ReadLongValue(_snapshot, Key, seen.Write.StartTs);
         return new SnapshotRow(value, seen.CommitTs);
     }
 
     private SnapshotRow ReadWritesFromNewest()
     {
         _writes.Seek(Key);
-        var row = NewerThanAllowed() is { } conflict
-            ? SnapshotRow.Failed(conflict)
-            : VersionSearch.MoveTo(_writes, Key, _view.Timestamp) ? ReadFromHere() : SnapshotRow.Nothing;
+        var row =
+            NewerThanAllowed() is { } conflict ? SnapshotRow.Failed(conflict)
+            : VersionSearch.MoveTo(_writes, Key, _view.Timestamp) ? ReadFromHere()
+            : SnapshotRow.Nothing;
         // The cursor may be on another key now, or at the end: put it back on the key's newest record.
         _writes.Seek(Key);
         return row;
     }
 
     private KeyError? NewerThanAllowed() =>
-        _view.Isolation == IsolationLevel.RccheckTs && MvccKeys.TimestampOf(_writes.Key) is var newest && newest > _view.Timestamp
+        _view.Isolation == IsolationLevel.RccheckTs
+        && MvccKeys.TimestampOf(_writes.Key) is var newest
+        && newest > _view.Timestamp
             ? _view.NewerVersionError(Key, newest)
             : null;
 

@@ -8,7 +8,8 @@ internal static class VersionSearch
     /// <summary>A seek costs about as much as this many steps.</summary>
     public const int MaxSteps = 8;
 
-    public static bool IsAt(IRangeCursor writes, ReadOnlySpan<byte> key) => writes.Valid && MvccKeys.IsVersionOf(writes.Key, key);
+    public static bool IsAt(IRangeCursor writes, ReadOnlySpan<byte> key) =>
+        writes.Valid && MvccKeys.IsVersionOf(writes.Key, key);
 
     /// <summary>Moves from a record of the key to the key's newest record that is not above the timestamp.</summary>
     /// <returns>False if there is no such record. The cursor is then after the key.</returns>
@@ -47,8 +48,7 @@ internal static class VersionSearch
                 writes.Seek(MvccKeys.Versioned(key, hint.CommitTs));
             else
                 writes.Next();
-        }
-        while (IsAt(writes, key));
+        } while (IsAt(writes, key));
         return false;
     }
 

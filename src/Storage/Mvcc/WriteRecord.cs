@@ -59,7 +59,12 @@ public sealed record WriteRecord
     public bool ChangesData => Kind is WriteKind.Put or WriteKind.Delete;
 
     public static WriteRecord Rollback(ulong startTs, bool isProtected) =>
-        new() { Kind = WriteKind.Rollback, StartTs = startTs, ShortValue = isProtected ? Protection : null };
+        new()
+        {
+            Kind = WriteKind.Rollback,
+            StartTs = startTs,
+            ShortValue = isProtected ? Protection : null,
+        };
 
     /// <summary>
     /// Returns false if readers at the timestamp must ignore this record although it is the newest that they find. GC has then removed a

@@ -63,14 +63,15 @@ internal readonly ref struct WriteRef
     /// <inheritdoc cref="WriteRecord.IsNewestFor(ulong)"/>
     public bool IsNewestFor(ulong timestamp) => WriteRecord.IsNewestFor(_gcFence, timestamp);
 
-    public WriteRecord ToRecord() => new()
-    {
-        Kind = Kind,
-        StartTs = StartTs,
-        ShortValue = _hasShortValue ? ByteString.CopyFrom(ShortValue) : null,
-        HasOverlappedRollback = _hasOverlappedRollback,
-        GcFence = _gcFence,
-        LastChange = LastChange,
-        TxnSource = _txnSource,
-    };
+    public WriteRecord ToRecord() =>
+        new()
+        {
+            Kind = Kind,
+            StartTs = StartTs,
+            ShortValue = _hasShortValue ? ByteString.CopyFrom(ShortValue) : null,
+            HasOverlappedRollback = _hasOverlappedRollback,
+            GcFence = _gcFence,
+            LastChange = LastChange,
+            TxnSource = _txnSource,
+        };
 }

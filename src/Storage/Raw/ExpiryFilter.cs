@@ -14,12 +14,14 @@ public readonly record struct ExpiryRule(APIVersion Mode, long Before)
     /// Returns <see cref="RawValue.LivesUntil"/> of a row. Rows that are no raw values never expire, nor do those that can't be decoded.
     /// </summary>
     public long LivesUntil(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> stored) =>
-        (Mode != APIVersion.V2 || regionKey is [RawKeySpace.RawPrefix, ..]) && RawValue.TryDecode(Mode, stored, out var value)
+        (Mode != APIVersion.V2 || regionKey is [RawKeySpace.RawPrefix, ..])
+        && RawValue.TryDecode(Mode, stored, out var value)
             ? value.LivesUntil
             : long.MaxValue;
 
     /// <summary>Returns whether a row is a raw value that may be dropped.</summary>
-    public bool Drops(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> stored) => LivesUntil(regionKey, stored) < Before;
+    public bool Drops(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> stored) =>
+        LivesUntil(regionKey, stored) < Before;
 }
 
 /// <summary>
@@ -40,7 +42,6 @@ internal sealed unsafe class ExpiryFilter
             lock (_gate)
                 return _rule;
         }
-
         set
         {
             lock (_gate)
@@ -55,7 +56,8 @@ internal sealed unsafe class ExpiryFilter
             GCHandle.ToIntPtr(GCHandle.Alloc(this)),
             (nint)(delegate* unmanaged<nint, void>)&DestroyFactory,
             (nint)(delegate* unmanaged<nint, nint, nint>)&CreateFilter,
-            (nint)(delegate* unmanaged<nint, byte*>)&Name);
+            (nint)(delegate* unmanaged<nint, byte*>)&Name
+        );
         // RocksDB destroys the factory with the last copy of the options.
         Native.Instance.rocksdb_options_set_compaction_filter_factory(options.Handle, factory);
         GC.KeepAlive(options);
@@ -77,7 +79,8 @@ internal sealed unsafe class ExpiryFilter
             (nint)copy,
             (nint)(delegate* unmanaged<ExpiryRule*, void>)&DestroyFilter,
             (nint)(delegate* unmanaged<ExpiryRule*, int, byte*, nuint, byte*, nuint, nint, nint, nint, byte>)&Drops,
-            (nint)(delegate* unmanaged<nint, byte*>)&Name);
+            (nint)(delegate* unmanaged<nint, byte*>)&Name
+        );
     }
 
     [UnmanagedCallersOnly]
@@ -85,11 +88,21 @@ internal sealed unsafe class ExpiryFilter
 
     [UnmanagedCallersOnly]
     private static byte Drops(
-        ExpiryRule* rule, int level, byte* key, nuint keyBytes, byte* value, nuint valueBytes, nint newValue, nint newBytes, nint isChanged)
+        ExpiryRule* rule,
+        int level,
+        byte* key,
+        nuint keyBytes,
+        byte* value,
+        nuint valueBytes,
+        nint newValue,
+        nint newBytes,
+        nint isChanged
+    )
     {
         var engineKey = new ReadOnlySpan<byte>(key, (int)keyBytes);
         var prefix = Keys.DataPrefix(ColumnFamily.Default);
-        var isExpired = engineKey.StartsWith(prefix)
+        var isExpired =
+            engineKey.StartsWith(prefix)
             && rule->Drops(engineKey[prefix.Length..], new ReadOnlySpan<byte>(value, (int)valueBytes));
         return isExpired ? (byte)1 : (byte)0;
     }

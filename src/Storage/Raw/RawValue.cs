@@ -37,12 +37,13 @@ public readonly ref struct RawValue
     public ulong ExpiresAt { get; }
 
     /// <summary>The last millisecond of the value's life, since 1970 UTC; <see cref="long.MaxValue"/> if it never expires.</summary>
-    public long LivesUntil => ExpiresAt switch
-    {
-        >= InMilliseconds => (long)(ExpiresAt - InMilliseconds),
-        0 or > long.MaxValue / 1000 => long.MaxValue,
-        _ => ((long)ExpiresAt * 1000) - 1,
-    };
+    public long LivesUntil =>
+        ExpiresAt switch
+        {
+            >= InMilliseconds => (long)(ExpiresAt - InMilliseconds),
+            0 or > long.MaxValue / 1000 => long.MaxValue,
+            _ => ((long)ExpiresAt * 1000) - 1,
+        };
 
     /// <summary>Returns the expiry to store for a value that is written now.</summary>
     /// <param name="ttlSeconds">The time to live; 0 if the value never expires.</param>
@@ -59,15 +60,17 @@ public readonly ref struct RawValue
     /// Returns the remaining seconds; 0 for a value that never expires. They are rounded up, so that a copy with this TTL doesn't expire
     /// before the original. The value must not have expired yet.
     /// </summary>
-    public ulong TtlAt(long unixMilliseconds) => ExpiresAt == 0 ? 0 : Math.Max(1, ((ulong)(LivesUntil - unixMilliseconds) + 999) / 1000);
+    public ulong TtlAt(long unixMilliseconds) =>
+        ExpiresAt == 0 ? 0 : Math.Max(1, ((ulong)(LivesUntil - unixMilliseconds) + 999) / 1000);
 
-    public static int EncodedLength(APIVersion mode, int userValueLength, ulong expiresAt) => mode switch
-    {
-        APIVersion.V1 => userValueLength,
-        APIVersion.V1Ttl => userValueLength + ExpiryBytes,
-        APIVersion.V2 => userValueLength + (expiresAt == 0 ? 0 : ExpiryBytes) + 1,
-        _ => throw Unknown(mode),
-    };
+    public static int EncodedLength(APIVersion mode, int userValueLength, ulong expiresAt) =>
+        mode switch
+        {
+            APIVersion.V1 => userValueLength,
+            APIVersion.V1Ttl => userValueLength + ExpiryBytes,
+            APIVersion.V2 => userValueLength + (expiresAt == 0 ? 0 : ExpiryBytes) + 1,
+            _ => throw Unknown(mode),
+        };
 
     /// <param name="expiresAt">The result of <see cref="ExpiryAfter"/>; 0 = never.</param>
     /// <exception cref="ArgumentException">
@@ -96,12 +99,15 @@ public readonly ref struct RawValue
             return value;
         if (mode is not (APIVersion.V1Ttl or APIVersion.V2))
             throw Unknown(mode);
-        var flags = mode == APIVersion.V2 && !stored.IsEmpty
-            ? $", flags {stored[^1]:x2}{((stored[^1] & IsDeleted) != 0 ? " (a deleted value, which is never stored)" : "")}"
-            : "";
+        var flags =
+            mode == APIVersion.V2 && !stored.IsEmpty
+                ? $", flags {stored[^1]:x2}{((stored[^1] & IsDeleted) != 0 ? " (a deleted value, which is never stored)" : "")}"
+                : "";
         throw new CorruptionException(
-            "data (default)", regionKey,
-            $"{stored.Length} bytes cannot be decoded as a raw value of API mode {mode}{flags}: another mode may have written them");
+            "data (default)",
+            regionKey,
+            $"{stored.Length} bytes cannot be decoded as a raw value of API mode {mode}{flags}: another mode may have written them"
+        );
     }
 
     /// <returns>False if the bytes are not a stored value of this mode.</returns>

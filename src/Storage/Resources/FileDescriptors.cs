@@ -22,7 +22,8 @@ public static partial class FileDescriptors
     public const int MinLimit = 1024;
 
     /// <summary>The advice for all errors that a lack of descriptors causes.</summary>
-    public const string Remedy = "Raise the limit of open files (ulimit -n, or LimitNOFILE in systemd), or find out what holds so many";
+    public const string Remedy =
+        "Raise the limit of open files (ulimit -n, or LimitNOFILE in systemd), or find out what holds so many";
 
     private const int TooManyInSystem = 23;
     private const int TooManyInProcess = 24;
@@ -30,9 +31,10 @@ public static partial class FileDescriptors
     private static long _refusedConnections;
 
     /// <summary>The process's limit of open files and connections. Windows has none.</summary>
-    public static long Limit => !OperatingSystem.IsWindows() && GetLimit(OperatingSystem.IsLinux() ? 7 : 8, out var limit) == 0
-        ? (long)Math.Min(limit.Current, int.MaxValue)
-        : int.MaxValue;
+    public static long Limit =>
+        !OperatingSystem.IsWindows() && GetLimit(OperatingSystem.IsLinux() ? 7 : 8, out var limit) == 0
+            ? (long)Math.Min(limit.Current, int.MaxValue)
+            : int.MaxValue;
 
     /// <summary>The number of connections that the process has refused.</summary>
     public static long RefusedConnections => Volatile.Read(ref _refusedConnections);
@@ -65,7 +67,8 @@ public static partial class FileDescriptors
     public static void CountRefusal() => Interlocked.Increment(ref _refusedConnections);
 
     /// <summary>Returns whether a connection of this kind would be admitted now.</summary>
-    public static bool HasRoomFor(ConnectionKind kind) => OperatingSystem.IsWindows() || NthFree(1) < FirstRefused(kind, Limit);
+    public static bool HasRoomFor(ConnectionKind kind) =>
+        OperatingSystem.IsWindows() || NthFree(1) < FirstRefused(kind, Limit);
 
     /// <summary>Returns whether the process can open no more files, or hardly any.</summary>
     public static bool AreExhausted() => !OperatingSystem.IsWindows() && NthFree(4) == long.MaxValue;
@@ -73,9 +76,11 @@ public static partial class FileDescriptors
     /// <summary>Returns whether an exception, or one of its causes, reports that no descriptor was free.</summary>
     public static bool IsCauseOf(Exception? failure) =>
         failure is not null
-        && (failure.Message.Contains("Too many open files", StringComparison.Ordinal)
+        && (
+            failure.Message.Contains("Too many open files", StringComparison.Ordinal)
             || (failure is IOException { HResult: TooManyInProcess or TooManyInSystem } && !OperatingSystem.IsWindows())
-            || IsCauseOf(failure.InnerException));
+            || IsCauseOf(failure.InnerException)
+        );
 
     /// <summary>Returns how many descriptors are kept free for the table files of all stores in the process.</summary>
     internal static long ForTableFiles(long limit) => Math.Min(limit / 4, 8192);

@@ -23,10 +23,16 @@ public sealed class HeapWatch(long limitBytes, Func<long> usedBytes, Action coll
 
     /// <summary>The watch of this process's heap.</summary>
     public static HeapWatch OfProcess { get; } =
-        new(ProcessLimits.Read().HeapBytes, () => GC.GetTotalMemory(forceFullCollection: false), GC.Collect, TimeProvider.System);
+        new(
+            ProcessLimits.Read().HeapBytes,
+            () => GC.GetTotalMemory(forceFullCollection: false),
+            GC.Collect,
+            TimeProvider.System
+        );
 
     /// <summary>The reason that clients and administrators are given while the heap is nearly full.</summary>
-    public string Description { get; } = $"the process uses more than {NearlyFull * 100} % of its heap limit of {limitBytes >> 20} MiB";
+    public string Description { get; } =
+        $"the process uses more than {NearlyFull * 100} % of its heap limit of {limitBytes >> 20} MiB";
 
     /// <summary>Returns whether the heap is nearly full. If it seems so, the call first collects garbage, unless it just has.</summary>
     public bool IsNearlyFull()

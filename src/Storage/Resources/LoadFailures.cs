@@ -23,9 +23,15 @@ public static class LoadFailures
 
     private static void OnException(object? sender, FirstChanceExceptionEventArgs thrown)
     {
-        if (thrown.Exception is FileNotFoundException or FileLoadException or BadImageFormatException or DllNotFoundException
-                or TypeInitializationException
-            && FileDescriptors.AreExhausted())
+        if (
+            thrown.Exception
+                is FileNotFoundException
+                    or FileLoadException
+                    or BadImageFormatException
+                    or DllNotFoundException
+                    or TypeInitializationException
+            && FileDescriptors.AreExhausted()
+        )
         {
             _first?.TrySetResult(Describe(thrown.Exception));
         }

@@ -11,6 +11,10 @@ public sealed record ProcessLimits(long MemoryBytes, long HeapBytes, long Descri
     {
         // .NET has read the limit of the cgroup. It regards memory as short from 90 % of that limit, or of the machine's memory.
         var memory = GC.GetGCMemoryInfo();
-        return new ProcessLimits(memory.HighMemoryLoadThresholdBytes, memory.TotalAvailableMemoryBytes, FileDescriptors.Limit);
+        return new ProcessLimits(
+            memory.HighMemoryLoadThresholdBytes,
+            memory.TotalAvailableMemoryBytes,
+            FileDescriptors.Limit
+        );
     }
 }

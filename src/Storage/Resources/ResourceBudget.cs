@@ -26,7 +26,8 @@ public sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Table
     public long WriteBufferBytes => Math.Clamp(MemoryBytes / 8 / WriteBuffers, MiB, 32 * MiB);
 
     public int OpenDataFiles =>
-        (int)Math.Clamp(Math.Min(TableFiles - OpenJournalFiles, MemoryBytes / 16 / TableIndexBytes), MinOpenFiles, 1024);
+        (int)
+            Math.Clamp(Math.Min(TableFiles - OpenJournalFiles, MemoryBytes / 16 / TableIndexBytes), MinOpenFiles, 1024);
 
     public int OpenJournalFiles => (int)Math.Clamp(TableFiles / 5, MinOpenFiles, 256);
 
@@ -58,7 +59,9 @@ public sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Table
     {
         var memory = memoryBytes ?? (long)(process.MemoryBytes * share);
         return new ResourceBudget(
-            memory, Math.Min(memory / 2, (long)(process.HeapBytes * share)),
-            (long)(FileDescriptors.ForTableFiles(process.Descriptors) * share));
+            memory,
+            Math.Min(memory / 2, (long)(process.HeapBytes * share)),
+            (long)(FileDescriptors.ForTableFiles(process.Descriptors) * share)
+        );
     }
 }

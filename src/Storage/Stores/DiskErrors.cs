@@ -23,7 +23,8 @@ public static class DiskErrors
     /// <summary>Returns true if a file is damaged, missing or stale. Retrying does not help then.</summary>
     /// <param name="e">The exception; its inner exceptions are checked, too.</param>
     public static bool IsDamage(Exception? e) =>
-        e is CorruptionException or StaleDirectoryException || (e is RocksDbException && IsDamage(e.Message))
+        e is CorruptionException or StaleDirectoryException
+        || (e is RocksDbException && IsDamage(e.Message))
         || (e is not null && IsDamage(e.InnerException));
 
     /// <summary>Returns true if RocksDB has found a damaged file. Other replicas are not affected by that.</summary>
@@ -48,18 +49,31 @@ public static class DiskErrors
     }
 
     /// <returns>Null if the exception is not a disk error, or is already translated.</returns>
-    private static StorageException? Translate(string place, Exception e) => e switch
-    {
-        RocksDbException or IOException when FileDescriptors.IsCauseOf(e) => new StorageException(
-            $"{place} cannot be opened: too many open files (limit {FileDescriptors.Limit}). {FileDescriptors.Remedy}", e),
-        RocksDbException or IOException when IsFull(e) => DiskSpace.Exhausted(place, FreeBytes(place), e),
-        RocksDbException when IsDamage(e) && e.Message.Contains("No such file", StringComparison.Ordinal) =>
-            new CorruptionException(place, $"{e.Message.TrimEnd('.')}. {CorruptionException.RemedyForMissingFiles}", e),
-        RocksDbException when IsDamage(e) => new CorruptionException(place, $"{e.Message}. {CorruptionException.Remedy}", e),
-        RocksDbException or IOException or UnauthorizedAccessException =>
-            new StorageException($"{place} cannot be opened: {e.Message}. {Remedy}", e),
-        _ => null,
-    };
+    private static StorageException? Translate(string place, Exception e) =>
+        e switch
+        {
+            RocksDbException or IOException when FileDescriptors.IsCauseOf(e) => new StorageException(
+                $"{place} cannot be opened: too many open files (limit {FileDescriptors.Limit}). {FileDescriptors.Remedy}",
+                e
+            ),
+            RocksDbException or IOException when IsFull(e) => DiskSpace.Exhausted(place, FreeBytes(place), e),
+            RocksDbException when IsDamage(e) && e.Message.Contains("No such file", StringComparison.Ordinal) =>
+                new CorruptionException(
+                    place,
+                    $"{e.Message.TrimEnd('.')}. {CorruptionException.RemedyForMissingFiles}",
+                    e
+                ),
+            RocksDbException when IsDamage(e) => new CorruptionException(
+                place,
+                $"{e.Message}. {CorruptionException.Remedy}",
+                e
+            ),
+            RocksDbException or IOException or UnauthorizedAccessException => new StorageException(
+                $"{place} cannot be opened: {e.Message}. {Remedy}",
+                e
+            ),
+            _ => null,
+        };
 
     private static bool IsFull(Exception e) =>
         e.Message.Contains("No space left on device", StringComparison.Ordinal)

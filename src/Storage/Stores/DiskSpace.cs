@@ -28,7 +28,8 @@ public static class DiskSpace
         var message = string.Create(
             CultureInfo.InvariantCulture,
             $"the disk of {directory}{MountOf(directory)} is full: {freeBytes} bytes free, too few to open a store. "
-                + $"Free some space, then start again");
+                + $"Free some space, then start again"
+        );
         return cause is null ? new StorageException(message) : new StorageException(message, cause);
     }
 
@@ -37,10 +38,18 @@ public static class DiskSpace
     {
         try
         {
-            var path = WithoutLinks(Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory))) + Path.DirectorySeparatorChar;
-            var mount = DriveInfo.GetDrives().Select(drive => drive.Name)
+            var path =
+                WithoutLinks(Path.TrimEndingDirectorySeparator(Path.GetFullPath(directory)))
+                + Path.DirectorySeparatorChar;
+            var mount = DriveInfo
+                .GetDrives()
+                .Select(drive => drive.Name)
                 .Where(name =>
-                    path.StartsWith(name.TrimEnd(Path.DirectorySeparatorChar) + Path.DirectorySeparatorChar, StringComparison.Ordinal))
+                    path.StartsWith(
+                        name.TrimEnd(Path.DirectorySeparatorChar) + Path.DirectorySeparatorChar,
+                        StringComparison.Ordinal
+                    )
+                )
                 .MaxBy(name => name.Length);
             return mount is null ? "" : $" ({mount})";
         }
@@ -55,6 +64,8 @@ public static class DiskSpace
         if (Path.GetDirectoryName(path) is not { } parent)
             return path;
         var here = Path.Combine(WithoutLinks(parent), Path.GetFileName(path));
-        return Directory.Exists(here) ? Directory.ResolveLinkTarget(here, returnFinalTarget: true)?.FullName ?? here : here;
+        return Directory.Exists(here)
+            ? Directory.ResolveLinkTarget(here, returnFinalTarget: true)?.FullName ?? here
+            : here;
     }
 }

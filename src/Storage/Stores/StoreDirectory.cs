@@ -126,7 +126,10 @@ internal sealed class StoreDirectory : IDisposable
         {
             return MetaMembership.Parser.Parse(File.ReadAllBytes(file)) is { MemberId: not 0 } membership
                 ? membership
-                : throw new CorruptionException(file, $"the file names no member. {CorruptionException.RemedyForMissingFiles}");
+                : throw new CorruptionException(
+                    file,
+                    $"the file names no member. {CorruptionException.RemedyForMissingFiles}"
+                );
         }
         catch (InvalidDataException e)
         {
@@ -135,7 +138,8 @@ internal sealed class StoreDirectory : IDisposable
     }
 
     /// <summary>Replaces the file as a whole; durable on return.</summary>
-    public void WriteMeta(MetaMembership membership) => DurableFile.Write(Path.Combine(Root, MetaName), membership.ToByteArray());
+    public void WriteMeta(MetaMembership membership) =>
+        DurableFile.Write(Path.Combine(Root, MetaName), membership.ToByteArray());
 
     /// <summary>Replaces the file as a whole; durable on return.</summary>
     public void WriteIdentity(StoreIdentity identity) => DurableFile.Write(IdentityFile, identity.ToByteArray());
@@ -154,7 +158,12 @@ internal sealed class StoreDirectory : IDisposable
 
     /// <summary>The codes are EWOULDBLOCK on Linux and on macOS, and Windows's sharing violation.</summary>
     private static bool IsLockedByAnother(IOException e) =>
-        e.HResult == (OperatingSystem.IsWindows() ? unchecked((int)0x80070020) : OperatingSystem.IsLinux() ? 11 : 35);
+        e.HResult
+        == (
+            OperatingSystem.IsWindows() ? unchecked((int)0x80070020)
+            : OperatingSystem.IsLinux() ? 11
+            : 35
+        );
 
     private static string PidFile(string root) => Path.Combine(root, "pid");
 
@@ -162,7 +171,14 @@ internal sealed class StoreDirectory : IDisposable
     {
         try
         {
-            if (!int.TryParse(File.ReadAllText(PidFile(root)), NumberStyles.None, CultureInfo.InvariantCulture, out var process))
+            if (
+                !int.TryParse(
+                    File.ReadAllText(PidFile(root)),
+                    NumberStyles.None,
+                    CultureInfo.InvariantCulture,
+                    out var process
+                )
+            )
                 return "";
             return process == Environment.ProcessId ? $" by this process ({process})" : $" by process {process}";
         }

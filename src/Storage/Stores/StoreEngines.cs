@@ -37,10 +37,14 @@ public sealed class StoreEngines : IDisposable
         Settings = options.Settings;
         FailPoints = options.FailPoints;
         var cache = options.BlockCache ?? new SharedBlockCache(options.Settings.BlockCacheBytes);
-        Data = DiskErrors.TranslateErrors(directory.Data, () => new DataEngine(directory.Data, directory.Staging, cache, options));
+        Data = DiskErrors.TranslateErrors(directory.Data, () =>
+            new DataEngine(directory.Data, directory.Staging, cache, options)
+        );
         try
         {
-            Journal = DiskErrors.TranslateErrors(directory.Raft, () => new JournalEngine(directory.Raft, cache, options));
+            Journal = DiskErrors.TranslateErrors(directory.Raft, () =>
+                new JournalEngine(directory.Raft, cache, options)
+            );
             _witness = new WitnessFile(directory.Witness, Journal.History);
         }
         catch
@@ -57,15 +61,20 @@ public sealed class StoreEngines : IDisposable
     /// Describes the ends of logs that could not be read when the engines were opened. A power failure or a bad disk leaves them. No
     /// acknowledged write is lost.
     /// </summary>
-    public IReadOnlyList<string> LogDamages => new[]
-    {
-        Journal.LogDamage is { } torn ? $"{torn.File} ended in a write that was never acknowledged (offset {torn.Offset} "
-            + $"of {torn.FileBytes}: {torn.What}): it was cut off" : null,
-        Data.LogDamage is { } damage
-            ? $"{damage.File} cannot be read beyond offset {damage.Offset} of {damage.FileBytes} ({damage.What}): "
-                + "the Raft logs restore its writes"
-            : null,
-    }.OfType<string>().ToArray();
+    public IReadOnlyList<string> LogDamages =>
+        new[]
+        {
+            Journal.LogDamage is { } torn
+                ? $"{torn.File} ended in a write that was never acknowledged (offset {torn.Offset} "
+                    + $"of {torn.FileBytes}: {torn.What}): it was cut off"
+                : null,
+            Data.LogDamage is { } damage
+                ? $"{damage.File} cannot be read beyond offset {damage.Offset} of {damage.FileBytes} ({damage.What}): "
+                    + "the Raft logs restore its writes"
+                : null,
+        }
+            .OfType<string>()
+            .ToArray();
 
     public StorageSettings Settings { get; }
 
@@ -79,7 +88,8 @@ public sealed class StoreEngines : IDisposable
     public JournalWitness Witness => _witness.Witness;
 
     /// <summary>The bytes in both engines' table files and write buffers. The buffers stand for the write-ahead logs.</summary>
-    public long UsedBytes => Data.Files.TableBytes + Data.Files.BufferedBytes + Journal.Files.TableBytes + Journal.Files.BufferedBytes;
+    public long UsedBytes =>
+        Data.Files.TableBytes + Data.Files.BufferedBytes + Journal.Files.TableBytes + Journal.Files.BufferedBytes;
 
     /// <summary>A copy of the identity of the store that owns the directory; null until <see cref="SetIdent"/>.</summary>
     public StoreIdent? Ident
@@ -115,7 +125,9 @@ public sealed class StoreEngines : IDisposable
     /// <exception cref="StaleDirectoryException"/>
     /// <exception cref="StorageException">The disk failed, or is full.</exception>
     public static StoreEngines Open(string path, StoreEnginesOptions? options = null) =>
-        DiskErrors.TranslateErrors(path, () => OpenLocked(StoreDirectory.Lock(path), options ?? new StoreEnginesOptions()));
+        DiskErrors.TranslateErrors(path, () =>
+            OpenLocked(StoreDirectory.Lock(path), options ?? new StoreEnginesOptions())
+        );
 
     private static StoreEngines OpenLocked(StoreDirectory directory, StoreEnginesOptions options)
     {
@@ -147,12 +159,19 @@ public sealed class StoreEngines : IDisposable
     public void SetIdent(StoreIdent ident)
     {
         if (ident.ClusterId == 0 || ident.StoreId == 0)
-            throw new ArgumentException($"cluster id {ident.ClusterId} and store id {ident.StoreId} must not be 0", nameof(ident));
+            throw new ArgumentException(
+                $"cluster id {ident.ClusterId} and store id {ident.StoreId} must not be 0",
+                nameof(ident)
+            );
         lock (_identityGate)
         {
             if (_identity.Ident is not null)
             {
-                Check(Directory, _identity.Ident, new ExpectedIdentity(ident.ClusterId, ident.StoreId, ident.ApiVersion));
+                Check(
+                    Directory,
+                    _identity.Ident,
+                    new ExpectedIdentity(ident.ClusterId, ident.StoreId, ident.ApiVersion)
+                );
                 return;
             }
             // Write the copies in the engines first: once the identity file names a store, both engines must agree with it.
@@ -280,25 +299,33 @@ public sealed class StoreEngines : IDisposable
         {
             if (engines.FirstOrDefault(System.IO.Directory.Exists) is { } orphan)
                 throw new CorruptionException(
-                    directory.Root, $"{orphan} exists, but the file 'identity' beside it is missing: it may have been deleted");
+                    directory.Root,
+                    $"{orphan} exists, but the file 'identity' beside it is missing: it may have been deleted"
+                );
             identity = new StoreIdentity { FormatVersion = FormatVersion, ClusterVersion = program.Assumed };
             directory.WriteIdentity(identity);
         }
         if (identity.FormatVersion > FormatVersion)
             throw new NewerFormatException(directory.Root, identity.FormatVersion, FormatVersion);
-        if (ClusterVersionOf(identity) is > 0 and var version && program.WhyUnsupported(version, $"directory {directory.Root}") is { } why)
+        if (
+            ClusterVersionOf(identity) is > 0 and var version
+            && program.WhyUnsupported(version, $"directory {directory.Root}") is { } why
+        )
             throw new UnsupportedVersionException(why);
         // RocksDB would create a new database instead, and delete the files that it doesn't know.
         var missing = engines.Select(e => Path.Combine(e, "CURRENT")).FirstOrDefault(f => !File.Exists(f));
         if (identity.Ident is { } ident && missing is not null)
             throw new CorruptionException(
-                directory.Root, $"the directory belongs to store {ident.StoreId}, but {missing} is missing. {CorruptionException.Remedy}");
+                directory.Root,
+                $"the directory belongs to store {ident.StoreId}, but {missing} is missing. {CorruptionException.Remedy}"
+            );
         if (missing is not null && directory.ReadMeta() is { } member)
             throw new CorruptionException(
                 directory.Root,
                 $"the directory belongs to member {member.MemberId} of the meta group, but {missing} is missing. The member's votes are "
                     + "lost, so it must not return under this id. Replace it by a new member: "
-                    + $"AdminApi.ReplaceMemberAsync({member.MemberId}, NEW-ID, HOST:PORT)");
+                    + $"AdminApi.ReplaceMemberAsync({member.MemberId}, NEW-ID, HOST:PORT)"
+            );
         return identity;
     }
 
@@ -321,16 +348,26 @@ public sealed class StoreEngines : IDisposable
     {
         if (_identity.Ident is not { } ident)
             return;
-        foreach (var (engine, copy) in new[] { (_directory.Data, Data.ReadIdentity()), (_directory.Raft, Journal.ReadIdentity()) })
+        foreach (
+            var (engine, copy) in new[]
+            {
+                (_directory.Data, Data.ReadIdentity()),
+                (_directory.Raft, Journal.ReadIdentity()),
+            }
+        )
         {
             if (copy?.Ident is not { } found)
-                throw new CorruptionException(engine, $"the engine has no store id, but its directory belongs to store {ident.StoreId}");
+                throw new CorruptionException(
+                    engine,
+                    $"the engine has no store id, but its directory belongs to store {ident.StoreId}"
+                );
             if (!found.Equals(ident))
                 throw new IdentityMismatchException(engine, "store", Describe(found), Describe(ident));
         }
     }
 
-    private static string Describe(StoreIdent ident) => $"{ident.StoreId} of cluster {ident.ClusterId} ({NameOf(ident.ApiVersion)})";
+    private static string Describe(StoreIdent ident) =>
+        $"{ident.StoreId} of cluster {ident.ClusterId} ({NameOf(ident.ApiVersion)})";
 
     private void CloseEngines(TimeSpan timeout)
     {

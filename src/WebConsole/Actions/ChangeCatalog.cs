@@ -37,13 +37,17 @@ internal static class ChangeCatalog
         ["delete-key"] = KeyChanges.DeleteAsync,
     };
 
-    public static string Url(string name, params (string Name, object? Value)[] parameters) => Query.Url(Prefix + name, parameters);
+    public static string Url(string name, params (string Name, object? Value)[] parameters) =>
+        Query.Url(Prefix + name, parameters);
 
     /// <exception cref="RefusalException">The action is unknown, not allowed, or not possible with these parameters.</exception>
     public static async Task<Change> PrepareAsync(string name, Visit visit)
     {
         if (_ofCluster.TryGetValue(name, out var prepare))
-            Require(visit.Options.AllowsChanges, "Actions are off. To allow them, set tikv.management.allow-changes = on.");
+            Require(
+                visit.Options.AllowsChanges,
+                "Actions are off. To allow them, set tikv.management.allow-changes = on."
+            );
         else if (_ofData.TryGetValue(name, out prepare))
             Require(visit.Options.WritesData, "Data is read-only. To allow writes, set tikv.management.data = write.");
         else

@@ -13,38 +13,47 @@ internal static class KeyChanges
         if (!visit.Query.Has("value"))
             throw Query.Missing("value");
         var client = visit.Client(key.Keyspace);
-        return Task.FromResult(new Change(
-            $"Write a {Describe(key)}",
-            [
-                $"The key {Format.Preview(key.Key)} gets a value of {Format.Count(value.Length, "byte")}: {Format.Preview(value)}",
-                key.Kind == KeyKind.Raw ? "Its present value and its TTL are lost." : "The write is a transaction of its own.",
-            ],
-            async () =>
+        return Task.FromResult(
+            new Change(
+                $"Write a {Describe(key)}",
+                [
+                    $"The key {Format.Preview(key.Key)} gets a value of {Format.Count(value.Length, "byte")}: {Format.Preview(value)}",
+                    key.Kind == KeyKind.Raw
+                        ? "Its present value and its TTL are lost."
+                        : "The write is a transaction of its own.",
+                ],
+                async () =>
+                {
+                    await (
+                        key.Kind == KeyKind.Raw
+                            ? client.Raw.PutAsync(key.Key, value)
+                            : client.Transactions.RunAsync(own => own.PutAsync(key.Key, value))
+                    );
+                    return "The value is stored.";
+                }
+            )
             {
-                await (key.Kind == KeyKind.Raw
-                    ? client.Raw.PutAsync(key.Key, value) : client.Transactions.RunAsync(own => own.PutAsync(key.Key, value)));
-                return "The value is stored.";
-            })
-        {
-            IsDestructive = true,
-            Warnings = WarningsFor(visit, key),
-        });
+                IsDestructive = true,
+                Warnings = WarningsFor(visit, key),
+            }
+        );
     }
 
     public static Task<Change> DeleteAsync(Visit visit)
     {
         var key = Find(visit);
         var client = visit.Client(key.Keyspace);
-        return Task.FromResult(new Change($"Delete a {Describe(key)}", [$"The key {Format.Preview(key.Key)} is deleted."], async () =>
-        {
-            await (key.Kind == KeyKind.Raw
-                ? client.Raw.DeleteAsync(key.Key) : client.Transactions.RunAsync(own => own.DeleteAsync(key.Key)));
-            return "The key is deleted.";
-        })
-        {
-            IsDestructive = true,
-            Warnings = WarningsFor(visit, key),
-        });
+        return Task.FromResult(
+            new Change($"Delete a {Describe(key)}", [$"The key {Format.Preview(key.Key)} is deleted."], async () =>
+            {
+                await (
+                    key.Kind == KeyKind.Raw
+                        ? client.Raw.DeleteAsync(key.Key)
+                        : client.Transactions.RunAsync(own => own.DeleteAsync(key.Key))
+                );
+                return "The key is deleted.";
+            }) { IsDestructive = true, Warnings = WarningsFor(visit, key) }
+        );
     }
 
     /// <exception cref="RefusalException">PD is away, or the parameters name no possible key.</exception>
@@ -59,8 +68,10 @@ internal static class KeyChanges
     }
 
     /// <summary>Returns what else follows if a key is written, deleted or split at.</summary>
-    public static IReadOnlyList<string> WarningsFor(Visit visit, UserKey key) => visit.Keys is { HasKeyspaces: false, Kinds.Count: > 1 }
-        ? [$"This is the cluster's first write, so it will have only {Format.Words(key.Kind)} keys for good."] : [];
+    public static IReadOnlyList<string> WarningsFor(Visit visit, UserKey key) =>
+        visit.Keys is { HasKeyspaces: false, Kinds.Count: > 1 }
+            ? [$"This is the cluster's first write, so it will have only {Format.Words(key.Kind)} keys for good."]
+            : [];
 
     private static string Describe(UserKey key) =>
         $"{Format.Words(key.Kind)} key{(key.Keyspace is null ? "" : $" in keyspace {key.Keyspace}")}";

@@ -19,7 +19,8 @@ internal static class MemberChanges
             {
                 await visit.Admin.LeaveNodeAsync(node);
                 return "The node has begun to leave.";
-            })
+            }
+        )
         {
             IsDestructive = true,
             Warnings = await WarningsAsync(visit, node),
@@ -39,7 +40,8 @@ internal static class MemberChanges
             {
                 await visit.Admin.DownNodeAsync(node);
                 return "The member is marked as down.";
-            })
+            }
+        )
         {
             IsDestructive = true,
             Warnings = await WarningsAsync(visit, node),
@@ -50,7 +52,8 @@ internal static class MemberChanges
     {
         var node = visit.Query.Text("node") ?? throw Query.Missing("node");
         return visit.Report.Cluster.Members.Any(member => member.Address == node)
-            ? node : throw RefusalException.NotFound($"There is no member {node}.");
+            ? node
+            : throw RefusalException.NotFound($"There is no member {node}.");
     }
 
     private static async Task<IReadOnlyList<string>> WarningsAsync(Visit visit, string node)
@@ -59,7 +62,8 @@ internal static class MemberChanges
         if (!visit.Report.Nodes.Any(report => report.Address == node && report.Answers))
             return [];
         var reasons = await visit.Admin.WhyUnsafeToStopAsync(node, visit.Cancellation);
-        string[] own = node == visit.Report.Cluster.Self.Address ? ["This node serves the console that you are using."] : [];
+        string[] own =
+            node == visit.Report.Cluster.Self.Address ? ["This node serves the console that you are using."] : [];
         return [.. reasons.Select(visit.Explain), .. own];
     }
 }

@@ -20,12 +20,16 @@ internal static class RegionChanges
             throw RefusalException.Conflict($"Store {storeId} has no replica of region {region.Id}.");
         return new Change(
             $"Move the leader of region {region.Id} to store {storeId}",
-            ["Requests to the region wait for a few milliseconds. No data moves.", "PD's schedulers may move the leader again later."],
+            [
+                "Requests to the region wait for a few milliseconds. No data moves.",
+                "PD's schedulers may move the leader again later.",
+            ],
             async () =>
             {
                 await visit.Admin.TransferLeaderAsync(region.Id, storeId);
                 return "The transfer has begun.";
-            });
+            }
+        );
     }
 
     public static async Task<Change> SplitAsync(Visit visit)
@@ -49,7 +53,8 @@ internal static class RegionChanges
             {
                 var parts = await visit.Client(key.Keyspace).Admin.SplitRegionAsync(key.Key, key.Kind);
                 return $"The keys are now in regions {string.Join(" and ", parts.Select(part => part.Region.Id))}.";
-            })
+            }
+        )
         {
             Warnings = KeyChanges.WarningsFor(visit, key),
         };
@@ -64,9 +69,14 @@ internal static class RegionChanges
             ["The scheduler begins no operators until then. Running operators go on, and so do repairs of replicas."],
             async () =>
             {
-                await visit.Admin.ChangeSchedulerAsync(scheduler, SchedulerChange.Pause, TimeSpan.FromMinutes((long)minutes));
+                await visit.Admin.ChangeSchedulerAsync(
+                    scheduler,
+                    SchedulerChange.Pause,
+                    TimeSpan.FromMinutes((long)minutes)
+                );
                 return "The scheduler is paused.";
-            });
+            }
+        );
     }
 
     public static async Task<Change> ResumeSchedulerAsync(Visit visit)
@@ -86,9 +96,14 @@ internal static class RegionChanges
         scheduler.StoreId == 0 ? scheduler.Name : $"{scheduler.Name} of store {scheduler.StoreId}";
 
     /// <summary>Returns the URL of an action on a scheduler.</summary>
-    public static string UrlOf(string action, Scheduler scheduler) => ChangeCatalog.Url(
-        action, ("scheduler", scheduler.Name), ("store", scheduler.StoreId == 0 ? null : scheduler.StoreId), ("start", scheduler.StartKey),
-        ("end", scheduler.EndKey));
+    public static string UrlOf(string action, Scheduler scheduler) =>
+        ChangeCatalog.Url(
+            action,
+            ("scheduler", scheduler.Name),
+            ("store", scheduler.StoreId == 0 ? null : scheduler.StoreId),
+            ("start", scheduler.StartKey),
+            ("end", scheduler.EndKey)
+        );
 
     private static async Task<Protocol.Metapb.Region> FindAsync(Visit visit)
     {

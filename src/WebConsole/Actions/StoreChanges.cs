@@ -16,8 +16,14 @@ internal static class StoreChanges
         var drained = await ListDrainedAsync(visit);
         if (drained.Contains(id))
             throw RefusalException.Conflict($"Store {id} is already drained.");
-        if (!visit.Report.Stores.Any(other => other != store && other.Condition == StoreCondition.Up && !drained.Contains(other.Store.Id)))
-            throw RefusalException.Conflict($"No store can take the leaders of store {id}: the others are drained or away.");
+        if (
+            !visit.Report.Stores.Any(other =>
+                other != store && other.Condition == StoreCondition.Up && !drained.Contains(other.Store.Id)
+            )
+        )
+            throw RefusalException.Conflict(
+                $"No store can take the leaders of store {id}: the others are drained or away."
+            );
         return new Change(
             $"Drain store {id}",
             [
@@ -26,12 +32,21 @@ internal static class StoreChanges
             ],
             async () =>
             {
-                await visit.Admin.ChangeSchedulerAsync(new Scheduler { Name = EvictLeader, StoreId = id }, SchedulerChange.Add);
+                await visit.Admin.ChangeSchedulerAsync(
+                    new Scheduler { Name = EvictLeader, StoreId = id },
+                    SchedulerChange.Add
+                );
                 return "PD has begun to move the leaders away.";
-            })
+            }
+        )
         {
-            Warnings = drained.Count == 0 ? []
-                : ["Other stores are drained, too. A region keeps its leader if all of its replicas are on drained stores."],
+            Warnings =
+                drained.Count == 0
+                    ? []
+                    :
+                    [
+                        "Other stores are drained, too. A region keeps its leader if all of its replicas are on drained stores.",
+                    ],
         };
     }
 
@@ -42,7 +57,10 @@ internal static class StoreChanges
             throw RefusalException.Conflict($"Store {id} is not drained.");
         return new Change($"Undrain store {id}", ["PD gives this store its share of the leaders again."], async () =>
         {
-            await visit.Admin.ChangeSchedulerAsync(new Scheduler { Name = EvictLeader, StoreId = id }, SchedulerChange.Remove);
+            await visit.Admin.ChangeSchedulerAsync(
+                new Scheduler { Name = EvictLeader, StoreId = id },
+                SchedulerChange.Remove
+            );
             return "The store may lead regions again.";
         });
     }
@@ -52,21 +70,24 @@ internal static class StoreChanges
         var (id, store) = Find(visit);
         if (store.Condition == StoreCondition.Removing)
             throw RefusalException.Conflict($"Store {id} is already being removed.");
-        return Task.FromResult(new Change(
-            $"Remove store {id}",
-            [
-                $"PD moves the {Format.Count(store.Regions, "replica")} of this store to other stores.",
-                "You can cancel until the last one has left, which may take only seconds. After that, the store can never return.",
-            ],
-            async () =>
+        return Task.FromResult(
+            new Change(
+                $"Remove store {id}",
+                [
+                    $"PD moves the {Format.Count(store.Regions, "replica")} of this store to other stores.",
+                    "You can cancel until the last one has left, which may take only seconds. After that, the store can never return.",
+                ],
+                async () =>
+                {
+                    await visit.Admin.RemoveStoreAsync(id);
+                    return "PD has begun to move the replicas away.";
+                }
+            )
             {
-                await visit.Admin.RemoveStoreAsync(id);
-                return "PD has begun to move the replicas away.";
-            })
-        {
-            IsDestructive = true,
-            Warnings = [.. RemovalWarnings(visit, store)],
-        });
+                IsDestructive = true,
+                Warnings = [.. RemovalWarnings(visit, store)],
+            }
+        );
     }
 
     public static Task<Change> CancelRemovalAsync(Visit visit)
@@ -74,11 +95,13 @@ internal static class StoreChanges
         var (id, store) = Find(visit);
         if (store.Condition != StoreCondition.Removing)
             throw RefusalException.Conflict($"Store {id} is not being removed.");
-        return Task.FromResult(new Change($"Keep store {id}", ["The removal ends, and PD gives the store replicas again."], async () =>
-        {
-            await visit.Admin.CancelStoreRemovalAsync(id);
-            return "The store stays.";
-        }));
+        return Task.FromResult(
+            new Change($"Keep store {id}", ["The removal ends, and PD gives the store replicas again."], async () =>
+            {
+                await visit.Admin.CancelStoreRemovalAsync(id);
+                return "The store stays.";
+            })
+        );
     }
 
     /// <exception cref="RefusalException">PD is away, or the parameter names no store.</exception>
@@ -92,7 +115,11 @@ internal static class StoreChanges
 
     /// <summary>Returns the ids of the stores that are drained, or being drained.</summary>
     public static HashSet<ulong> DrainedIn(ListSchedulersResponse schedulers) =>
-        [.. schedulers.Schedulers.Where(status => status.Scheduler.Name == EvictLeader).Select(status => status.Scheduler.StoreId)];
+        [
+            .. schedulers
+                .Schedulers.Where(status => status.Scheduler.Name == EvictLeader)
+                .Select(status => status.Scheduler.StoreId),
+        ];
 
     private static IEnumerable<string> RemovalWarnings(Visit visit, StoreStatus store)
     {
@@ -102,11 +129,17 @@ internal static class StoreChanges
             yield return $"Regions need {count} replicas, but only {Format.Count(others, "other store")} can take them. Add a store first.";
 
         var node = report.Nodes.FirstOrDefault(n => n.StoreId == store.Store.Id)?.Address;
-        if (report.Meta?.Members.FirstOrDefault(m => m.Address == node && m.Role != MetaMembersResponse.Types.Role.Removed) is { } member)
+        if (
+            report.Meta?.Members.FirstOrDefault(m =>
+                m.Address == node && m.Role != MetaMembersResponse.Types.Role.Removed
+            ) is
+            { } member
+        )
         {
             yield return visit.Explain(
                 $"its node is member {member.Id} of the meta group, in which PD persists. The removal won't finish until you use "
-                + $"AdminApi.ReplaceMemberAsync({member.Id}, NEW-ID, HOST:PORT), or AdminApi.RemoveMemberAsync({member.Id})");
+                    + $"AdminApi.ReplaceMemberAsync({member.Id}, NEW-ID, HOST:PORT), or AdminApi.RemoveMemberAsync({member.Id})"
+            );
         }
     }
 

@@ -25,12 +25,15 @@ internal static class Figures
     {
         public ulong Size => region.Statistics?.ApproximateSize ?? 0;
 
-        public double ReadsPerSecond => region.Statistics is { Millis: > 0 } load ? load.ReadRequests * 1000.0 / load.Millis : 0;
+        public double ReadsPerSecond =>
+            region.Statistics is { Millis: > 0 } load ? load.ReadRequests * 1000.0 / load.Millis : 0;
 
-        public double WritesPerSecond => region.Statistics is { Millis: > 0 } load ? load.WriteRequests * 1000.0 / load.Millis : 0;
+        public double WritesPerSecond =>
+            region.Statistics is { Millis: > 0 } load ? load.WriteRequests * 1000.0 / load.Millis : 0;
 
         /// <summary>The problems that need attention. Being empty is not one of them.</summary>
-        public IEnumerable<RegionProblem> Faults => region.Problems.Where(problem => problem != RegionProblem.EmptyRegion);
+        public IEnumerable<RegionProblem> Faults =>
+            region.Problems.Where(problem => problem != RegionProblem.EmptyRegion);
 
         public bool IsOn(ulong storeId) => region.Region.Peers.Any(peer => peer.StoreId == storeId);
     }

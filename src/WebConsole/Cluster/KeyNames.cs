@@ -33,12 +33,13 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
     public bool HasKeyspaces => mode == APIVersion.V2;
 
     /// <summary>The kinds of keys that the cluster can have.</summary>
-    public IReadOnlyList<KeyKind> Kinds => mode switch
-    {
-        APIVersion.V1Ttl => [KeyKind.Raw],
-        APIVersion.V1 when kind != KeyKind.Unknown => [kind],
-        _ => [KeyKind.Raw, KeyKind.Transactional],
-    };
+    public IReadOnlyList<KeyKind> Kinds =>
+        mode switch
+        {
+            APIVersion.V1Ttl => [KeyKind.Raw],
+            APIVersion.V1 when kind != KeyKind.Unknown => [kind],
+            _ => [KeyKind.Raw, KeyKind.Transactional],
+        };
 
     /// <summary>Completes and checks what a user has chosen.</summary>
     /// <param name="keyspace">A name or an id; null for the default.</param>
@@ -50,7 +51,11 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
         if ((keyspace ?? (HasKeyspaces ? "DEFAULT" : null)) is not { } name)
             return new UserKey(null, chosen ?? Kinds[0], key);
         var found = keyspaces.FirstOrDefault(k => k.Name == name) ?? keyspaces.FirstOrDefault(k => $"{k.Id}" == name);
-        return new UserKey(found?.Name ?? throw RefusalException.NotFound($"There is no keyspace {name}."), chosen ?? Kinds[0], key);
+        return new UserKey(
+            found?.Name ?? throw RefusalException.NotFound($"There is no keyspace {name}."),
+            chosen ?? Kinds[0],
+            key
+        );
     }
 
     /// <param name="key">A key that <see cref="Choose"/> has returned.</param>
@@ -63,17 +68,23 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
 
     public UserKey OfRequestKey(ReadOnlySpan<byte> key)
     {
-        if (!HasKeyspaces || key is not [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, var high, var middle, var low, ..])
+        if (
+            !HasKeyspaces
+            || key is not [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, var high, var middle, var low, ..]
+        )
             return new UserKey(null, Kinds[0], key.ToArray());
         var id = (uint)(high << 16 | middle << 8 | low);
         return new UserKey(
             keyspaces.FirstOrDefault(k => k.Id == id)?.Name ?? id.ToString(CultureInfo.InvariantCulture),
-            key[0] == RawKeySpace.RawPrefix ? KeyKind.Raw : KeyKind.Transactional, key[PrefixBytes..].ToArray());
+            key[0] == RawKeySpace.RawPrefix ? KeyKind.Raw : KeyKind.Transactional,
+            key[PrefixBytes..].ToArray()
+        );
     }
 
     public UserKey OfRegionKey(ByteString key) =>
         (HasKeyspaces || kind == KeyKind.Transactional) && Memcomparable.TryDecode(key.Span, out var decoded, out _)
-            ? OfRequestKey(decoded) : OfRequestKey(key.Span);
+            ? OfRequestKey(decoded)
+            : OfRequestKey(key.Span);
 
     /// <summary>Describes a range of region keys.</summary>
     /// <returns>The place of the range, and its bounds. The place is empty if the range is not inside one keyspace.</returns>
@@ -84,7 +95,8 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
             return (first.Place, Bound(first, "(first)"), Bound(after, "(last)"));
         return ("", start.IsEmpty ? "(first)" : Label(start), end.IsEmpty ? "(last)" : Label(end));
 
-        static string Bound(UserKey key, string unbounded) => key.Key.Length == 0 ? unbounded : Format.Preview(key.Key, 48);
+        static string Bound(UserKey key, string unbounded) =>
+            key.Key.Length == 0 ? unbounded : Format.Preview(key.Key, 48);
     }
 
     /// <summary>Describes a region key, with its place.</summary>
@@ -94,8 +106,11 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
         if (key.Keyspace is null || key.Key.Length > 0)
             return Format.Preview(key.Key, 48) + (key.Keyspace is null ? "" : $" ({key.Place})");
         // The last keyspace ends where the next one would begin.
-        var before = uint.TryParse(key.Keyspace, CultureInfo.InvariantCulture, out var id) && keyspaces.All(k => k.Name != key.Keyspace)
-            ? keyspaces.FirstOrDefault(k => k.Id + 1 == id) : null;
+        var before =
+            uint.TryParse(key.Keyspace, CultureInfo.InvariantCulture, out var id)
+            && keyspaces.All(k => k.Name != key.Keyspace)
+                ? keyspaces.FirstOrDefault(k => k.Id + 1 == id)
+                : null;
         return before is null ? $"start of {key.Place}" : $"end of {(key with { Keyspace = before.Name }).Place}";
     }
 

@@ -11,7 +11,13 @@ internal sealed record ShownChange(long Millis, ChangeKind Kind, byte[] Key, str
 
 /// <summary>The state of a live view. Immutable.</summary>
 /// <param name="Latest">The newest change comes first.</param>
-internal sealed record LiveState(IReadOnlyList<ShownChange> Latest, long Count, bool HasBegun, string? WaitingFor, string? Error);
+internal sealed record LiveState(
+    IReadOnlyList<ShownChange> Latest,
+    long Count,
+    bool HasBegun,
+    string? WaitingFor,
+    string? Error
+);
 
 /// <summary>Runs the watches that browsers look at. A watch ends when no browser has asked for it for a while. Thread-safe.</summary>
 internal sealed class LiveViews
@@ -40,7 +46,9 @@ internal sealed class LiveViews
             {
                 if (_views.Count == MaxViews)
                     throw new RefusalException(
-                        $"This node's console already runs {MaxViews} watches.", StatusCodes.Status429TooManyRequests);
+                        $"This node's console already runs {MaxViews} watches.",
+                        StatusCodes.Status429TooManyRequests
+                    );
                 _views[prefix.Url] = view = new View();
                 _ = Task.Run(() => view.RunAsync(prefix, options with { Keyspace = prefix.Keyspace }));
             }
@@ -62,14 +70,33 @@ internal sealed class LiveViews
             {
                 await using var client = new TikvClient(options);
                 var clock = await client.GetClockAsync(End.Token);
-                await foreach (var update in client.WatchAsync(
-                    WatchRange.Prefix(prefix.Key), new() { Raw = prefix.Kind == KeyKind.Raw }, End.Token))
+                await foreach (
+                    var update in client.WatchAsync(
+                        WatchRange.Prefix(prefix.Key),
+                        new() { Raw = prefix.Kind == KeyKind.Raw },
+                        End.Token
+                    )
+                )
                 {
-                    State = update.Kind != UpdateKind.Changes ? State with { HasBegun = true, WaitingFor = update.WaitingFor } : State with
-                    {
-                        Latest = [.. update.Changes.Reverse().Select(change => Show(change, clock)).Concat(State.Latest).Take(MaxChanges)],
-                        Count = State.Count + update.Changes.Count,
-                    };
+                    State =
+                        update.Kind != UpdateKind.Changes
+                            ? State with
+                            {
+                                HasBegun = true,
+                                WaitingFor = update.WaitingFor,
+                            }
+                            : State with
+                            {
+                                Latest =
+                                [
+                                    .. update
+                                        .Changes.Reverse()
+                                        .Select(change => Show(change, clock))
+                                        .Concat(State.Latest)
+                                        .Take(MaxChanges),
+                                ],
+                                Count = State.Count + update.Changes.Count,
+                            };
                 }
             }
             catch (TikvException e)
@@ -78,10 +105,16 @@ internal sealed class LiveViews
             }
         }
 
-        private static ShownChange Show(KeyChange change, ClusterClock clock) => new(
-            (change.CommitTimestamp == 0 ? DateTimeOffset.UtcNow : clock.TimeOf(change.CommitTimestamp)).ToUnixTimeMilliseconds(),
-            change.Kind, change.Key.ToArray(),
-            change.Kind is ChangeKind.Put or ChangeKind.Delete ? Format.Preview(change.Value.Span)
-                : $"up to {(change.EndKey.IsEmpty ? "(last)" : Format.Preview(change.EndKey.Span))}");
+        private static ShownChange Show(KeyChange change, ClusterClock clock) =>
+            new(
+                (
+                    change.CommitTimestamp == 0 ? DateTimeOffset.UtcNow : clock.TimeOf(change.CommitTimestamp)
+                ).ToUnixTimeMilliseconds(),
+                change.Kind,
+                change.Key.ToArray(),
+                change.Kind is ChangeKind.Put or ChangeKind.Delete
+                    ? Format.Preview(change.Value.Span)
+                    : $"up to {(change.EndKey.IsEmpty ? "(last)" : Format.Preview(change.EndKey.Span))}"
+            );
     }
 }

@@ -8,7 +8,10 @@ internal sealed class RegionColumn(RegionStatus[] regions)
 {
     private const int MaxColumns = 96;
 
-    private readonly Dictionary<ulong, int> _replicas = regions.SelectMany(r => r.Region.Peers).CountBy(p => p.StoreId).ToDictionary();
+    private readonly Dictionary<ulong, int> _replicas = regions
+        .SelectMany(r => r.Region.Peers)
+        .CountBy(p => p.StoreId)
+        .ToDictionary();
     private readonly Dictionary<ulong, int> _leaders = regions.CountBy(r => r.Leader?.StoreId ?? 0).ToDictionary();
 
     public IReadOnlyList<RegionStatus> Regions => regions;
@@ -22,14 +25,23 @@ internal sealed class RegionColumn(RegionStatus[] regions)
     public double RequestsPerSecond { get; } = regions.Sum(region => region.ReadsPerSecond + region.WritesPerSecond);
 
     public static List<RegionColumn> Of(IReadOnlyList<RegionStatus> regions) =>
-        [.. regions.Chunk(Math.Max(1, (regions.Count + MaxColumns - 1) / MaxColumns)).Select(chunk => new RegionColumn(chunk))];
+        [
+            .. regions
+                .Chunk(Math.Max(1, (regions.Count + MaxColumns - 1) / MaxColumns))
+                .Select(chunk => new RegionColumn(chunk)),
+        ];
 
     public int ReplicasOn(ulong storeId) => _replicas.GetValueOrDefault(storeId);
 
     public int LeadersOn(ulong storeId) => _leaders.GetValueOrDefault(storeId);
 
     /// <summary>Returns whether an operator is bringing a replica or the leadership of one of the regions to a store.</summary>
-    public bool MovesTo(ulong storeId) => regions.Any(region => region.Operator is { } move
-        && ((move.LeaderStoreId == storeId && region.Leader?.StoreId != storeId)
-            || (move.StoreIds.Contains(storeId) && !region.IsOn(storeId))));
+    public bool MovesTo(ulong storeId) =>
+        regions.Any(region =>
+            region.Operator is { } move
+            && (
+                (move.LeaderStoreId == storeId && region.Leader?.StoreId != storeId)
+                || (move.StoreIds.Contains(storeId) && !region.IsOn(storeId))
+            )
+        );
 }

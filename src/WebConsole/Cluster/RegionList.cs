@@ -22,7 +22,10 @@ internal sealed record RegionList(IReadOnlyList<RegionStatus> Regions, bool IsCo
         var regions = new List<RegionStatus>();
         for (var start = ByteString.Empty; ; start = regions[^1].Region.EndKey)
         {
-            var (page, hasMore) = await admin.ListRegionsAsync(new RegionFilter { StartKey = start, Limit = PageSize }, cancellation);
+            var (page, hasMore) = await admin.ListRegionsAsync(
+                new RegionFilter { StartKey = start, Limit = PageSize },
+                cancellation
+            );
             regions.AddRange(page.Select(region => region.Status!));
             if (!hasMore || page.Count == 0 || regions.Count >= MaxRegions)
                 return new RegionList(regions, IsComplete: !hasMore, DateTimeOffset.UtcNow);

@@ -42,9 +42,12 @@ public sealed class Visit : IAsyncDisposable
 
     internal KeyNames Keys => _cache.Keys;
 
-    private TikvClientOptions ClientOptions => Options.Client() ?? throw new RefusalException(
-        "The console needs this node's ports for clients, which are not open (tikv.grpc.enabled).",
-        StatusCodes.Status503ServiceUnavailable);
+    private TikvClientOptions ClientOptions =>
+        Options.Client()
+        ?? throw new RefusalException(
+            "The console needs this node's ports for clients, which are not open (tikv.grpc.enabled).",
+            StatusCodes.Status503ServiceUnavailable
+        );
 
     public async ValueTask DisposeAsync()
     {
@@ -61,7 +64,14 @@ public sealed class Visit : IAsyncDisposable
         if (_clients.TryGetValue(keyspace ?? "", out var client))
             return client;
         return _clients[keyspace ?? ""] = new TikvClient(
-            ClientOptions with { Keyspace = keyspace, CallTimeout = _timeout, ConnectTimeout = _timeout, ScanPagePairs = ScanPagePairs });
+            ClientOptions with
+            {
+                Keyspace = keyspace,
+                CallTimeout = _timeout,
+                ConnectTimeout = _timeout,
+                ScanPagePairs = ScanPagePairs,
+            }
+        );
     }
 
     /// <inheritdoc cref="LiveViews.Read"/>
@@ -74,14 +84,17 @@ public sealed class Visit : IAsyncDisposable
         _cache.Report = Report = await Client().Monitoring.GetReportAsync(parts, Cancellation);
         if (Report.Identity is not { } identity)
             return;
-        var keyspaces = identity.ApiVersion == Protocol.Kvrpcpb.APIVersion.V2
-            ? (await AskPdAsync(admin => admin.ListKeyspacesAsync(Cancellation))).Value : [];
+        var keyspaces =
+            identity.ApiVersion == Protocol.Kvrpcpb.APIVersion.V2
+                ? (await AskPdAsync(admin => admin.ListKeyspacesAsync(Cancellation))).Value
+                : [];
         if (keyspaces is not null)
             _cache.Keys = new KeyNames(identity.ApiVersion, identity.KeyKind, keyspaces);
     }
 
     /// <summary>Makes a call that needs PD, unless the report has already found PD away.</summary>
-    internal async Task<Answer<T>> AskPdAsync<T>(Func<AdminApi, Task<T>> call) where T : class
+    internal async Task<Answer<T>> AskPdAsync<T>(Func<AdminApi, Task<T>> call)
+        where T : class
     {
         if (Report.PdError.Length > 0)
             return new(null, "PD does not answer.");
@@ -100,7 +113,10 @@ public sealed class Visit : IAsyncDisposable
     internal void RequirePd(string what)
     {
         if (Report.PdError.Length > 0)
-            throw new RefusalException($"{what} needs PD, which does not answer.", StatusCodes.Status503ServiceUnavailable);
+            throw new RefusalException(
+                $"{what} needs PD, which does not answer.",
+                StatusCodes.Status503ServiceUnavailable
+            );
     }
 
     /// <summary>Reads the report for a page that shows values.</summary>
@@ -108,7 +124,10 @@ public sealed class Visit : IAsyncDisposable
     internal async Task BeginReadingDataAsync()
     {
         if (!Options.ReadsData)
-            throw new RefusalException("This node shows no data (tikv.management.data = off).", StatusCodes.Status403Forbidden);
+            throw new RefusalException(
+                "This node shows no data (tikv.management.data = off).",
+                StatusCodes.Status403Forbidden
+            );
         await ReadReportAsync();
         RequirePd("Reading keys");
     }

@@ -18,8 +18,9 @@ internal static class EmbeddedFiles
     /// <exception cref="RefusalException">There is no such asset.</exception>
     public static async Task ServeAsync(HttpContext http, string name)
     {
-        await using var content = (name.Length == 0 ? null : typeof(EmbeddedFiles).Assembly.GetManifestResourceStream(name))
-            ?? throw RefusalException.NotFound($"There is no asset {name}.");
+        await using var content = (
+            name.Length == 0 ? null : typeof(EmbeddedFiles).Assembly.GetManifestResourceStream(name)
+        ) ?? throw RefusalException.NotFound($"There is no asset {name}.");
         var response = http.Response;
         response.ContentType = Path.GetExtension(name) switch
         {

@@ -7,32 +7,36 @@ namespace TiKvActors.WebConsole.Web;
 /// <summary>Writes figures, times and keys for people. Times are in UTC.</summary>
 internal static class Format
 {
-    public static string Number(double value) => Invariant(value is > 0 and < 10 ? (FormattableString)$"{value:0.#}" : $"{value:N0}");
+    public static string Number(double value) =>
+        Invariant(value is > 0 and < 10 ? (FormattableString)$"{value:0.#}" : $"{value:N0}");
 
     /// <summary>Returns, for example, "1 region" or "2,000 regions".</summary>
     public static string Count(double count, string noun) => $"{Number(count)} {noun}{(count == 1 ? "" : "s")}";
 
-    public static string Percent(double part, double whole) => Invariant($"{(whole == 0 ? 0 : 100 * part / whole):0.#}%");
+    public static string Percent(double part, double whole) =>
+        Invariant($"{(whole == 0 ? 0 : 100 * part / whole):0.#}%");
 
     public static string Micros(double micros) => Millis(micros / 1000);
 
-    public static string Millis(double millis) => Math.Max(0, millis) switch
-    {
-        < 1 and var ms => Invariant($"{ms:0.##} ms"),
-        < 10 => Invariant($"{millis:0.#} ms"),
-        < 1000 => Invariant($"{millis:0} ms"),
-        < 10_000 => Invariant($"{millis / 1000:0.0} s"),
-        < 120_000 => Invariant($"{millis / 1000:0} s"),
-        < 7_200_000 => Invariant($"{millis / 60_000:0} min"),
-        < 172_800_000 => Invariant($"{millis / 3_600_000:0.#} h"),
-        _ => Invariant($"{millis / 86_400_000:0} days"),
-    };
+    public static string Millis(double millis) =>
+        Math.Max(0, millis) switch
+        {
+            < 1 and var ms => Invariant($"{ms:0.##} ms"),
+            < 10 => Invariant($"{millis:0.#} ms"),
+            < 1000 => Invariant($"{millis:0} ms"),
+            < 10_000 => Invariant($"{millis / 1000:0.0} s"),
+            < 120_000 => Invariant($"{millis / 1000:0} s"),
+            < 7_200_000 => Invariant($"{millis / 60_000:0} min"),
+            < 172_800_000 => Invariant($"{millis / 3_600_000:0.#} h"),
+            _ => Invariant($"{millis / 86_400_000:0} days"),
+        };
 
     /// <param name="millis">Milliseconds since 1970.</param>
     public static string Time(long millis) => Invariant($"{DateTimeOffset.FromUnixTimeMilliseconds(millis):HH:mm:ss}");
 
     /// <inheritdoc cref="Time"/>
-    public static string DateAndTime(long millis) => Invariant($"{DateTimeOffset.FromUnixTimeMilliseconds(millis):yyyy-MM-dd HH:mm:ss}");
+    public static string DateAndTime(long millis) =>
+        Invariant($"{DateTimeOffset.FromUnixTimeMilliseconds(millis):yyyy-MM-dd HH:mm:ss}");
 
     /// <summary>Returns the time of a timestamp, in milliseconds since 1970.</summary>
     public static long MillisOf(ulong timestamp, Timeline? timeline) => (timeline ?? new Timeline()).TimeOf(timestamp);

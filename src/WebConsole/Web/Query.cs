@@ -17,29 +17,40 @@ internal sealed class Query
     public Query(IEnumerable<KeyValuePair<string, StringValues>> parameters)
     {
         foreach (var (name, values) in parameters)
-            _given[name] = values is [{ } value] ? value : throw new RefusalException($"The parameter {name} is given twice.");
+            _given[name] = values is [{ } value]
+                ? value
+                : throw new RefusalException($"The parameter {name} is given twice.");
     }
 
     /// <summary>Returns a URL with the parameters whose values are neither null nor empty.</summary>
     public static string Url(string path, params IEnumerable<(string Name, object? Value)> parameters)
     {
-        var query = string.Join('&', parameters.Select(p => (p.Name, Text: TextOf(p.Value))).Where(p => p.Text.Length > 0)
-            .Select(p => $"{p.Name}={Uri.EscapeDataString(p.Text)}"));
+        var query = string.Join(
+            '&',
+            parameters
+                .Select(p => (p.Name, Text: TextOf(p.Value)))
+                .Where(p => p.Text.Length > 0)
+                .Select(p => $"{p.Name}={Uri.EscapeDataString(p.Text)}")
+        );
         return query.Length == 0 ? path : $"{path}?{query}";
     }
 
     /// <summary>Writes a value as the methods of this class read it.</summary>
-    public static string TextOf(object? value) => value switch
-    {
-        Enum choice => Format.Words(choice).Replace(' ', '-'),
-        byte[] key => KeyText.Escape(key),
-        ByteString regionKey => Convert.ToHexStringLower(regionKey.Span),
-        _ => Convert.ToString(value, CultureInfo.InvariantCulture) ?? "",
-    };
+    public static string TextOf(object? value) =>
+        value switch
+        {
+            Enum choice => Format.Words(choice).Replace(' ', '-'),
+            byte[] key => KeyText.Escape(key),
+            ByteString regionKey => Convert.ToHexStringLower(regionKey.Span),
+            _ => Convert.ToString(value, CultureInfo.InvariantCulture) ?? "",
+        };
 
     /// <summary>Returns a URL with these parameters, of which some are changed. Null removes a parameter.</summary>
     public string With(string path, params (string Name, object? Value)[] changes) =>
-        Url(path, _given.Where(p => changes.All(c => c.Name != p.Key)).Select(p => (p.Key, (object?)p.Value)).Concat(changes));
+        Url(
+            path,
+            _given.Where(p => changes.All(c => c.Name != p.Key)).Select(p => (p.Key, (object?)p.Value)).Concat(changes)
+        );
 
     /// <summary>Returns whether a parameter is given, even if it is empty.</summary>
     public bool Has(string name) => _given.ContainsKey(name);
@@ -50,16 +61,29 @@ internal sealed class Query
         return _given.GetValueOrDefault(name) is { Length: > 0 } text ? text : null;
     }
 
-    public ulong? Number(string name, ulong min = 1, ulong max = ulong.MaxValue) => Text(name) switch
-    {
-        null => null,
-        var text when ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var n) && n >= min && n <= max => n,
-        _ => throw Malformed(name, max == ulong.MaxValue ? $"a whole number of at least {min}" : $"a whole number from {min} to {max}"),
-    };
+    public ulong? Number(string name, ulong min = 1, ulong max = ulong.MaxValue) =>
+        Text(name) switch
+        {
+            null => null,
+            var text
+                when ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var n)
+                    && n >= min
+                    && n <= max => n,
+            _ => throw Malformed(
+                name,
+                max == ulong.MaxValue ? $"a whole number of at least {min}" : $"a whole number from {min} to {max}"
+            ),
+        };
 
-    public T? Choice<T>(string name) where T : struct, Enum => Text(name) is not { } text ? null
-        : Enum.GetValues<T>().Cast<T?>().FirstOrDefault(value => TextOf(value) == text)
-            ?? throw Malformed(name, $"one of {string.Join(", ", Enum.GetValues<T>().Select(value => TextOf(value)))}");
+    public T? Choice<T>(string name)
+        where T : struct, Enum =>
+        Text(name) is not { } text
+            ? null
+            : Enum.GetValues<T>().Cast<T?>().FirstOrDefault(value => TextOf(value) == text)
+                ?? throw Malformed(
+                    name,
+                    $"one of {string.Join(", ", Enum.GetValues<T>().Select(value => TextOf(value)))}"
+                );
 
     /// <summary>Reads a key or a value, in which <c>\xNN</c> stands for a byte.</summary>
     public byte[]? Bytes(string name)
@@ -75,12 +99,15 @@ internal sealed class Query
     }
 
     /// <summary>Reads a region key in hex; empty if it is absent.</summary>
-    public ByteString RegionKey(string name) => Text(name) switch
-    {
-        null => ByteString.Empty,
-        var text when text.Length % 2 == 0 && text.All(char.IsAsciiHexDigit) => ByteString.CopyFrom(Convert.FromHexString(text)),
-        _ => throw Malformed(name, "pairs of hex digits"),
-    };
+    public ByteString RegionKey(string name) =>
+        Text(name) switch
+        {
+            null => ByteString.Empty,
+            var text when text.Length % 2 == 0 && text.All(char.IsAsciiHexDigit) => ByteString.CopyFrom(
+                Convert.FromHexString(text)
+            ),
+            _ => throw Malformed(name, "pairs of hex digits"),
+        };
 
     /// <summary>Reads the region keys <c>start</c> and <c>end</c>.</summary>
     public (ByteString Start, ByteString End) RegionRange()
@@ -95,10 +122,13 @@ internal sealed class Query
         if (_given.Keys.FirstOrDefault(name => !_read.Contains(name)) is not { } unknown)
             return;
         throw new RefusalException(
-            $"The parameter {unknown} is unknown. " + (_read.Count == 0 ? "There are none here." : $"Use {string.Join(", ", _read)}."));
+            $"The parameter {unknown} is unknown. "
+                + (_read.Count == 0 ? "There are none here." : $"Use {string.Join(", ", _read)}.")
+        );
     }
 
     public static RefusalException Missing(string name) => new($"The parameter {name} is missing.");
 
-    private static RefusalException Malformed(string name, string expected) => new($"The parameter {name} must be {expected}.");
+    private static RefusalException Malformed(string name, string expected) =>
+        new($"The parameter {name} must be {expected}.");
 }

@@ -4,7 +4,8 @@ namespace TiKvActors.WebConsole.Web;
 
 /// <summary>A request is refused. The message tells the user why.</summary>
 /// <param name="status">The HTTP status.</param>
-internal sealed class RefusalException(string message, int status = StatusCodes.Status400BadRequest) : Exception(message)
+internal sealed class RefusalException(string message, int status = StatusCodes.Status400BadRequest)
+    : Exception(message)
 {
     public int Status => status;
 

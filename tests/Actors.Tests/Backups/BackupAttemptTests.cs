@@ -15,7 +15,10 @@ public sealed class BackupAttemptTests
     {
         var spec = new BackupScheduleSpec { Name = "daily", KeepCount = 1 };
         var series = new BackupSeries(42, spec);
-        (_good, _order) = (new StoredBackup(series.NameAt(1000), IsComplete: true), new StartBackup(series.NameAt(3000), spec, series));
+        (_good, _order) = (
+            new StoredBackup(series.NameAt(1000), IsComplete: true),
+            new StartBackup(series.NameAt(3000), spec, series)
+        );
         _location.Backups.AddRange([_good, new StoredBackup(series.NameAt(2000), IsComplete: false)]);
     }
 
@@ -53,7 +56,8 @@ public sealed class BackupAttemptTests
         Assert.Equal([_good, partial], _location.Backups);
     }
 
-    private Task<BackupRun> RunAsync() => new BackupAttempt(_location, _order, CancellationToken.None).RunAsync(_ => { });
+    private Task<BackupRun> RunAsync() =>
+        new BackupAttempt(_location, _order, CancellationToken.None).RunAsync(_ => { });
 
     private sealed class MemoryLocation : IBackupClient
     {
@@ -67,14 +71,20 @@ public sealed class BackupAttemptTests
             Task.FromResult<IReadOnlyList<StoredBackup>>([.. Backups]);
 
         public Task<StoredBackup> CreateAsync(
-            BackupScheduleSpec spec, string name, Action<BackupRunProgress> report, CancellationToken cancellationToken)
+            BackupScheduleSpec spec,
+            string name,
+            Action<BackupRunProgress> report,
+            CancellationToken cancellationToken
+        )
         {
             Backups.Add(IsFull ? throw new IOException("disk full") : new StoredBackup(name, IsComplete: true));
             return Task.FromResult(Backups[^1]);
         }
 
         public Task DeleteAsync(string location, string name, CancellationToken cancellationToken) =>
-            RefusesDeletions ? throw new IOException("access denied") : Task.FromResult(Backups.RemoveAll(b => b.Name == name));
+            RefusesDeletions
+                ? throw new IOException("access denied")
+                : Task.FromResult(Backups.RemoveAll(b => b.Name == name));
 
         public Task RunFeedAsync(FeedRecord feed, Action<FeedProgress> report, CancellationToken cancellationToken) =>
             throw new NotSupportedException();

@@ -22,7 +22,12 @@ public class RequestBuilderTests
         var raw = new RawRequests();
         var array = "é"u8.ToArray();
         RawGetRequest[] requests =
-            [raw.Get("é"u8), raw.Get(array), raw.Get(new ReadOnlyMemory<byte>(array)), raw.Get(ByteString.CopyFrom(array))];
+        [
+            raw.Get("é"u8),
+            raw.Get(array),
+            raw.Get(new ReadOnlyMemory<byte>(array)),
+            raw.Get(ByteString.CopyFrom(array)),
+        ];
         var put = raw.Put("k", array);
         array[0] = 0;
         Assert.All(requests, request => Assert.Equal(raw.Get("é"), request));
@@ -45,10 +50,19 @@ public class RequestBuilderTests
         var raw = new RawRequests();
         Action[] calls =
         [
-            () => _ = new RawRequests(7, APIVersion.V1), () => _ = new RawRequests(1 << 24), () => _ = new RawRequests(0, APIVersion.V3),
-            () => raw.Get(""), () => raw.Get((string)null!), () => raw.Get("\ud800"), () => raw.Get(new byte[8193]), () => raw.BatchGet(),
-            () => raw.Put("k", (byte[])null!), () => raw.Put("k", "v", TimeSpan.Zero), () => raw.Scan("b", "a"),
-            () => raw.Scan("a", "b", limit: 0), () => Begun().Requests.Lock(["k"], TimeSpan.FromSeconds(-1)),
+            () => _ = new RawRequests(7, APIVersion.V1),
+            () => _ = new RawRequests(1 << 24),
+            () => _ = new RawRequests(0, APIVersion.V3),
+            () => raw.Get(""),
+            () => raw.Get((string)null!),
+            () => raw.Get("\ud800"),
+            () => raw.Get(new byte[8193]),
+            () => raw.BatchGet(),
+            () => raw.Put("k", (byte[])null!),
+            () => raw.Put("k", "v", TimeSpan.Zero),
+            () => raw.Scan("b", "a"),
+            () => raw.Scan("a", "b", limit: 0),
+            () => Begun().Requests.Lock(["k"], TimeSpan.FromSeconds(-1)),
         ];
         Assert.All(calls, call => Assert.ThrowsAny<ArgumentException>(call));
     }
@@ -74,7 +88,10 @@ public class RequestBuilderTests
         Assert.Throws<InvalidOperationException>(requests.Outcome);
         requests.Lock(["refused"]);
         requests.Put("k", "v");
-        Assert.Equal(new TxnOutcomeRequest { StartTimestamp = 5, PrimaryKey = ByteString.CopyFromUtf8("refused") }, requests.Outcome());
+        Assert.Equal(
+            new TxnOutcomeRequest { StartTimestamp = 5, PrimaryKey = ByteString.CopyFromUtf8("refused") },
+            requests.Outcome()
+        );
 
         requests.Observe(new TxnLockResponse { Session = session, Error = new() });
         Assert.Throws<InvalidOperationException>(requests.Outcome);

@@ -22,8 +22,18 @@ internal sealed class ActorClient : ITransport
     private static readonly ConcurrentDictionary<string, ActorSystem> _nodes = new();
 
     /// <param name="endpoints">The addresses (HOST:PORT) at which the nodes serve the actor protocol.</param>
-    public static Task<TikvClient> ConnectAsync(string endpoints, TikvClientOptions? options = null) => TikvClient.OpenAsync(
-        () => new TikvClient((options ?? new TikvClientOptions()) with { Endpoints = endpoints }, _ => new ActorClient()), default);
+    public static Task<TikvClient> ConnectAsync(string endpoints, TikvClientOptions? options = null) =>
+        TikvClient.OpenAsync(
+            () =>
+                new TikvClient(
+                    (options ?? new TikvClientOptions()) with
+                    {
+                        Endpoints = endpoints,
+                    },
+                    _ => new ActorClient()
+                ),
+            default
+        );
 
     public static void Started(int port, ActorSystem system) => _nodes[$"127.0.0.1:{port}"] = system;
 
@@ -38,12 +48,20 @@ internal sealed class ActorClient : ITransport
 
     public FeedConnections Feeds => throw new ServerErrorException("this transport has no streams");
 
-    public async Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt)
+    public async Task<IRegionResponse> SendAsync(
+        string address,
+        IRegionRequest request,
+        Delivery delivery,
+        CallAttempt attempt
+    )
     {
         request.Context.MaxResponseBytes = MaxResponseBytes;
         var response = await AskAsync<IRegionResponse>(address, "kv", request, delivery, attempt);
         if (IsCut(response))
-            response.RegionError = RegionErrors.ServerIsBusy("the response is too large", TimeSpan.FromMilliseconds(100));
+            response.RegionError = RegionErrors.ServerIsBusy(
+                "the response is too large",
+                TimeSpan.FromMilliseconds(100)
+            );
         return response;
     }
 
@@ -52,24 +70,33 @@ internal sealed class ActorClient : ITransport
 
     public ValueTask DisposeAsync() => default;
 
-    private static async Task<T> AskAsync<T>(string address, string actorName, IMessage request, Delivery delivery, CallAttempt attempt)
+    private static async Task<T> AskAsync<T>(
+        string address,
+        string actorName,
+        IMessage request,
+        Delivery delivery,
+        CallAttempt attempt
+    )
     {
         if (!_nodes.TryGetValue(address, out var system))
             throw new NodeUnreachableException(address, "connection refused");
         delivery.TryMarkSent();
         // The gateway is an actor of the same process, so its responses may have any size.
         ICanTell target =
-            actorName == "kv" && Tikv.Get(system).Gateway is { } gateway ? gateway : system.ActorSelection($"/user/tikv/{actorName}");
+            actorName == "kv" && Tikv.Get(system).Gateway is { } gateway
+                ? gateway
+                : system.ActorSelection($"/user/tikv/{actorName}");
         var answer = target.Ask<T>(request, Timeout.InfiniteTimeSpan, attempt.Token);
         if (await Task.WhenAny(answer, system.WhenTerminated) != answer)
             throw new NodeUnreachableException(address, "the node has ended");
         return await answer;
     }
 
-    private static bool IsCut(IRegionResponse response) => response switch
-    {
-        IScanResponse scan => !scan.ResumeKey.IsEmpty,
-        IPairsResponse pairs => pairs.Rows.Any(p => p.Error is { Retryable.Length: > 0 }),
-        _ => false,
-    };
+    private static bool IsCut(IRegionResponse response) =>
+        response switch
+        {
+            IScanResponse scan => !scan.ResumeKey.IsEmpty,
+            IPairsResponse pairs => pairs.Rows.Any(p => p.Error is { Retryable.Length: > 0 }),
+            _ => false,
+        };
 }

@@ -25,12 +25,16 @@ public sealed class ApiModeTests
             {
                 await client.PutAsync(Bytes("long"), Bytes("lives on"), TimeSpan.FromHours(1));
                 await client.PutAsync(Bytes("short"), Bytes("expires"), TimeSpan.FromSeconds(1));
-                await Eventually.TrueAsync(async () => await client.GetAsync(Bytes("short")) is null, "the short-lived key has expired");
+                await Eventually.TrueAsync(
+                    async () => await client.GetAsync(Bytes("short")) is null,
+                    "the short-lived key has expired"
+                );
             }
             else
             {
-                var refused =
-                    await Assert.ThrowsAnyAsync<TikvException>(() => client.PutAsync(Bytes("long"), Bytes("1"), TimeSpan.FromHours(1)));
+                var refused = await Assert.ThrowsAnyAsync<TikvException>(() =>
+                    client.PutAsync(Bytes("long"), Bytes("1"), TimeSpan.FromHours(1))
+                );
                 Assert.Contains("ttl is not enabled", refused.Message);
                 Assert.Null(await client.GetAsync(Bytes("long")));
             }
@@ -69,7 +73,10 @@ public sealed class ApiModeTests
         if (hasTtl)
         {
             Assert.InRange(
-                (await client.GetTtlAsync(Bytes("long")))!.Value.Remaining!.Value, TimeSpan.FromMinutes(50), TimeSpan.FromHours(1));
+                (await client.GetTtlAsync(Bytes("long")))!.Value.Remaining!.Value,
+                TimeSpan.FromMinutes(50),
+                TimeSpan.FromHours(1)
+            );
             Assert.Null((await client.GetTtlAsync(Bytes("a")))!.Value.Remaining);
             Assert.Null(await client.GetTtlAsync(Bytes("short")));
         }

@@ -17,7 +17,12 @@ public sealed class ApplierInboxTests
     [InlineData(false, false, 100, 1)]
     [InlineData(true, true, 100, 1)]
     [InlineData(true, false, 32 << 10, 1)]
-    public void Only_small_entries_that_nothing_awaits_wait_for_the_timer(bool hasTimer, bool isAwaited, int bytes, int wakeUps)
+    public void Only_small_entries_that_nothing_awaits_wait_for_the_timer(
+        bool hasTimer,
+        bool isAwaited,
+        int bytes,
+        int wakeUps
+    )
     {
         _inbox.NoteTimer(hasTimer);
         _inbox.Tell(Entries(bytes, isAwaited), _applier);

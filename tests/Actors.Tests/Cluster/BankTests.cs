@@ -29,17 +29,25 @@ public sealed class BankTests
         using var end = new CancellationTokenSource();
         var transfers = 0;
         var audits = 0;
-        var clients = Enumerable.Range(0, 8).Select(i => Task.Run(async () =>
-        {
-            var random = new Random(i);
-            while (!end.IsCancellationRequested)
-            {
-                if (random.Next(4) > 0 && await TryTransferAsync(client, random, isPessimistic: random.Next(2) == 0))
-                    Interlocked.Increment(ref transfers);
-                Assert.Equal(Accounts * Opening, await SumAsync(await SnapshotAsync(client, random, opened)));
-                Interlocked.Increment(ref audits);
-            }
-        })).ToList();
+        var clients = Enumerable
+            .Range(0, 8)
+            .Select(i =>
+                Task.Run(async () =>
+                {
+                    var random = new Random(i);
+                    while (!end.IsCancellationRequested)
+                    {
+                        if (
+                            random.Next(4) > 0
+                            && await TryTransferAsync(client, random, isPessimistic: random.Next(2) == 0)
+                        )
+                            Interlocked.Increment(ref transfers);
+                        Assert.Equal(Accounts * Opening, await SumAsync(await SnapshotAsync(client, random, opened)));
+                        Interlocked.Increment(ref audits);
+                    }
+                })
+            )
+            .ToList();
 
         await ProgressAsync();
         foreach (var account in new[] { 4, 8 })
@@ -60,8 +68,12 @@ public sealed class BankTests
         {
             var (before, audited) = (transfers, audits);
             await Eventually.TrueAsync(
-                () => Task.FromResult(clients.Exists(c => c.IsFaulted) || (transfers >= before + 20 && audits >= audited + 20)),
-                "money moves");
+                () =>
+                    Task.FromResult(
+                        clients.Exists(c => c.IsFaulted) || (transfers >= before + 20 && audits >= audited + 20)
+                    ),
+                "money moves"
+            );
             if (clients.Find(c => c.IsFaulted) is { } failed)
                 await failed;
         }
@@ -70,7 +82,9 @@ public sealed class BankTests
     private static async Task SplitAsync(TestCluster cluster, int account)
     {
         var key = new TxnKeySpace(APIVersion.V2, KeyspaceId.Default).ToRequestKey(Account(account));
-        var split = await cluster.Client.SendAsync<SplitRegionResponse>(() => new SplitRegionRequest { SplitKeys = { key } });
+        var split = await cluster.Client.SendAsync<SplitRegionResponse>(() =>
+            new SplitRegionRequest { SplitKeys = { key } }
+        );
         Assert.Empty(split.Errors);
     }
 
@@ -86,15 +100,24 @@ public sealed class BankTests
                 {
                     if (isPessimistic)
                         await transfer.LockAsync([Account(from), Account(to)]);
-                    var (source, target) = (Parse(await transfer.GetAsync(Account(from))), Parse(await transfer.GetAsync(Account(to))));
+                    var (source, target) = (
+                        Parse(await transfer.GetAsync(Account(from))),
+                        Parse(await transfer.GetAsync(Account(to)))
+                    );
                     await transfer.PutAsync(Account(from), Balance(source - 1));
                     await transfer.PutAsync(Account(to), Balance(target + 1));
                 },
-                new TransactionOptions { Pessimistic = isPessimistic });
+                new TransactionOptions { Pessimistic = isPessimistic }
+            );
             return true;
         }
         catch (TikvException e)
-            when (e is TxnRetryableException or UndeterminedException or DeadlineExceededException or LockTimeoutException)
+            when (e
+                    is TxnRetryableException
+                        or UndeterminedException
+                        or DeadlineExceededException
+                        or LockTimeoutException
+            )
         {
             // The transfer has either been committed as a whole or not at all. The sum is the same in both cases.
             return false;
@@ -104,8 +127,11 @@ public sealed class BankTests
     /// <summary>Opens a stale snapshot, or a current one that is read from leaders or other replicas.</summary>
     private static async Task<ISnapshot> SnapshotAsync(ITransactionClient client, Random random, ulong opened)
     {
-        if (random.Next(3) == 0 && await client.StaleSnapshotAsync(TimeSpan.FromSeconds(random.Next(1, 4))) is var stale
-            && stale.Timestamp > opened)
+        if (
+            random.Next(3) == 0
+            && await client.StaleSnapshotAsync(TimeSpan.FromSeconds(random.Next(1, 4))) is var stale
+            && stale.Timestamp > opened
+        )
             return stale;
         return await client.SnapshotAsync(new SnapshotOptions { ReplicaRead = (ReplicaRead)random.Next(3) });
     }
@@ -122,5 +148,6 @@ public sealed class BankTests
 
     private static byte[] Balance(int amount) => Encoding.ASCII.GetBytes($"{amount}");
 
-    private static int Parse(byte[]? balance) => int.Parse(Encoding.ASCII.GetString(balance!), CultureInfo.InvariantCulture);
+    private static int Parse(byte[]? balance) =>
+        int.Parse(Encoding.ASCII.GetString(balance!), CultureInfo.InvariantCulture);
 }

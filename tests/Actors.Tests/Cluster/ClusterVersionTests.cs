@@ -21,30 +21,40 @@ public sealed class ClusterVersionTests
         // The peer takes the term of a heartbeat, and then elects itself again. The store processes the batches in order.
         store.Tell(Heartbeat(term: 2000, ClusterVersions.Newest + 1));
         store.Tell(Heartbeat(term: 1000, ClusterVersions.Newest));
-        await Eventually.TrueAsync(async () => (await cluster.LeaderOfAsync("a")).Status.Term > 1000, "the peer has a higher term");
+        await Eventually.TrueAsync(
+            async () => (await cluster.LeaderOfAsync("a")).Status.Term > 1000,
+            "the peer has a higher term"
+        );
         Assert.InRange((await cluster.LeaderOfAsync("a")).Status.Term, 1001ul, 1999ul);
         Assert.True(gate.Refused.IsCompleted);
         Assert.Contains("too old", await gate.Refused, StringComparison.Ordinal);
         Assert.Equal(ClusterVersions.First, node.Tikv.Engines!.ClusterVersion);
 
-        StoreRaftBatch Heartbeat(ulong term, uint version) => new()
-        {
-            Header = StoreProtocol.Header(services.ClusterId, fromStore: 77, node.StoreId),
-            ClusterVersion = version,
-            Batch = new BatchRaftMessage
+        StoreRaftBatch Heartbeat(ulong term, uint version) =>
+            new()
             {
-                Msgs =
+                Header = StoreProtocol.Header(services.ClusterId, fromStore: 77, node.StoreId),
+                ClusterVersion = version,
+                Batch = new BatchRaftMessage
                 {
-                    new RaftMessage
+                    Msgs =
                     {
-                        RegionId = peer.Region.Id,
-                        RegionEpoch = peer.Region.RegionEpoch,
-                        FromPeer = new Protocol.Metapb.Peer { Id = 2001, StoreId = 77 },
-                        ToPeer = peer.Self,
-                        Message = new Message { MsgType = MessageType.MsgHeartbeat, From = 2001, To = peer.Self.Id, Term = term },
+                        new RaftMessage
+                        {
+                            RegionId = peer.Region.Id,
+                            RegionEpoch = peer.Region.RegionEpoch,
+                            FromPeer = new Protocol.Metapb.Peer { Id = 2001, StoreId = 77 },
+                            ToPeer = peer.Self,
+                            Message = new Message
+                            {
+                                MsgType = MessageType.MsgHeartbeat,
+                                From = 2001,
+                                To = peer.Self.Id,
+                                Term = term,
+                            },
+                        },
                     },
                 },
-            },
-        };
+            };
     }
 }

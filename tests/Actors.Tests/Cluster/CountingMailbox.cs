@@ -10,7 +10,8 @@ namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>Counts the messages of all actors in a system, and can stop the ticks of its store.</summary>
 internal sealed class CountingMailbox(Settings settings, Config config)
-    : MailboxType(settings, config), IProducesMessageQueue<CountingMailbox.Queue>
+    : MailboxType(settings, config),
+        IProducesMessageQueue<CountingMailbox.Queue>
 {
     public static readonly string Hocon = $"""
         akka.actor.default-mailbox.mailbox-type = "{typeof(CountingMailbox).AssemblyQualifiedName}"
@@ -23,16 +24,25 @@ internal sealed class CountingMailbox(Settings settings, Config config)
     public static Counts Of(ActorSystem system) => _systems.GetOrCreateValue(system);
 
     public override IMessageQueue Create(IActorRef owner, ActorSystem system) =>
-        new Queue(Of(system), owner.Path.ToStringWithoutAddress().StartsWith("/user/tikv/store", StringComparison.Ordinal));
+        new Queue(
+            Of(system),
+            owner.Path.ToStringWithoutAddress().StartsWith("/user/tikv/store", StringComparison.Ordinal)
+        );
 
     internal sealed class Counts
     {
-        public long Messages, RaftMessages, RaftBytes, JournalEvents, JournalBytes;
+        public long Messages,
+            RaftMessages,
+            RaftBytes,
+            JournalEvents,
+            JournalBytes;
         public volatile bool DropsTicks;
     }
 
     internal sealed class Queue(Counts counts, bool isOfStore)
-        : DequeWrapperMessageQueue(new UnboundedMessageQueue()), IMessageQueue, IUnboundedDequeBasedMessageQueueSemantics
+        : DequeWrapperMessageQueue(new UnboundedMessageQueue()),
+            IMessageQueue,
+            IUnboundedDequeBasedMessageQueueSemantics
     {
         void IMessageQueue.Enqueue(IActorRef receiver, Envelope envelope)
         {

@@ -62,7 +62,9 @@ public sealed class CrashCluster : IAsyncLifetime
 
     public async Task InitializeAsync()
     {
-        _cluster = await TestCluster.StartAsync(4, """
+        _cluster = await TestCluster.StartAsync(
+            4,
+            """
             tikv.pd { initial-stores = 3, remove-extra-replica = off }
             tikv.region { log-compaction-threshold = 8 KiB, log-limit = 48 KiB, catch-up-log-limit = 48 KiB }
             tikv.raft.cached-log-size = 2 KiB
@@ -70,7 +72,8 @@ public sealed class CrashCluster : IAsyncLifetime
             tikv.snapshot.chunk-timeout = 1s
             tikv.storage.snapshot-chunk-size = 16 KiB
             tikv.gateway.attempt-timeout = 500ms
-            """);
+            """
+        );
         _cluster.Client.Asks = n => n.Number == 1;
         await _cluster.Client.SplitAsync("k");
     }
@@ -99,7 +102,14 @@ public sealed class CrashCluster : IAsyncLifetime
         var isSplit = trouble is Trouble.Split or Trouble.SplitWhosePeerFails;
         // After a short absence, a peer must find all missing entries in the leader's log, so few bytes are written.
         var (writers, bytes) = trouble == Trouble.ShortAbsence ? (1, 100) : (2, 1000);
-        var load = new WriteLoad(_cluster.Client, writers, bytes, isSplit ? SplitLetters : Letters, name: $"-{++_loads}", swaps: true);
+        var load = new WriteLoad(
+            _cluster.Client,
+            writers,
+            bytes,
+            isSplit ? SplitLetters : Letters,
+            name: $"-{++_loads}",
+            swaps: true
+        );
         await load.ProgressAsync(20);
         _splitKey = $"n-{_loads % 8}-{_loads}";
         await LeaderIsMortalAsync(trouble, () => false);
@@ -158,7 +168,9 @@ public sealed class CrashCluster : IAsyncLifetime
         await load.StopAsync();
         foreach (var node in Mortal)
         {
-            foreach (var point in new[] { StoreFailPoints.ChunkRead, RegionFailPoints.SplitApplied, FailPoints.DataWrite })
+            foreach (
+                var point in new[] { StoreFailPoints.ChunkRead, RegionFailPoints.SplitApplied, FailPoints.DataWrite }
+            )
                 node.Tikv.FailPoints.Clear(point);
         }
 
@@ -166,25 +178,34 @@ public sealed class CrashCluster : IAsyncLifetime
         await load.EveryAcknowledgedWriteIsThereAsync();
         // Delete all rows, so that the snapshots in the next test contain only that test's rows.
         var (start, end) = (TestClient.Key(Letters[..1]), TestClient.Key("z"));
-        await _cluster.Client.SendAsync<RawDeleteRangeResponse>(() => new RawDeleteRangeRequest { StartKey = start, EndKey = end });
+        await _cluster.Client.SendAsync<RawDeleteRangeResponse>(() =>
+            new RawDeleteRangeRequest { StartKey = start, EndKey = end }
+        );
     }
 
     /// <summary>Moves the leadership to a node that may die, because only leaders reach some fail points.</summary>
     private Task LeaderIsMortalAsync(Trouble trouble, Func<bool> pointless)
     {
         var key = trouble is Trouble.Split or Trouble.SplitWhosePeerFails ? _splitKey : "a";
-        return Eventually.TrueAsync(async () =>
-        {
-            if (pointless())
-                return true;
-            var leader = await _cluster.LeaderOfAsync(key);
-            if (leader.Node.Number != 1)
-                return true;
-            if (leader.Status.Region.Peers.FirstOrDefault(
-                p => p.Role == PeerRole.Voter && Mortal.Any(n => n.IsRunning && n.StoreId == p.StoreId)) is { } target)
-                leader.AskToTransfer(target);
-            return false;
-        }, $"the leader of \"{key}\" may die");
+        return Eventually.TrueAsync(
+            async () =>
+            {
+                if (pointless())
+                    return true;
+                var leader = await _cluster.LeaderOfAsync(key);
+                if (leader.Node.Number != 1)
+                    return true;
+                if (
+                    leader.Status.Region.Peers.FirstOrDefault(p =>
+                        p.Role == PeerRole.Voter && Mortal.Any(n => n.IsRunning && n.StoreId == p.StoreId)
+                    ) is
+                    { } target
+                )
+                    leader.AskToTransfer(target);
+                return false;
+            },
+            $"the leader of \"{key}\" may die"
+        );
     }
 
     /// <summary>
@@ -214,7 +235,10 @@ public sealed class CrashCluster : IAsyncLifetime
             foreach (var state in engines.Data.ReadRegionStates().Where(s => s.Region.Id != MetaRegion.Id))
             {
                 using var snapshot = engines.Data.NewSnapshot();
-                var (region, apply) = (snapshot.ReadRegionState(state.Region.Id)!.Region, snapshot.ReadApplyState(state.Region.Id));
+                var (region, apply) = (
+                    snapshot.ReadRegionState(state.Region.Id)!.Region,
+                    snapshot.ReadApplyState(state.Region.Id)
+                );
                 if (state.State == PeerState.Tombstone && apply is null)
                     continue;
                 if (state.State != PeerState.Normal)
@@ -233,10 +257,14 @@ public sealed class CrashCluster : IAsyncLifetime
 
         foreach (var (id, all) in replicas)
         {
-            if (all.Count != all[0].Region.Peers.Count
-                || all.Any(r => r.Applied != all[0].Applied || r.Sum != all[0].Sum || !r.Region.Equals(all[0].Region)))
+            if (
+                all.Count != all[0].Region.Peers.Count
+                || all.Any(r => r.Applied != all[0].Applied || r.Sum != all[0].Sum || !r.Region.Equals(all[0].Region))
+            )
             {
-                var seen = all.Select(r => $"node {r.Node} at {r.Applied}: {r.Sum.TotalKvs} keys {r.Sum.Crc64Xor:x}, {r.Region}");
+                var seen = all.Select(r =>
+                    $"node {r.Node} at {r.Applied}: {r.Sum.TotalKvs} keys {r.Sum.Crc64Xor:x}, {r.Region}"
+                );
                 return $"region {id}: {string.Join("; ", seen)}";
             }
         }
@@ -249,11 +277,16 @@ public sealed class CrashCluster : IAsyncLifetime
     private async Task LeaveAsync(WriteLoad load, Crash crash, int writes, Action? beforeReturn = null)
     {
         // The store id of a node that has just started is not known yet.
-        var away = await Eventually.NotNullAsync(async () =>
-        {
-            var leader = await _cluster.LeaderOfAsync("a");
-            return Mortal.FirstOrDefault(n => n != leader.Node && leader.Status.Region.Peers.Any(p => p.StoreId == n.StoreId));
-        }, "a follower may go away");
+        var away = await Eventually.NotNullAsync(
+            async () =>
+            {
+                var leader = await _cluster.LeaderOfAsync("a");
+                return Mortal.FirstOrDefault(n =>
+                    n != leader.Node && leader.Status.Region.Peers.Any(p => p.StoreId == n.StoreId)
+                );
+            },
+            "a follower may go away"
+        );
         await away.StopAsync();
         // Another node may crash while this one is away. Then no majority is left.
         if (writes > 0)
@@ -278,17 +311,30 @@ public sealed class CrashCluster : IAsyncLifetime
             {
                 if (_cluster.Node(1).StoreId == 0)
                     return false;
-                var gone = peers.First(p => p.Id != leader.Status.Self.Id && p.Id != added && p.StoreId != _cluster.Node(1).StoreId);
+                var gone = peers.First(p =>
+                    p.Id != leader.Status.Self.Id && p.Id != added && p.StoreId != _cluster.Node(1).StoreId
+                );
                 await ChangeAsync(leader, ConfChangeType.RemoveNode, gone);
             }
             else if (added == 0)
             {
                 // The store id of a node that has just started is not known yet.
-                if (_cluster.Nodes.FirstOrDefault(n => n.StoreId != 0 && peers.All(p => p.StoreId != n.StoreId)) is not { } target)
+                if (
+                    _cluster.Nodes.FirstOrDefault(n => n.StoreId != 0 && peers.All(p => p.StoreId != n.StoreId))
+                    is not { } target
+                )
                     return false;
                 added = ++_lastPeerId;
                 await ChangeAsync(
-                    leader, ConfChangeType.AddLearnerNode, new Peer { Id = added, StoreId = target.StoreId, Role = PeerRole.Learner });
+                    leader,
+                    ConfChangeType.AddLearnerNode,
+                    new Peer
+                    {
+                        Id = added,
+                        StoreId = target.StoreId,
+                        Role = PeerRole.Learner,
+                    }
+                );
             }
             else
             {
@@ -329,6 +375,9 @@ public sealed class CrashCluster : IAsyncLifetime
     private static async Task EventuallyOr(Crash crash, Func<bool> condition, TimeSpan atMost)
     {
         var watch = System.Diagnostics.Stopwatch.StartNew();
-        await Eventually.TrueAsync(() => crash.HasHappened || condition() || watch.Elapsed > atMost, "the node has had its chance");
+        await Eventually.TrueAsync(
+            () => crash.HasHappened || condition() || watch.Elapsed > atMost,
+            "the node has had its chance"
+        );
     }
 }

@@ -11,21 +11,34 @@ namespace TiKvActors.Actors.Tests.Cluster;
 /// </summary>
 public sealed class CrashTests(CrashCluster cluster) : IClassFixture<CrashCluster>
 {
-    public static TheoryData<string, string?> Points => CrashPoints.With(
-        Trouble.None, Trouble.Restart, Trouble.ShortAbsence, Trouble.Split, Trouble.SplitWhosePeerFails, Trouble.FailedPeer);
+    public static TheoryData<string, string?> Points =>
+        CrashPoints.With(
+            Trouble.None,
+            Trouble.Restart,
+            Trouble.ShortAbsence,
+            Trouble.Split,
+            Trouble.SplitWhosePeerFails,
+            Trouble.FailedPeer
+        );
 
     [Theory]
     [Trait("Tier", "Full")]
     [MemberData(nameof(Points))]
-    public Task Cluster_loses_nothing_when_a_node_crashes(string first, string? second) => cluster.CrashAsync(first, second);
+    public Task Cluster_loses_nothing_when_a_node_crashes(string first, string? second) =>
+        cluster.CrashAsync(first, second);
 
     [Fact]
     public void Every_fail_point_is_covered_by_a_test()
     {
         var all = new[] { typeof(FailPoints), typeof(RegionFailPoints), typeof(StoreFailPoints) }
-            .SelectMany(t => t.GetFields(BindingFlags.Public | BindingFlags.Static)).Where(f => f.IsLiteral)
-                .Select(f => (string)f.GetRawConstantValue()!).Order();
-        Assert.Equal(all, CrashPoints.All.Keys.Concat(CrashPoints.Second.Keys).Concat(CrashPoints.Elsewhere).Distinct().Order());
+            .SelectMany(t => t.GetFields(BindingFlags.Public | BindingFlags.Static))
+            .Where(f => f.IsLiteral)
+            .Select(f => (string)f.GetRawConstantValue()!)
+            .Order();
+        Assert.Equal(
+            all,
+            CrashPoints.All.Keys.Concat(CrashPoints.Second.Keys).Concat(CrashPoints.Elsewhere).Distinct().Order()
+        );
     }
 }
 
@@ -37,7 +50,8 @@ public sealed class CrashDuringSnapshotTests(CrashCluster cluster) : IClassFixtu
     [Theory]
     [Trait("Tier", "Full")]
     [MemberData(nameof(Points))]
-    public Task Cluster_loses_nothing_when_a_node_crashes(string first, string? second) => cluster.CrashAsync(first, second);
+    public Task Cluster_loses_nothing_when_a_node_crashes(string first, string? second) =>
+        cluster.CrashAsync(first, second);
 }
 
 /// <summary>Like <see cref="CrashTests"/>, while a region moves from one store to another.</summary>
@@ -48,7 +62,8 @@ public sealed class CrashDuringMoveTests(CrashCluster cluster) : IClassFixture<C
     [Theory]
     [Trait("Tier", "Full")]
     [MemberData(nameof(Points))]
-    public Task Cluster_loses_nothing_when_a_node_crashes(string first, string? second) => cluster.CrashAsync(first, second);
+    public Task Cluster_loses_nothing_when_a_node_crashes(string first, string? second) =>
+        cluster.CrashAsync(first, second);
 }
 
 /// <summary>This test needs a cluster of its own, because the first region is created only once in the life of a cluster.</summary>

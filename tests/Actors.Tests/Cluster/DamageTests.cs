@@ -22,7 +22,10 @@ public sealed class DamageTests
                 throw new IOException("disk error made by a test");
         });
         await load.ProgressAsync(100);
-        await Eventually.TrueAsync(() => leader.Node.Tikv.Engines is { } engines && engines != before, "the engines were reopened");
+        await Eventually.TrueAsync(
+            () => leader.Node.Tikv.Engines is { } engines && engines != before,
+            "the engines were reopened"
+        );
         await load.ProgressAsync(100);
         await load.StopAsync();
         await cluster.AllReplicasAreEqualAsync();
@@ -39,7 +42,10 @@ public sealed class DamageTests
         var before = node.Tikv.Engines;
         node.Tikv.FailPoints.Set(FailPoints.JournalCommit, () => throw new IOException("disk error made by a test"));
         await using var load = new WriteLoad(cluster.Client);
-        await Eventually.TrueAsync(() => node.Tikv.Engines is { } engines && engines != before, "the engines were reopened");
+        await Eventually.TrueAsync(
+            () => node.Tikv.Engines is { } engines && engines != before,
+            "the engines were reopened"
+        );
         await Eventually.TrueAsync(
             async () =>
             {
@@ -52,7 +58,8 @@ public sealed class DamageTests
                     return false;
                 }
             },
-            "PD tells where the regions are");
+            "PD tells where the regions are"
+        );
         await load.ProgressAsync(100);
     }
 
@@ -81,7 +88,10 @@ public sealed class DamageTests
             if (Interlocked.Increment(ref failures) == 1)
                 throw new IOException("disk error made by a test");
         });
-        await Eventually.TrueAsync(() => store.Tikv.Engines is { } engines && engines != before, "the engines were reopened");
+        await Eventually.TrueAsync(
+            () => store.Tikv.Engines is { } engines && engines != before,
+            "the engines were reopened"
+        );
         await load.ProgressAsync(50);
         await load.StopAsync();
         await cluster.AllReplicasAreEqualAsync();
@@ -95,10 +105,13 @@ public sealed class DamageTests
     [InlineData(FailPoints.SnapshotIngested)]
     public async Task Restarted_peer_finishes_a_snapshot_installation_that_failed_after_any_step(string step)
     {
-        await using var cluster = await TestCluster.StartAsync(3, """
+        await using var cluster = await TestCluster.StartAsync(
+            3,
+            """
             tikv.region { log-compaction-threshold = 16 KiB, log-limit = 32 KiB }
             tikv.store.peer-restart-backoff = 50ms
-            """);
+            """
+        );
         await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);
         await load.ProgressAsync(20);
         var away = await cluster.LoseFollowerAsync(load);
@@ -151,14 +164,18 @@ public sealed class DamageTests
         await cluster.Client.PutAsync("z", "1");
         Assert.Equal("1", await cluster.Client.GetAsync("z"));
         await Eventually.TrueAsync(
-            async () => (await otherPeer.Ask<PeerStatus>(PeerMessage.GetStatus.Instance, TimeSpan.FromSeconds(5))).AppliedIndex
+            async () =>
+                (await otherPeer.Ask<PeerStatus>(PeerMessage.GetStatus.Instance, TimeSpan.FromSeconds(5))).AppliedIndex
                 > other.Status.AppliedIndex,
-            "the other region's peer on the store applies the write");
+            "the other region's peer on the store applies the write"
+        );
         Assert.Null(router.Find(failing.Status.Region.Id));
         await load.ProgressAsync(50);
 
         await Eventually.TrueAsync(
-            () => router.Find(failing.Status.Region.Id) is { } peer && !peer.Equals(failingPeer), "the peer has come back");
+            () => router.Find(failing.Status.Region.Id) is { } peer && !peer.Equals(failingPeer),
+            "the peer has come back"
+        );
         await load.ProgressAsync(50);
         await load.StopAsync();
         await cluster.AllReplicasAreEqualAsync();
@@ -182,15 +199,23 @@ public sealed class DamageTests
         // Each sync lasts until every writer waits for a put. So the number of puts that share a sync does not depend on the speed of this
         // machine's disk.
         foreach (var node in cluster.Nodes)
-            node.Tikv.FailPoints.Set(FailPoints.JournalCommit, () => SpinWait.SpinUntil(() => load.Waiting == writers || load.IsStopping));
+            node.Tikv.FailPoints.Set(FailPoints.JournalCommit, () =>
+                SpinWait.SpinUntil(() => load.Waiting == writers || load.IsStopping)
+            );
         await load.ProgressAsync(1500);
         await load.StopAsync();
 
-        Assert.True(cluster.Nodes.Sum(n => n.Tikv.Counters.AcknowledgedWrites) - acknowledgedBefore >= load.Acknowledged);
+        Assert.True(
+            cluster.Nodes.Sum(n => n.Tikv.Counters.AcknowledgedWrites) - acknowledgedBefore >= load.Acknowledged
+        );
         for (var i = 0; i < journals.Count; i++)
         {
             var now = journals[i].Statistics;
-            var (batches, syncs, events) = (now.Batches - before[i].Batches, now.Syncs - before[i].Syncs, now.Events - before[i].Events);
+            var (batches, syncs, events) = (
+                now.Batches - before[i].Batches,
+                now.Syncs - before[i].Syncs,
+                now.Events - before[i].Events
+            );
             var figures = $"node {i + 1}: {load.Acknowledged} puts, {events} events, {batches} batches, {syncs} syncs";
             // When the statistics were read first, one batch may have been synced, but not counted yet.
             Assert.True(batches > 1 && syncs >= batches - 1, figures);
@@ -218,21 +243,29 @@ public sealed class DamageTests
             }
         });
         var reads = 0;
-        var readers = Enumerable.Range(0, 3).Select(_ => Task.Run(async () =>
-        {
-            while (!stop.IsCancellationRequested)
-            {
-                var least = Volatile.Read(ref acknowledged);
-                var seen = int.Parse((await cluster.Client.GetAsync("clock"))!);
-                Assert.True(seen >= least, $"read {seen} after {least} was acknowledged");
-                Interlocked.Increment(ref reads);
-            }
-        })).ToList();
+        var readers = Enumerable
+            .Range(0, 3)
+            .Select(_ =>
+                Task.Run(async () =>
+                {
+                    while (!stop.IsCancellationRequested)
+                    {
+                        var least = Volatile.Read(ref acknowledged);
+                        var seen = int.Parse((await cluster.Client.GetAsync("clock"))!);
+                        Assert.True(seen >= least, $"read {seen} after {least} was acknowledged");
+                        Interlocked.Increment(ref reads);
+                    }
+                })
+            )
+            .ToList();
 
         for (var i = 0; i < 4; i++)
         {
             var goal = Volatile.Read(ref reads) + 50;
-            await Eventually.TrueAsync(() => Volatile.Read(ref reads) >= goal || readers.Exists(r => r.IsFaulted), "reads go on");
+            await Eventually.TrueAsync(
+                () => Volatile.Read(ref reads) >= goal || readers.Exists(r => r.IsFaulted),
+                "reads go on"
+            );
             var before = await cluster.LeaderOfAsync("clock");
             var after = await cluster.MoveLeadershipAsync("clock");
             Assert.NotEqual(before.Status.Self.Id, after.Status.Self.Id);

@@ -31,27 +31,71 @@ public sealed class DamagedTableTests
             new RawGetRequest { Key = raw },
             new RawGetKeyTTLRequest { Key = raw },
             new RawBatchGetRequest { Keys = { range.StartKey, raw } },
-            new RawScanRequest { StartKey = range.StartKey, EndKey = range.EndKey, Limit = Rows },
-            new RawScanRequest { StartKey = range.EndKey, EndKey = range.StartKey, Limit = Rows, Reverse = true },
+            new RawScanRequest
+            {
+                StartKey = range.StartKey,
+                EndKey = range.EndKey,
+                Limit = Rows,
+            },
+            new RawScanRequest
+            {
+                StartKey = range.EndKey,
+                EndKey = range.StartKey,
+                Limit = Rows,
+                Reverse = true,
+            },
             new RawBatchScanRequest { Ranges = { range }, EachLimit = Rows },
             new RawChecksumRequest { Ranges = { range } },
             new RawCASRequest { Key = raw, PreviousNotExist = true },
             new GetRequest { Key = txn, Version = StartTs },
             new BatchGetRequest { Keys = { txn }, Version = StartTs },
-            new ScanRequest { StartKey = TxnKey(0), EndKey = TxnKey(Rows), Version = StartTs, Limit = Rows },
-            new ScanLockRequest { StartKey = TxnKey(0), EndKey = TxnKey(Rows), MaxVersion = StartTs, Limit = Rows },
+            new ScanRequest
+            {
+                StartKey = TxnKey(0),
+                EndKey = TxnKey(Rows),
+                Version = StartTs,
+                Limit = Rows,
+            },
+            new ScanLockRequest
+            {
+                StartKey = TxnKey(0),
+                EndKey = TxnKey(Rows),
+                MaxVersion = StartTs,
+                Limit = Rows,
+            },
             new MvccGetByKeyRequest { Key = txn },
-            new PrewriteRequest { Mutations = { new Mutation { Key = txn, Value = txn } }, PrimaryLock = txn, StartVersion = StartTs },
+            new PrewriteRequest
+            {
+                Mutations =
+                {
+                    new Mutation { Key = txn, Value = txn },
+                },
+                PrimaryLock = txn,
+                StartVersion = StartTs,
+            },
             new PessimisticLockRequest
             {
-                Mutations = { new Mutation { Op = Op.PessimisticLock, Key = txn } },
+                Mutations =
+                {
+                    new Mutation { Op = Op.PessimisticLock, Key = txn },
+                },
                 PrimaryLock = txn,
                 StartVersion = StartTs,
                 ForUpdateTs = StartTs,
             },
-            new CommitRequest { Keys = { txn }, StartVersion = StartTs, CommitVersion = StartTs + 1 },
+            new CommitRequest
+            {
+                Keys = { txn },
+                StartVersion = StartTs,
+                CommitVersion = StartTs + 1,
+            },
             new BatchRollbackRequest { Keys = { txn }, StartVersion = StartTs },
-            new CheckTxnStatusRequest { PrimaryKey = txn, LockTs = StartTs, CurrentTs = StartTs + 1 },
+            new CheckTxnStatusRequest
+            {
+                PrimaryKey = txn,
+                LockTs = StartTs,
+                CurrentTs = StartTs + 1,
+            },
             new CheckSecondaryLocksRequest { Keys = { txn }, StartVersion = StartTs },
             new TxnHeartBeatRequest { PrimaryLock = txn, StartVersion = StartTs },
             new ResolveLockRequest { StartVersion = StartTs },
@@ -60,8 +104,10 @@ public sealed class DamagedTableTests
         {
             var response = await cluster.Client.AskLeaderAsync(leader, request);
             Assert.True(
-                response.RegionError is { NotLeader: not null } error && error.Message.Contains("Corruption", StringComparison.Ordinal),
-                $"{request.Descriptor.Name}: {response}");
+                response.RegionError is { NotLeader: not null } error
+                    && error.Message.Contains("Corruption", StringComparison.Ordinal),
+                $"{request.Descriptor.Name}: {response}"
+            );
         }
 
         Assert.NotNull(await cluster.Client.GetAsync(Name(Rows - 1)));
@@ -70,7 +116,9 @@ public sealed class DamagedTableTests
         var node = cluster.Node(1);
         await Eventually.TrueAsync(
             () => node.Log.Of("TKA150").Count == 1 && node.Log.Of("TKA250").Count == 1,
-            () => $"the store and the replica are each logged once as damaged:\n{string.Join('\n', node.Log.Of("TKA150", "TKA250"))}");
+            () =>
+                $"the store and the replica are each logged once as damaged:\n{string.Join('\n', node.Log.Of("TKA150", "TKA250"))}"
+        );
         Assert.Empty(node.Log.Of("TKA205"));
 
         // The node reopens its engines when one of its parts stops, and the data engine then reports the damage again.
@@ -92,9 +140,19 @@ public sealed class DamagedTableTests
                 var bytes = new byte[1000];
                 random.NextBytes(bytes);
                 var value = ByteString.CopyFrom(bytes, 0, 250);
-                var held = new LockRecord { Kind = LockKind.Put, Primary = TxnKey(i), StartTs = 2 * StartTs, ShortValue = value };
+                var held = new LockRecord
+                {
+                    Kind = LockKind.Put,
+                    Primary = TxnKey(i),
+                    StartTs = 2 * StartTs,
+                    ShortValue = value,
+                };
                 batch.Put(ColumnFamily.Lock, RegionKeys.FromTxnKey(TxnKey(i)).Span, held.Encode());
-                batch.Put(ColumnFamily.Default, TestClient.RegionKey(Name(i)).Span, RawValue.Encode(APIVersion.V2, bytes, 0));
+                batch.Put(
+                    ColumnFamily.Default,
+                    TestClient.RegionKey(Name(i)).Span,
+                    RawValue.Encode(APIVersion.V2, bytes, 0)
+                );
             }
 
             node.Tikv.Engines.Data.Write(batch);

@@ -36,10 +36,13 @@ public sealed class FailoverTests
     [Fact]
     public async Task Node_transfers_its_leaderships_before_it_shuts_down()
     {
-        await using var cluster = await TestCluster.StartAsync(3, """
+        await using var cluster = await TestCluster.StartAsync(
+            3,
+            """
             tikv.store.hand-over-timeout = 60s
             akka.coordinated-shutdown.phases.before-service-unbind.timeout = 70s
-            """);
+            """
+        );
         foreach (var key in _tenRegions.Skip(1))
             await cluster.Client.SplitAsync(key);
         await using var load = new WriteLoad(cluster.Client);
@@ -132,10 +135,13 @@ public sealed class FailoverTests
     [Fact]
     public async Task Follower_behind_the_compacted_log_catches_up_by_a_snapshot_in_chunks()
     {
-        await using var cluster = await TestCluster.StartAsync(3, """
+        await using var cluster = await TestCluster.StartAsync(
+            3,
+            """
             tikv.region { log-compaction-threshold = 32 KiB, log-limit = 64 KiB, catch-up-log-limit = 64 KiB }
             tikv.storage.snapshot-chunk-size = 8 KiB
-            """);
+            """
+        );
         await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);
         await load.ProgressAsync(20);
         var away = await cluster.LoseFollowerAsync(load);
@@ -152,10 +158,14 @@ public sealed class FailoverTests
         var returned = Assert.Single(await away.PeersAsync());
         Assert.True(
             returned.TruncatedIndex >= truncated,
-            $"the log of the returned peer begins at {returned.TruncatedIndex}, the leader's began at {truncated}");
+            $"the log of the returned peer begins at {returned.TruncatedIndex}, the leader's began at {truncated}"
+        );
         Assert.True(installations >= 1, "no snapshot was installed");
         // More than 400 rows of 1000 bytes, 8 KiB a chunk.
-        Assert.True(away.Tikv.Counters.ReceivedSnapshotChunks >= 40, $"{away.Tikv.Counters.ReceivedSnapshotChunks} chunks were received");
+        Assert.True(
+            away.Tikv.Counters.ReceivedSnapshotChunks >= 40,
+            $"{away.Tikv.Counters.ReceivedSnapshotChunks} chunks were received"
+        );
         foreach (var node in cluster.Nodes)
             Assert.True(Assert.Single(await node.PeersAsync()).LogBytes < 256 << 10);
         await load.EveryAcknowledgedWriteIsThereAsync();

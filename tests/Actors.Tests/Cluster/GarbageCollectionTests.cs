@@ -18,10 +18,7 @@ public sealed class GarbageCollectionTests
     // search for locks would find it, which doesn't run during these tests.
     private const string Quick = "tikv.gc { life-time = 5s, run-interval = 300ms, lock-check-interval = 1h }";
 
-    private static readonly TikvClientOptions _registersSoon = new()
-    {
-        RegisterAfter = TimeSpan.FromMilliseconds(100),
-    };
+    private static readonly TikvClientOptions _registersSoon = new() { RegisterAfter = TimeSpan.FromMilliseconds(100) };
 
     [Fact]
     public async Task Garbage_collection_deletes_old_versions_except_those_that_a_transaction_still_reads()
@@ -39,7 +36,10 @@ public sealed class GarbageCollectionTests
         foreach (var version in new[] { "4", "5", "6" })
             await WriteAsync(client, version);
 
-        await Eventually.TrueAsync(async () => (await admin.GetGcStateAsync()).Barriers.Count == 1, "the client is registered");
+        await Eventually.TrueAsync(
+            async () => (await admin.GetGcStateAsync()).Barriers.Count == 1,
+            "the client is registered"
+        );
         var reached = (await admin.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint;
         Assert.Equal(held.StartTimestamp, reached);
         await VersionsAreLeftAsync(cluster, 4 * Keys);
@@ -52,10 +52,15 @@ public sealed class GarbageCollectionTests
 
         await held.DisposeAsync();
         await Eventually.TrueAsync(
-            async () => (await admin.GetGcStateAsync()).Barriers.Count == 0, "the client needs nothing old any more");
+            async () => (await admin.GetGcStateAsync()).Barriers.Count == 0,
+            "the client needs nothing old any more"
+        );
         await admin.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync());
         await VersionsAreLeftAsync(cluster, Keys);
-        Assert.Equal(Enumerable.Repeat("6", Keys), await ReadAsync((await client.SnapshotAsync()).ScanAsync(default, default)));
+        Assert.Equal(
+            Enumerable.Repeat("6", Keys),
+            await ReadAsync((await client.SnapshotAsync()).ScanAsync(default, default))
+        );
         await cluster.AllReplicasAreEqualAsync();
     }
 
@@ -63,17 +68,31 @@ public sealed class GarbageCollectionTests
     [Trait("Tier", "Full")]
     public async Task Transaction_that_holds_back_the_safe_point_keeps_its_locks()
     {
-        await using var cluster = await TestCluster.StartAsync(config: $"{ByHand}\ntikv.region.lasting-lock-time = 200ms");
+        await using var cluster = await TestCluster.StartAsync(
+            config: $"{ByHand}\ntikv.region.lasting-lock-time = 200ms"
+        );
         await using var tikv = await ActorClient.ConnectAsync(EndpointsOf(cluster), _registersSoon);
         var client = tikv.Transactions;
         await using var tikvOfAdmin = await ActorClient.ConnectAsync(EndpointsOf(cluster));
         var admin = tikvOfAdmin.Admin;
         await using var held = await client.BeginAsync(new TransactionOptions { Pessimistic = true });
         await held.LockAsync([Key(1), Key(2)]);
-        await Eventually.TrueAsync(() => cluster.Running.All(n => Count(n, ColumnFamily.Lock) == 2), "the locks are written down");
-        await Eventually.TrueAsync(async () => (await admin.GetGcStateAsync()).Barriers.Count == 1, "the client is registered");
-        Assert.Equal(held.StartTimestamp, (await admin.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint);
-        await Eventually.TrueAsync(async () => (await admin.GetGcStateAsync()).GcSafePoint == held.StartTimestamp, "the run is over");
+        await Eventually.TrueAsync(
+            () => cluster.Running.All(n => Count(n, ColumnFamily.Lock) == 2),
+            "the locks are written down"
+        );
+        await Eventually.TrueAsync(
+            async () => (await admin.GetGcStateAsync()).Barriers.Count == 1,
+            "the client is registered"
+        );
+        Assert.Equal(
+            held.StartTimestamp,
+            (await admin.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint
+        );
+        await Eventually.TrueAsync(
+            async () => (await admin.GetGcStateAsync()).GcSafePoint == held.StartTimestamp,
+            "the run is over"
+        );
         Assert.Equal(2, (await admin.ListOldestLocksAsync(10)).Count);
     }
 
@@ -93,13 +112,19 @@ public sealed class GarbageCollectionTests
         var large = await client.BeginAsync(new TransactionOptions { Pessimistic = true });
         await large.LockAsync([.. Enumerable.Range(0, 256).Select(i => Encoding.ASCII.GetBytes($"{i:D8192}"))]);
         await VersionsAreLeftAsync(cluster, Keys);
-        await Eventually.TrueAsync(() => cluster.Running.All(n => Count(n, ColumnFamily.Lock) == 0), "the locks are gone");
+        await Eventually.TrueAsync(
+            () => cluster.Running.All(n => Count(n, ColumnFamily.Lock) == 0),
+            "the locks are gone"
+        );
         await Assert.ThrowsAnyAsync<TikvException>(async () =>
         {
             await abandoned.PutAsync(Key(1), "3"u8.ToArray());
             await abandoned.CommitAsync();
         });
-        Assert.Equal(Enumerable.Repeat("2", Keys), await ReadAsync((await client.SnapshotAsync()).ScanAsync(default, default)));
+        Assert.Equal(
+            Enumerable.Repeat("2", Keys),
+            await ReadAsync((await client.SnapshotAsync()).ScanAsync(default, default))
+        );
     }
 
     [Fact]
@@ -107,10 +132,12 @@ public sealed class GarbageCollectionTests
     public async Task Locks_of_a_dead_client_are_removed_before_the_safe_point_passes_them()
     {
         await using var cluster = await TestCluster.StartAsync(
-            config: "tikv { gc { life-time = 1h, run-interval = 100ms, lock-check-interval = 200ms }\n region.lasting-lock-time = 200ms }");
+            config: "tikv { gc { life-time = 1h, run-interval = 100ms, lock-check-interval = 200ms }\n region.lasting-lock-time = 200ms }"
+        );
         await using var tikv = await ActorClient.ConnectAsync(
             EndpointsOf(cluster),
-            new TikvClientOptions { LockTtl = TimeSpan.FromSeconds(1) });
+            new TikvClientOptions { LockTtl = TimeSpan.FromSeconds(1) }
+        );
         var client = tikv.Transactions;
         await using var tikvOfAdmin = await ActorClient.ConnectAsync(EndpointsOf(cluster));
         var admin = tikvOfAdmin.Admin;
@@ -122,7 +149,8 @@ public sealed class GarbageCollectionTests
                 // The client sends no heartbeat for its locks.
                 LockTtl = TimeSpan.FromSeconds(1),
                 MaxTransactionTime = TimeSpan.FromMilliseconds(1),
-            });
+            }
+        );
         var dying = tikvOfDying.Transactions;
         var abandoned = await dying.BeginAsync(new TransactionOptions { Pessimistic = true });
         await abandoned.LockAsync([Key(1), Key(2)]);
@@ -150,7 +178,10 @@ public sealed class GarbageCollectionTests
         foreach (var node in cluster.Nodes)
             node.Start();
         // Wait for the end of the run before counting the versions, because the last writes may not be applied on any store yet.
-        await Eventually.TrueAsync(async () => (await admin.GetGcStateAsync()).GcSafePoint == begun, "the new PD has ended the run");
+        await Eventually.TrueAsync(
+            async () => (await admin.GetGcStateAsync()).GcSafePoint == begun,
+            "the new PD has ended the run"
+        );
         Assert.Equal(begun, (await admin.GetGcStateAsync()).TxnSafePoint);
         await VersionsAreLeftAsync(cluster, Keys);
         await cluster.AllReplicasAreEqualAsync();
@@ -171,7 +202,9 @@ public sealed class GarbageCollectionTests
             await Eventually.TrueAsync(async () => await AwakeAsync(cluster) == 0, "all regions hibernate");
             var begun = (await admin.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint;
             await Eventually.TrueAsync(
-                () => cluster.Running.All(n => n.Tikv.Node!.SafePoints.Gc == begun), "all stores know of the safe point");
+                () => cluster.Running.All(n => n.Tikv.Node!.SafePoints.Gc == begun),
+                "all stores know of the safe point"
+            );
             // A region that was woken for the collection would stay awake for some seconds.
             if (await AwakeAsync(cluster) == 0)
                 break;
@@ -187,15 +220,17 @@ public sealed class GarbageCollectionTests
         return awake;
     }
 
-    private static string EndpointsOf(TestCluster cluster) => string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"));
+    private static string EndpointsOf(TestCluster cluster) =>
+        string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"));
 
     private static byte[] Key(int number) => Encoding.ASCII.GetBytes($"key:{number:D3}");
 
-    private static Task WriteAsync(ITransactionClient client, string version) => client.RunAsync(async transaction =>
-    {
-        for (var i = 0; i < Keys; i++)
-            await transaction.PutAsync(Key(i), Encoding.ASCII.GetBytes(version));
-    });
+    private static Task WriteAsync(ITransactionClient client, string version) =>
+        client.RunAsync(async transaction =>
+        {
+            for (var i = 0; i < Keys; i++)
+                await transaction.PutAsync(Key(i), Encoding.ASCII.GetBytes(version));
+        });
 
     private static async Task<List<string>> ReadAsync(IAsyncEnumerable<Pair> scan)
     {
@@ -205,9 +240,12 @@ public sealed class GarbageCollectionTests
         return values;
     }
 
-    private static Task VersionsAreLeftAsync(TestCluster cluster, int expected) => Eventually.TrueAsync(
-        () => cluster.Running.All(n => Count(n, ColumnFamily.Write) == expected),
-        () => $"{expected} records are left, not {string.Join(", ", cluster.Running.Select(n => Count(n, ColumnFamily.Write)))}");
+    private static Task VersionsAreLeftAsync(TestCluster cluster, int expected) =>
+        Eventually.TrueAsync(
+            () => cluster.Running.All(n => Count(n, ColumnFamily.Write) == expected),
+            () =>
+                $"{expected} records are left, not {string.Join(", ", cluster.Running.Select(n => Count(n, ColumnFamily.Write)))}"
+        );
 
     private static int Count(TestNode node, ColumnFamily family)
     {

@@ -21,14 +21,11 @@ public sealed class GoldenNodeTests
     [InlineData("v1", "v2-api-v1")]
     public async Task Node_starts_on_a_directory_of_an_earlier_version(string mode, string name)
     {
-        await using var cluster = await TestCluster.StartAsync(
-            1,
-            $"tikv.pd.api-version = {mode}",
-            c =>
-            {
-                Copy(Path.Combine(AppContext.BaseDirectory, "golden", name), c.Node(1).DataDirectory);
-                c.Node(1).RunsPd = false;
-            });
+        await using var cluster = await TestCluster.StartAsync(1, $"tikv.pd.api-version = {mode}", c =>
+        {
+            Copy(Path.Combine(AppContext.BaseDirectory, "golden", name), c.Node(1).DataDirectory);
+            c.Node(1).RunsPd = false;
+        });
         var node = cluster.Node(1);
         await GivePdItsEventsAsync(node);
         await node.StopAsync();
@@ -47,7 +44,11 @@ public sealed class GoldenNodeTests
             Assert.Equal("staged", await GetAsync(client, "n"));
             Assert.Equal("staged too", await GetAsync(client, "o"));
             if (mode == "v1ttl")
-                Assert.InRange((await client.GetTtlAsync(Bytes("c")))!.Value.Remaining!.Value, TimeSpan.FromDays(365), TimeSpan.MaxValue);
+                Assert.InRange(
+                    (await client.GetTtlAsync(Bytes("c")))!.Value.Remaining!.Value,
+                    TimeSpan.FromDays(365),
+                    TimeSpan.MaxValue
+                );
             await client.PutAsync(Bytes("d"), Bytes("new"));
             await client.PutAsync(Bytes("p"), Bytes("new too"));
         }
@@ -76,16 +77,20 @@ public sealed class GoldenNodeTests
     {
         var append = new MetaCommand.Types.AppendEvents { PersistenceId = PdSettings.PersistenceId };
         append.Events.Add(
-            node.Tikv.Engines!.Journal.ReadEvents(PdSettings.PersistenceId, 1, long.MaxValue, long.MaxValue).Select(e => new MetaEvent
-            {
-                SequenceNr = e.SequenceNr,
-                SerializerId = e.SerializerId,
-                SerializerManifest = e.SerializerManifest,
-                Writer = e.WriterGuid,
-                Timestamp = e.Timestamp,
-                Payload = ByteString.CopyFrom(e.Payload.Span),
-            }));
-        await MetaClient.Get(node.System).ExecuteAsync(PdSettings.PersistenceId, new MetaCommand { AppendEvents = append });
+            node.Tikv.Engines!.Journal.ReadEvents(PdSettings.PersistenceId, 1, long.MaxValue, long.MaxValue)
+                .Select(e => new MetaEvent
+                {
+                    SequenceNr = e.SequenceNr,
+                    SerializerId = e.SerializerId,
+                    SerializerManifest = e.SerializerManifest,
+                    Writer = e.WriterGuid,
+                    Timestamp = e.Timestamp,
+                    Payload = ByteString.CopyFrom(e.Payload.Span),
+                })
+        );
+        await MetaClient
+            .Get(node.System)
+            .ExecuteAsync(PdSettings.PersistenceId, new MetaCommand { AppendEvents = append });
     }
 
     /// <summary>
@@ -95,10 +100,14 @@ public sealed class GoldenNodeTests
     private static async Task IsAsLeftAsync(TestNode node)
     {
         var engines = node.Tikv.Engines!;
-        await Eventually.TrueAsync(() => engines.Data.ReadApplyState(6) is null, "the destruction of region 6 is complete");
+        await Eventually.TrueAsync(
+            () => engines.Data.ReadApplyState(6) is null,
+            "the destruction of region 6 is complete"
+        );
         Assert.Equal(
             [PeerState.Normal, PeerState.Normal, PeerState.Tombstone, PeerState.Tombstone],
-            engines.Data.ReadRegionStates().Where(s => s.Region.Id != Storage.MetaRegion.Id).Select(s => s.State));
+            engines.Data.ReadRegionStates().Where(s => s.Region.Id != Storage.MetaRegion.Id).Select(s => s.State)
+        );
         Assert.Null(engines.Data.ReadApplyingSnapshot(4));
         using (var snapshot = engines.Data.NewSnapshot())
             Assert.Equal(0ul, Storage.Data.RangeChecksum.OfRegion(snapshot, Bytes("t"), []).TotalKvs);
@@ -106,11 +115,20 @@ public sealed class GoldenNodeTests
 
         var pd = node.System.ActorSelection("/user/tikv/pd");
         var header = new RequestHeader { ClusterId = 77 };
-        var stores = await pd.Ask<GetAllStoresResponse>(new GetAllStoresRequest { Header = header }, TimeSpan.FromSeconds(20));
+        var stores = await pd.Ask<GetAllStoresResponse>(
+            new GetAllStoresRequest { Header = header },
+            TimeSpan.FromSeconds(20)
+        );
         Assert.Equal([1ul, 9ul], stores.Stores.Select(s => s.Id));
-        var regions = await pd.Ask<ScanRegionsResponse>(new ScanRegionsRequest { Header = header }, TimeSpan.FromSeconds(20));
+        var regions = await pd.Ask<ScanRegionsResponse>(
+            new ScanRegionsRequest { Header = header },
+            TimeSpan.FromSeconds(20)
+        );
         Assert.Equal([2ul, 4ul, 6ul], regions.RegionMetas.Select(r => r.Id));
-        var allocated = await pd.Ask<AllocIDResponse>(new AllocIDRequest { Header = header, Count = 1 }, TimeSpan.FromSeconds(20));
+        var allocated = await pd.Ask<AllocIDResponse>(
+            new AllocIDRequest { Header = header, Count = 1 },
+            TimeSpan.FromSeconds(20)
+        );
         Assert.InRange(allocated.Id, 2001ul, ulong.MaxValue);
     }
 

@@ -37,24 +37,32 @@ public sealed class HibernationTests
     public async Task Hibernated_region_carries_out_a_step_of_PD_at_once()
     {
         await using var cluster = await TestCluster.StartAsync(
-            3, "tikv { region.hibernate-after = 300ms, store.region-heartbeat-interval = 1h }");
+            3,
+            "tikv { region.hibernate-after = 300ms, store.region-heartbeat-interval = 1h }"
+        );
         await cluster.Client.PutAsync("a", "1");
         await AllAsleepAsync(cluster, regions: 1);
         var before = await cluster.LeaderOfAsync("a");
         var target = cluster.Nodes.First(n => n != before.Node);
         var answer = await cluster.Client.AskPdAsync<AddOperatorResponse>(
-            new AddOperatorRequest { RegionId = before.Status.Region.Id, LeaderStoreId = target.StoreId });
+            new AddOperatorRequest { RegionId = before.Status.Region.Id, LeaderStoreId = target.StoreId }
+        );
         Assert.Null(answer.Header.Error);
-        await Eventually.TrueAsync(async () => (await cluster.LeaderOfAsync("a")).Node == target, "the leadership has moved");
+        await Eventually.TrueAsync(
+            async () => (await cluster.LeaderOfAsync("a")).Node == target,
+            "the leadership has moved"
+        );
     }
 
-    private static Task AllAsleepAsync(TestCluster cluster, int regions) => Eventually.TrueAsync(
-        async () =>
-        {
-            var peers = new List<PeerStatus>();
-            foreach (var node in cluster.Nodes)
-                peers.AddRange(await node.PeersAsync());
-            return peers.Count == regions * cluster.Nodes.Count && peers.All(p => p.IsAsleep);
-        },
-        "all peers hibernate");
+    private static Task AllAsleepAsync(TestCluster cluster, int regions) =>
+        Eventually.TrueAsync(
+            async () =>
+            {
+                var peers = new List<PeerStatus>();
+                foreach (var node in cluster.Nodes)
+                    peers.AddRange(await node.PeersAsync());
+                return peers.Count == regions * cluster.Nodes.Count && peers.All(p => p.IsAsleep);
+            },
+            "all peers hibernate"
+        );
 }

@@ -20,9 +20,14 @@ public sealed class HostileMessageTests(OneNode shared)
         ["JSON in a message id"] = (stranger, node) => stranger.Say(node, "/user/tikv", new Identify(new Planted())),
         ["protobuf"] = (stranger, node) =>
             stranger.Say(node, "/user/tikv", new Stranger.Spoken(2, typeof(PlantedByName).TypeQualifiedName(), [])),
-        ["an exception"] = (stranger, node) => stranger.Say(node, "/user/tikv", new Status.Failure(new PlantedException())),
-        ["remote deployment"] = (stranger, node) => stranger.System.ActorOf(
-            Props.Create<PlantedActor>().WithDeploy(new Deploy(new RemoteScope(Address.Parse($"akka.tcp://tikv@{node}"))))),
+        ["an exception"] = (stranger, node) =>
+            stranger.Say(node, "/user/tikv", new Status.Failure(new PlantedException())),
+        ["remote deployment"] = (stranger, node) =>
+            stranger.System.ActorOf(
+                Props
+                    .Create<PlantedActor>()
+                    .WithDeploy(new Deploy(new RemoteScope(Address.Parse($"akka.tcp://tikv@{node}"))))
+            ),
     };
 
     [Theory]
@@ -56,9 +61,7 @@ public sealed class HostileMessageTests(OneNode shared)
 
     internal sealed class PlantedException : Exception
     {
-        public PlantedException()
-        {
-        }
+        public PlantedException() { }
 
 #pragma warning disable SYSLIB0051
         private PlantedException(SerializationInfo info, StreamingContext context)
@@ -70,8 +73,6 @@ public sealed class HostileMessageTests(OneNode shared)
     {
         public PlantedActor() => _created++;
 
-        protected override void OnReceive(object message)
-        {
-        }
+        protected override void OnReceive(object message) { }
     }
 }

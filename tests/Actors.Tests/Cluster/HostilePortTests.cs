@@ -112,33 +112,49 @@ public sealed class HostilePortTests
         yield return new Stranger.Spoken(UnknownSerializer, "x", [1, 2, 3]);
         var header = StoreProtocol.Header(clusterId, fromStore: 99, storeId);
         yield return Batch(new StoreRaftBatch { Header = header });
-        foreach (var message in new[]
-                 {
-                     new RaftMessage(),
-                     new RaftMessage { RegionId = 2 },
-                     new RaftMessage { RegionId = 2, ToPeer = new() { StoreId = storeId, Id = 3 } },
-                     new RaftMessage
-                     {
-                         RegionId = 2,
-                         ToPeer = new() { StoreId = storeId, Id = 3 },
-                         FromPeer = new() { StoreId = 99, Id = 98 }
-                     },
-                 })
+        foreach (
+            var message in new[]
+            {
+                new RaftMessage(),
+                new RaftMessage { RegionId = 2 },
+                new RaftMessage
+                {
+                    RegionId = 2,
+                    ToPeer = new() { StoreId = storeId, Id = 3 },
+                },
+                new RaftMessage
+                {
+                    RegionId = 2,
+                    ToPeer = new() { StoreId = storeId, Id = 3 },
+                    FromPeer = new() { StoreId = 99, Id = 98 },
+                },
+            }
+        )
         {
             for (ulong peer = 0; peer < 12; peer++)
             {
                 var copy = message.Clone();
                 if (copy.ToPeer is not null)
                     copy.ToPeer.Id = peer;
-                yield return Batch(new StoreRaftBatch { Header = header, Batch = new BatchRaftMessage { Msgs = { copy } } });
+                yield return Batch(
+                    new StoreRaftBatch
+                    {
+                        Header = header,
+                        Batch = new BatchRaftMessage { Msgs = { copy } },
+                    }
+                );
             }
         }
 
         yield return new Stranger.Spoken(
-            ProtocolSerializer.Id, Manifests.Of(new SnapshotChunkRequest()), new SnapshotChunkRequest { Header = header }.ToByteArray());
+            ProtocolSerializer.Id,
+            Manifests.Of(new SnapshotChunkRequest()),
+            new SnapshotChunkRequest { Header = header }.ToByteArray()
+        );
     }
 
-    private static Stranger.Spoken Batch(StoreRaftBatch batch) => new(ProtocolSerializer.Id, Manifests.Of(batch), batch.ToByteArray());
+    private static Stranger.Spoken Batch(StoreRaftBatch batch) =>
+        new(ProtocolSerializer.Id, Manifests.Of(batch), batch.ToByteArray());
 
     private sealed class Collector(ConcurrentQueue<string> errors) : UntypedActor
     {
@@ -150,7 +166,10 @@ public sealed class HostilePortTests
                 return;
             if (message is Error error)
                 errors.Enqueue(error.ToString());
-            else if (message is Warning { Message: { } text } && text.ToString()!.Contains("failed", StringComparison.Ordinal))
+            else if (
+                message is Warning { Message: { } text }
+                && text.ToString()!.Contains("failed", StringComparison.Ordinal)
+            )
                 errors.Enqueue(text.ToString()!);
         }
     }

@@ -30,8 +30,11 @@ public sealed class KeyKindTests
         Assert.Equal(isRaw, txnAnswer.RegionError is null);
         Assert.NotNull((isRaw ? rawAnswer.RegionError : txnAnswer.RegionError)!.NotLeader);
         Assert.Contains(
-            isRaw ? "this cluster of API mode v1 stores only raw keys" : "this cluster of API mode v1 stores only transactional keys",
-            isRaw ? txnAnswer.Errors.Single().Abort : rawAnswer.Error);
+            isRaw
+                ? "this cluster of API mode v1 stores only raw keys"
+                : "this cluster of API mode v1 stores only transactional keys",
+            isRaw ? txnAnswer.Errors.Single().Abort : rawAnswer.Error
+        );
         await OneKindIsServedAsync(cluster, isRaw);
 
         await Task.WhenAll(cluster.Nodes.Select(n => n.StopAsync()));
@@ -57,9 +60,16 @@ public sealed class KeyKindTests
             var transactions = tikv.Transactions;
             await transactions.RunAsync(async t => await t.PutAsync("key"u8.ToArray(), "value"u8.ToArray()));
             await Eventually.TrueAsync(
-                () => cluster.Nodes.All(n => n.Tikv.Engines!.KeyKind == KeyKind.Transactional), "all stores know which keys there are");
-            foreach (var refused in new Func<Task>[]
-                { () => raw.GetAsync("key"u8.ToArray()), () => raw.PutAsync("key"u8.ToArray(), "raw"u8.ToArray()) })
+                () => cluster.Nodes.All(n => n.Tikv.Engines!.KeyKind == KeyKind.Transactional),
+                "all stores know which keys there are"
+            );
+            foreach (
+                var refused in new Func<Task>[]
+                {
+                    () => raw.GetAsync("key"u8.ToArray()),
+                    () => raw.PutAsync("key"u8.ToArray(), "raw"u8.ToArray()),
+                }
+            )
                 Assert.Contains("refuses raw requests", (await Assert.ThrowsAnyAsync<TikvException>(refused)).Message);
 
             var admin = tikv.Admin;
@@ -68,8 +78,11 @@ public sealed class KeyKindTests
             // PD learns of the split from the leader's heartbeat, which may come after the client's response.
             await Eventually.TrueAsync(
                 async () =>
-                    (await admin.ListRegionsAsync()).Select(r => System.Text.Encoding.UTF8.GetString(r.StartKey)).SequenceEqual(["", "m"]),
-                "PD knows both parts");
+                    (await admin.ListRegionsAsync())
+                        .Select(r => System.Text.Encoding.UTF8.GetString(r.StartKey))
+                        .SequenceEqual(["", "m"]),
+                "PD knows both parts"
+            );
             await transactions.RunAsync(async t => await t.PutAsync("z"u8.ToArray(), "behind the split"u8.ToArray()));
             Assert.NotNull(await (await transactions.SnapshotAsync()).GetAsync("z"u8.ToArray()));
         }
@@ -79,7 +92,11 @@ public sealed class KeyKindTests
     {
         var leader = (await cluster.LeaderOfAsync("a")).Node;
         var put = await AskPeerAsync<RawPutResponse>(cluster, leader, new RawPutRequest { Key = _key, Value = _key });
-        var got = await AskPeerAsync<GetResponse>(cluster, leader, new GetRequest { Key = _key, Version = ulong.MaxValue });
+        var got = await AskPeerAsync<GetResponse>(
+            cluster,
+            leader,
+            new GetRequest { Key = _key, Version = ulong.MaxValue }
+        );
         Assert.Equal((isRaw, isRaw), (put.Error.Length == 0, got.Error is { Abort.Length: > 0 }));
         var prewritten = await AskPeerAsync<PrewriteResponse>(cluster, leader, Prewrite());
         Assert.Equal(!isRaw, prewritten.Errors.Count == 0);
@@ -98,14 +115,26 @@ public sealed class KeyKindTests
             Peer = peer.Self,
         };
         // Repeat the request: if the node has just restarted, there may be no connection to it yet.
-        return await Eventually.NotNullAsync(() => cluster.Client.AskAsync<T>(node, request), $"node {node.Number} answers {request}");
+        return await Eventually.NotNullAsync(
+            () => cluster.Client.AskAsync<T>(node, request),
+            $"node {node.Number} answers {request}"
+        );
     }
 
-    private static PrewriteRequest Prewrite() => new()
-    {
-        Mutations = { new Mutation { Op = Op.Put, Key = _key, Value = _key } },
-        PrimaryLock = _key,
-        StartVersion = 10,
-        LockTtl = 3000,
-    };
+    private static PrewriteRequest Prewrite() =>
+        new()
+        {
+            Mutations =
+            {
+                new Mutation
+                {
+                    Op = Op.Put,
+                    Key = _key,
+                    Value = _key,
+                },
+            },
+            PrimaryLock = _key,
+            StartVersion = 10,
+            LockTtl = 3000,
+        };
 }

@@ -18,11 +18,23 @@ public sealed class KeyspaceRegionTests
         var far = await admin.CreateKeyspaceAsync("far");
         // Clients can use the keyspace at once, even if it does not have its own regions yet.
         await using var tikvOfClient = await ActorClient.ConnectAsync(
-            $"127.0.0.1:{cluster.Node(1).Port}", new TikvClientOptions { Keyspace = "far" });
+            $"127.0.0.1:{cluster.Node(1).Port}",
+            new TikvClientOptions { Keyspace = "far" }
+        );
         var client = tikvOfClient.Raw;
         await client.PutAsync("key"u8.ToArray(), "value"u8.ToArray());
         await HasRegionsAsync(
-            admin, "-", "0 Raw", "1 Raw", "2 Raw", "-", "0 Transactional", "1 Transactional", "2 Transactional", "-");
+            admin,
+            "-",
+            "0 Raw",
+            "1 Raw",
+            "2 Raw",
+            "-",
+            "0 Transactional",
+            "1 Transactional",
+            "2 Transactional",
+            "-"
+        );
         Assert.Equal("value"u8.ToArray(), await client.GetAsync("key"u8.ToArray()));
         Assert.Equal(1u, shop.Id);
 
@@ -31,7 +43,17 @@ public sealed class KeyspaceRegionTests
         cluster.Node(1).Start();
         await client.PutAsync("key"u8.ToArray(), "again"u8.ToArray());
         await HasRegionsAsync(
-            admin, "-", "0 Raw", "1 Raw", "2 Raw", "-", "0 Transactional", "1 Transactional", "2 Transactional", "-");
+            admin,
+            "-",
+            "0 Raw",
+            "1 Raw",
+            "2 Raw",
+            "-",
+            "0 Transactional",
+            "1 Transactional",
+            "2 Transactional",
+            "-"
+        );
         await cluster.AllReplicasAreEqualAsync();
     }
 
@@ -41,9 +63,15 @@ public sealed class KeyspaceRegionTests
         await Eventually.TrueAsync(
             async () =>
             {
-                seen = [.. (await admin.ListRegionsAsync()).Select(r => r.Keyspace is { } own ? $"{own.Id} {own.Keys}" : "-")];
+                seen =
+                [
+                    .. (await admin.ListRegionsAsync()).Select(r =>
+                        r.Keyspace is { } own ? $"{own.Id} {own.Keys}" : "-"
+                    ),
+                ];
                 return seen.SequenceEqual(expected);
             },
-            () => $"the regions are [{string.Join(", ", expected)}]; they are [{string.Join(", ", seen)}]");
+            () => $"the regions are [{string.Join(", ", expected)}]; they are [{string.Join(", ", seen)}]"
+        );
     }
 }

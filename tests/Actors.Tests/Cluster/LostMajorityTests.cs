@@ -23,8 +23,11 @@ public sealed class LostMajorityTests
         var dead = members.Where(n => n.Number != 1).Take(2).ToList();
         var survivor = members.Except(dead).Single();
         await Eventually.TrueAsync(
-            () => dead[0].Checksums().Count == 2 && dead.TrueForAll(n => n.Checksums().All(r => survivor.Checksums().Contains(r))),
-            "all replicas have the data");
+            () =>
+                dead[0].Checksums().Count == 2
+                && dead.TrueForAll(n => n.Checksums().All(r => survivor.Checksums().Contains(r))),
+            "all replicas have the data"
+        );
         var lost = dead.Select(n => n.StoreId).ToList();
         foreach (var node in dead)
             await node.StopAsync();
@@ -41,15 +44,25 @@ public sealed class LostMajorityTests
         }
 
         await Eventually.TrueAsync(
-            async () => (await admin.ListRegionsAsync()).All(r => r.Region.Peers.Count(p => p.Role == Protocol.Metapb.PeerRole.Voter) == 3),
-            "all regions have three replicas again");
+            async () =>
+                (await admin.ListRegionsAsync()).All(r =>
+                    r.Region.Peers.Count(p => p.Role == Protocol.Metapb.PeerRole.Voter) == 3
+                ),
+            "all regions have three replicas again"
+        );
         await cluster.AllReplicasAreEqualAsync();
         Assert.Equal("p after", await cluster.Client.GetAsync("p"));
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(lost[0]))!.Condition == StoreCondition.Tombstone, "the lost store is a tombstone");
+            async () => (await admin.GetStoreStatusAsync(lost[0]))!.Condition == StoreCondition.Tombstone,
+            "the lost store is a tombstone"
+        );
         // A store that was not destroyed after all cannot return.
         dead[0].Start();
-        Assert.Contains($"store {lost[0]}", await dead[0].Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60)), StringComparison.Ordinal);
+        Assert.Contains(
+            $"store {lost[0]}",
+            await dead[0].Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60)),
+            StringComparison.Ordinal
+        );
         Assert.Equal("a after", await cluster.Client.GetAsync("a"));
     }
 
@@ -57,7 +70,9 @@ public sealed class LostMajorityTests
     public async Task Keys_without_any_replica_get_an_empty_region()
     {
         await using var cluster = await TestCluster.StartAsync(
-            3, Config.Replace("initial-stores = 3", "initial-stores = 1", StringComparison.Ordinal));
+            3,
+            Config.Replace("initial-stores = 3", "initial-stores = 1", StringComparison.Ordinal)
+        );
         await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
         var admin = tikv.Admin;
         await cluster.Client.SplitAsync("h");
@@ -66,7 +81,9 @@ public sealed class LostMajorityTests
         // One region is on the node that dies, and the other one is not.
         var dead = cluster.Node(3);
         await Eventually.TrueAsync(
-            async () => await IsUpAsync(admin, dead.StoreId) && await IsUpAsync(admin, cluster.Node(2).StoreId), "all stores are up");
+            async () => await IsUpAsync(admin, dead.StoreId) && await IsUpAsync(admin, cluster.Node(2).StoreId),
+            "all stores are up"
+        );
         await MoveAsync(cluster, admin, "a", cluster.Node(1));
         await MoveAsync(cluster, admin, "p", dead);
         var lost = new[] { dead.StoreId };
@@ -76,22 +93,35 @@ public sealed class LostMajorityTests
         var found = await RecoverAsync(admin, lost, isConfirmed: true, IsDone);
         Assert.Empty(found.Regions);
         Assert.Equal("h"u8.ToArray(), Assert.Single(found.LostRanges).StartKey);
-        await RecoverAsync(admin, lost, isConfirmed: true, now => IsDone(now) && now.LostRanges.Count == 0, fills: true);
+        await RecoverAsync(
+            admin,
+            lost,
+            isConfirmed: true,
+            now => IsDone(now) && now.LostRanges.Count == 0,
+            fills: true
+        );
         Assert.Equal("before", await cluster.Client.GetAsync("a"));
         Assert.Null(await cluster.Client.GetAsync("p"));
         await cluster.Client.PutAsync("p", "after");
         Assert.Equal("after", await cluster.Client.GetAsync("p"));
     }
 
-    private static bool IsDone(RegionRecovery now) => now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0 };
+    private static bool IsDone(RegionRecovery now) =>
+        now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0 };
 
     private static async Task<RegionRecovery> RecoverAsync(
-        AdminApi admin, IReadOnlyCollection<ulong> lost, bool isConfirmed, Func<RegionRecovery, bool> isReached, bool fills = false)
+        AdminApi admin,
+        IReadOnlyCollection<ulong> lost,
+        bool isConfirmed,
+        Func<RegionRecovery, bool> isReached,
+        bool fills = false
+    )
     {
         RegionRecovery? last = null;
         return await Eventually.NotNullAsync(
             async () => isReached(last = await admin.RecoverRegionsAsync(lost, isConfirmed, fills)) ? last : null,
-            () => $"the recovery is done; last, {last}");
+            () => $"the recovery is done; last, {last}"
+        );
     }
 
     private static async Task<bool> HaveFallenSilentAsync(AdminApi admin, IEnumerable<ulong> storeIds)
@@ -115,7 +145,9 @@ public sealed class LostMajorityTests
             return;
         await admin.MovePeerAsync(region.Id, region.Peers[0].StoreId, to.StoreId);
         await Eventually.TrueAsync(
-            async () => (await cluster.LeaderOfAsync(key)).Status.Region.Peers is [var only] && only.StoreId == to.StoreId,
-            $"\"{key}\" is on node {to.Number}");
+            async () =>
+                (await cluster.LeaderOfAsync(key)).Status.Region.Peers is [var only] && only.StoreId == to.StoreId,
+            $"\"{key}\" is on node {to.Number}"
+        );
     }
 }

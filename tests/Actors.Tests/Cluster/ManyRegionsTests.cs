@@ -46,7 +46,8 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
             var meanwhile = loadMeanwhile.Acknowledged - before;
             output.WriteLine(
                 $"{IdleRegions} regions split off, started and led after {watch.Elapsed.TotalSeconds:0.0} s; "
-                    + $"{meanwhile} writes acknowledged meanwhile");
+                    + $"{meanwhile} writes acknowledged meanwhile"
+            );
             Assert.True(meanwhile > 0, "nothing was served while the new peers started");
             await loadMeanwhile.ProgressAsync(100);
             await loadMeanwhile.StopAsync();
@@ -54,7 +55,8 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
 
         output.WriteLine(
             $"memory: {(MemoryAfterCollection() - memory) / IdleRegions:N0} bytes of managed heap a peer; "
-                + $"process {Environment.WorkingSet >> 20} MiB");
+                + $"process {Environment.WorkingSet >> 20} MiB"
+        );
         output.WriteLine($"idle: {await CoresInUseAsync():0.00} cores");
 
         await using var load = new WriteLoad(cluster.Client, letters: "abcdefgh");
@@ -69,25 +71,35 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         before = load.Acknowledged;
         await Eventually.TrueAsync(() => ServesAsync(node), "the loaded region serves");
         output.WriteLine(
-            $"first write after {watch.Elapsed.TotalSeconds:0.0} s, with {node.Tikv.Node!.Services!.Router.Peers.Count} peers recovered");
+            $"first write after {watch.Elapsed.TotalSeconds:0.0} s, with {node.Tikv.Node!.Services!.Router.Peers.Count} peers recovered"
+        );
         await Eventually.TrueAsync(
-            () => node.Tikv.Node?.Services is { } services && services.Router.Peers.Count == IdleRegions + 2, "all peers have recovered");
+            () => node.Tikv.Node?.Services is { } services && services.Router.Peers.Count == IdleRegions + 2,
+            "all peers have recovered"
+        );
         output.WriteLine(
             $"all peers recovered after {watch.Elapsed.TotalSeconds:0.0} s, {GC.GetTotalMemory(false) >> 20} MiB of "
-                + $"heap; {load.Acknowledged - before} writes acknowledged meanwhile");
+                + $"heap; {load.Acknowledged - before} writes acknowledged meanwhile"
+        );
         before = load.Acknowledged;
         await AllLeadAsync(node);
-        output.WriteLine($"all peers lead after {watch.Elapsed.TotalSeconds:0.0} s; {load.Acknowledged - before} more writes acknowledged");
+        output.WriteLine(
+            $"all peers lead after {watch.Elapsed.TotalSeconds:0.0} s; {load.Acknowledged - before} more writes acknowledged"
+        );
         await load.ProgressAsync(100);
         await load.StopAsync();
         var (answers, longest) = await probe.Ask<(int, TimeSpan)>(Probe.Report.Instance, TimeSpan.FromSeconds(60));
-        output.WriteLine($"probe on the default dispatcher: {answers} answers, longest silence {longest.TotalMilliseconds:0} ms");
+        output.WriteLine(
+            $"probe on the default dispatcher: {answers} answers, longest silence {longest.TotalMilliseconds:0} ms"
+        );
         foreach (var line in node.Log.Lines.Distinct().Take(20))
             output.WriteLine(line);
 
         // A recovery that failed, timed out or met an open circuit breaker stops its peer.
         Assert.Empty(node.Log.Of("TKA103", "TKA203", "TKA205", "TKA208", "TKA402", "TKA418"));
-        Assert.DoesNotContain(node.Log.Lines, line => line.Contains("circuit breaker", StringComparison.OrdinalIgnoreCase));
+        Assert.DoesNotContain(node.Log.Lines, line =>
+            line.Contains("circuit breaker", StringComparison.OrdinalIgnoreCase)
+        );
         Assert.InRange(longest, TimeSpan.Zero, _longestSilence);
         await load.EveryAcknowledgedWriteIsThereAsync();
     }
@@ -97,18 +109,27 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
     public async Task Store_leaves_ticks_out_while_its_peers_are_behind_and_PD_keeps_serving()
     {
         await using var cluster = await TestCluster.StartAsync(
-            1, $"tikv.dispatchers.region {{ executor = \"{typeof(DedicatedThreads).AssemblyQualifiedName}\", threads = 1 }}");
+            1,
+            $"tikv.dispatchers.region {{ executor = \"{typeof(DedicatedThreads).AssemblyQualifiedName}\", threads = 1 }}"
+        );
         var node = cluster.Node(1);
         var ticks = node.Tikv.Node!.Services!.Ticks;
-        var (isOccupied, isFree) =
-            (new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously), new TaskCompletionSource());
-        node.System.ActorOf(Props.Create(() => new Occupier(isOccupied, isFree.Task)).WithDispatcher("tikv.dispatchers.region"));
+        var (isOccupied, isFree) = (
+            new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously),
+            new TaskCompletionSource()
+        );
+        node.System.ActorOf(
+            Props.Create(() => new Occupier(isOccupied, isFree.Task)).WithDispatcher("tikv.dispatchers.region")
+        );
         try
         {
             await isOccupied.Task;
             var (before, began) = (ticks.Count, await PdTimeAsync());
             // PD has to renew its lease in the meta group to serve for this long.
-            await Eventually.TrueAsync(async () => await PdTimeAsync() > began + 4_000, "PD issues timestamps for four seconds");
+            await Eventually.TrueAsync(
+                async () => await PdTimeAsync() > began + 4_000,
+                "PD issues timestamps for four seconds"
+            );
             Assert.InRange(ticks.Count - before, 0, 1);
         }
         finally
@@ -119,7 +140,8 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         var after = ticks.Count;
         await Eventually.TrueAsync(() => ticks.Count > after + 2, "the ticks go on");
 
-        async Task<long> PdTimeAsync() => (await cluster.Client.AskPdAsync<TsoResponse>(new TsoRequest { Count = 1 })).Timestamp.Physical;
+        async Task<long> PdTimeAsync() =>
+            (await cluster.Client.AskPdAsync<TsoResponse>(new TsoRequest { Count = 1 })).Timestamp.Physical;
     }
 
     /// <summary>
@@ -136,8 +158,10 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         };
         try
         {
-            return await node.System.ActorSelection("/user/tikv/kv")
-                .Ask<RawPutResponse>(put, TimeSpan.FromMilliseconds(500)) is { RegionError: null, Error: "" };
+            return await node
+                .System.ActorSelection("/user/tikv/kv")
+                .Ask<RawPutResponse>(put, TimeSpan.FromMilliseconds(500))
+                is { RegionError: null, Error: "" };
         }
         catch (AskTimeoutException)
         {
@@ -189,8 +213,16 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         }
     }
 
-    private sealed class Split(PeerStatus from, IReadOnlyList<ByteString> keys) : SplitRequest(
-        new Context { RegionId = from.Region.Id, RegionEpoch = from.Region.RegionEpoch, Peer = from.Self }, TimeSpan.MaxValue)
+    private sealed class Split(PeerStatus from, IReadOnlyList<ByteString> keys)
+        : SplitRequest(
+            new Context
+            {
+                RegionId = from.Region.Id,
+                RegionEpoch = from.Region.RegionEpoch,
+                Peer = from.Self,
+            },
+            TimeSpan.MaxValue
+        )
     {
         private readonly TaskCompletionSource<Error?> _done = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
@@ -233,7 +265,8 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
 
         public ITimerScheduler Timers { get; set; } = null!;
 
-        public static IActorRef Start(IActorRefFactory system) => system.ActorOf(Props.Create(() => new Probe()), "probe");
+        public static IActorRef Start(IActorRefFactory system) =>
+            system.ActorOf(Props.Create(() => new Probe()), "probe");
 
         protected override void PreStart() => Timers.StartPeriodicTimer("heartbeat", 0, _interval);
     }

@@ -8,8 +8,16 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>A request to change one member of a region. It is addressed to the peer whose status is given.</summary>
-internal sealed class MembershipChange(PeerStatus from, ChangePeerRequest change) : ChangePeersRequest(
-    new Context { RegionId = from.Region.Id, RegionEpoch = from.Region.RegionEpoch, Peer = from.Self }, TimeSpan.MaxValue)
+internal sealed class MembershipChange(PeerStatus from, ChangePeerRequest change)
+    : ChangePeersRequest(
+        new Context
+        {
+            RegionId = from.Region.Id,
+            RegionEpoch = from.Region.RegionEpoch,
+            Peer = from.Self,
+        },
+        TimeSpan.MaxValue
+    )
 {
     private readonly TaskCompletionSource<Error?> _done = new(TaskCreationOptions.RunContinuationsAsynchronously);
 

@@ -21,26 +21,36 @@ public sealed class MembershipTests
     [InlineData(RegionFailPoints.DestroyPurged)]
     public async Task Region_moves_to_another_store_and_leaves_no_data_behind(string? failAt)
     {
-        await using var cluster = await TestCluster.StartAsync(4, """
+        await using var cluster = await TestCluster.StartAsync(
+            4,
+            """
             tikv.pd { initial-stores = 3, remove-extra-replica = off }
             tikv.store.peer-restart-backoff = 50ms
-            """);
+            """
+        );
         await using var load = new WriteLoad(cluster.Client);
         await load.ProgressAsync(50);
         var regionId = (await cluster.LeaderOfAsync("a")).Status.Region.Id;
         var target = await Eventually.NotNullAsync(
-            () => Task.FromResult(cluster.Nodes.FirstOrDefault(n => n.StoreId != 0 && n.Checksums().Count == 0)), "a store has no region");
+            () => Task.FromResult(cluster.Nodes.FirstOrDefault(n => n.StoreId != 0 && n.Checksums().Count == 0)),
+            "a store has no region"
+        );
 
         await ChangeAsync(cluster, region => new ChangePeerRequest
         {
             ChangeType = ConfChangeType.AddLearnerNode,
-            Peer = new Peer { Id = 5000, StoreId = target.StoreId, Role = PeerRole.Learner }
+            Peer = new Peer
+            {
+                Id = 5000,
+                StoreId = target.StoreId,
+                Role = PeerRole.Learner,
+            },
         });
         await Eventually.TrueAsync(() => target.Checksums().ContainsKey(regionId), "the learner has its data");
         await ChangeAsync(cluster, region => new ChangePeerRequest
         {
             ChangeType = ConfChangeType.AddNode,
-            Peer = region.Peers.Single(p => p.Id == 5000)
+            Peer = region.Peers.Single(p => p.Id == 5000),
         });
 
         var leader = await cluster.LeaderOfAsync("a");
@@ -62,19 +72,29 @@ public sealed class MembershipTests
 
         var engine = leaving.Tikv.Engines!.Data;
         await Eventually.TrueAsync(
-            () => engine.ReadRegionState(regionId)?.State == PeerState.Tombstone && engine.ReadApplyState(regionId) is null,
-            "the removed peer is destroyed");
+            () =>
+                engine.ReadRegionState(regionId)?.State == PeerState.Tombstone
+                && engine.ReadApplyState(regionId) is null,
+            "the removed peer is destroyed"
+        );
         Assert.Equal(failAt is null ? 0 : 1, Math.Min(hits, 1));
         using (var snapshot = engine.NewSnapshot())
             Assert.Equal(0ul, Storage.Data.RangeChecksum.OfRegion(snapshot, [], []).TotalKvs);
-        Assert.Empty(leaving.Tikv.Engines!.Journal.ReadEvents($"region/{regionId}/{gone.Id}", 0, long.MaxValue, long.MaxValue));
+        Assert.Empty(
+            leaving.Tikv.Engines!.Journal.ReadEvents($"region/{regionId}/{gone.Id}", 0, long.MaxValue, long.MaxValue)
+        );
         await Eventually.TrueAsync(
             () =>
             {
-                var sums = cluster.Nodes.Where(n => n != leaving).Select(n => n.Checksums()[regionId]).Distinct().ToList();
+                var sums = cluster
+                    .Nodes.Where(n => n != leaving)
+                    .Select(n => n.Checksums()[regionId])
+                    .Distinct()
+                    .ToList();
                 return sums.Count == 1;
             },
-            "the three replicas are equal");
+            "the three replicas are equal"
+        );
         await load.EveryAcknowledgedWriteIsThereAsync();
     }
 
@@ -85,10 +105,12 @@ public sealed class MembershipTests
             {
                 var leader = await cluster.LeaderOfAsync("a");
                 var request = new MembershipChange(leader.Status, change(leader.Status.Region));
-                leader.Node.Tikv.Node!.Services!.Router.Find(leader.Status.Region.Id)!
+                leader
+                    .Node.Tikv.Node!.Services!.Router.Find(leader.Status.Region.Id)!
                     .Tell(new PeerMessage.Submit([request]), Akka.Actor.ActorRefs.NoSender);
                 return await request.Done.WaitAsync(TimeSpan.FromSeconds(20)) is null;
             },
-            "the membership changes");
+            "the membership changes"
+        );
     }
 }

@@ -23,11 +23,13 @@ public sealed class MergeTests
         var hits = 0;
         if (failAt is not null)
         {
-            cluster.Node(2).Tikv.FailPoints.Set(failAt, () =>
-            {
-                if (Interlocked.Increment(ref hits) == 1)
-                    throw new IOException("crash made by a test");
-            });
+            cluster
+                .Node(2)
+                .Tikv.FailPoints.Set(failAt, () =>
+                {
+                    if (Interlocked.Increment(ref hits) == 1)
+                        throw new IOException("crash made by a test");
+                });
         }
 
         await Eventually.TrueAsync(
@@ -39,7 +41,8 @@ public sealed class MergeTests
                 AskToMerge(left, right.Status.Region);
                 return false;
             },
-            "one region has all keys");
+            "one region has all keys"
+        );
         await load.ProgressAsync(50);
         await load.StopAsync();
 
@@ -47,13 +50,18 @@ public sealed class MergeTests
         {
             var engine = node.Tikv.Engines!.Data;
             await Eventually.TrueAsync(
-                () => engine.ReadRegionState(source) is { State: PeerState.Tombstone } && engine.ReadApplyState(source) is null,
-                $"the merged region's peer on node {node.Number} has ended");
+                () =>
+                    engine.ReadRegionState(source) is { State: PeerState.Tombstone }
+                    && engine.ReadApplyState(source) is null,
+                $"the merged region's peer on node {node.Number} has ended"
+            );
         }
 
         Assert.Equal(failAt is null ? 0 : 1, Math.Min(hits, 1));
         if (failAt is null)
-            Assert.Single(cluster.Nodes.SelectMany(n => n.Tikv.Events.Read()), e => e.Kind == NodeEvent.Types.Kind.Merge);
+            Assert.Single(cluster.Nodes.SelectMany(n => n.Tikv.Events.Read()), e =>
+                e.Kind == NodeEvent.Types.Kind.Merge
+            );
         await cluster.AllReplicasAreEqualAsync();
         await load.EveryAcknowledgedWriteIsThereAsync();
         await Eventually.TrueAsync(async () => (await cluster.Client.RegionsAsync()).Count == 1, "PD knows one region");
@@ -63,7 +71,10 @@ public sealed class MergeTests
     [Trait("Tier", "Full")]
     public async Task PD_merges_the_regions_of_a_range_that_was_emptied()
     {
-        await using var cluster = await TestCluster.StartAsync(3, "tikv.pd.split-merge-interval = 0s\ntikv.pd.merge-schedule-limit = 0");
+        await using var cluster = await TestCluster.StartAsync(
+            3,
+            "tikv.pd.split-merge-interval = 0s\ntikv.pd.merge-schedule-limit = 0"
+        );
         var keys = Enumerable.Range(0, 100).Select(i => $"{(char)('a' + i % 5)}{i}").ToList();
         foreach (var key in keys)
             await cluster.Client.PutAsync(key, $"value of {key}");
@@ -71,13 +82,19 @@ public sealed class MergeTests
             await cluster.Client.SplitAsync(start);
         foreach (var (start, end) in new[] { ("b", "c"), ("c", "d"), ("d", "e") })
         {
-            await cluster.Client.SendAsync<RawDeleteRangeResponse>(
-                () => new RawDeleteRangeRequest { StartKey = TestClient.Key(start), EndKey = TestClient.Key(end) });
+            await cluster.Client.SendAsync<RawDeleteRangeResponse>(() =>
+                new RawDeleteRangeRequest { StartKey = TestClient.Key(start), EndKey = TestClient.Key(end) }
+            );
         }
 
         Assert.Equal(5, (await cluster.Client.RegionsAsync()).Count);
-        await cluster.Client.AskPdAsync<ChangeSettingResponse>(new ChangeSettingRequest { Name = "merge-schedule-limit", Value = "8" });
-        await Eventually.TrueAsync(async () => (await cluster.Client.RegionsAsync()).Count == 1, "PD has merged the regions");
+        await cluster.Client.AskPdAsync<ChangeSettingResponse>(
+            new ChangeSettingRequest { Name = "merge-schedule-limit", Value = "8" }
+        );
+        await Eventually.TrueAsync(
+            async () => (await cluster.Client.RegionsAsync()).Count == 1,
+            "PD has merged the regions"
+        );
         foreach (var key in keys)
             Assert.Equal(key[0] is 'a' or 'e' ? $"value of {key}" : null, await cluster.Client.GetAsync(key));
         await cluster.AllReplicasAreEqualAsync();
@@ -87,15 +104,18 @@ public sealed class MergeTests
     private static void AskToMerge(TestCluster.Leadership source, Protocol.Metapb.Region target)
     {
         var services = source.Node.Tikv.Node!.Services!;
-        services.Router.Find(source.Status.Region.Id)?.Tell(
-            new RegionHeartbeatResponse
-            {
-                Header = new ResponseHeader { ClusterId = services.ClusterId },
-                RegionId = source.Status.Region.Id,
-                RegionEpoch = source.Status.Region.RegionEpoch,
-                TargetPeer = source.Status.Self,
-                Merge = new Merge { Target = target },
-            },
-            ActorRefs.NoSender);
+        services
+            .Router.Find(source.Status.Region.Id)
+            ?.Tell(
+                new RegionHeartbeatResponse
+                {
+                    Header = new ResponseHeader { ClusterId = services.ClusterId },
+                    RegionId = source.Status.Region.Id,
+                    RegionEpoch = source.Status.Region.RegionEpoch,
+                    TargetPeer = source.Status.Self,
+                    Merge = new Merge { Target = target },
+                },
+                ActorRefs.NoSender
+            );
     }
 }

@@ -23,15 +23,23 @@ public sealed class NemesisTests
     public async Task Counters_match_the_acknowledged_swaps_under_random_faults(int seed)
     {
         var random = new Random(seed);
-        await using var cluster = await TestCluster.StartAsync(3, """
+        await using var cluster = await TestCluster.StartAsync(
+            3,
+            """
             tikv.region { log-compaction-threshold = 2 KiB, log-limit = 4 KiB, catch-up-log-limit = 4 KiB }
             tikv.store { peer-restart-backoff = 50ms, engine-restart-backoff = 50ms }
-            """);
-        await using var tikv = await ActorClient.ConnectAsync(string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}")));
+            """
+        );
+        await using var tikv = await ActorClient.ConnectAsync(
+            string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"))
+        );
         var client = tikv.Raw;
         var counts = new ConcurrentDictionary<int, (int Acknowledged, int Unknown)>();
         using var stop = new CancellationTokenSource();
-        var workers = Enumerable.Range(0, 12).Select(w => Task.Run(() => CountAsync(client, w % Counters, counts, stop.Token))).ToList();
+        var workers = Enumerable
+            .Range(0, 12)
+            .Select(w => Task.Run(() => CountAsync(client, w % Counters, counts, stop.Token)))
+            .ToList();
         var story = new List<string>();
         await ProgressAsync(50);
 
@@ -66,7 +74,9 @@ public sealed class NemesisTests
                     break;
                 default:
                     var moved = await cluster.MoveLeadershipAsync($"c{random.Next(Counters)}");
-                    story.Add($"region {moved.Status.Region.Id} went to store {moved.Status.Self.StoreId} in term {moved.Status.Term}");
+                    story.Add(
+                        $"region {moved.Status.Region.Id} went to store {moved.Status.Self.StoreId} in term {moved.Status.Term}"
+                    );
                     break;
             }
 
@@ -80,9 +90,11 @@ public sealed class NemesisTests
         {
             var value = int.Parse(Encoding.UTF8.GetString((await client.GetAsync(Key(counter)))!));
             var (acknowledged, unknown) = counts[counter];
-            Assert.True(value >= acknowledged && value <= acknowledged + unknown,
+            Assert.True(
+                value >= acknowledged && value <= acknowledged + unknown,
                 $"counter {counter} is {value} after {acknowledged} acknowledged swaps and {unknown} unknown ones; "
-                    + $"seed {seed}: {string.Join("; ", story)}");
+                    + $"seed {seed}: {string.Join("; ", story)}"
+            );
         }
 
         async Task ProgressAsync(int more)
@@ -90,7 +102,8 @@ public sealed class NemesisTests
             var goal = counts.Values.Sum(c => c.Acknowledged) + more;
             await Eventually.TrueAsync(
                 () => counts.Values.Sum(c => c.Acknowledged) >= goal || workers.Exists(w => w.IsFaulted),
-                $"{goal} swaps are acknowledged, after {string.Join("; ", story)}");
+                $"{goal} swaps are acknowledged, after {string.Join("; ", story)}"
+            );
             await Task.WhenAll(workers.Where(w => w.IsFaulted));
         }
     }
@@ -98,7 +111,11 @@ public sealed class NemesisTests
     private static byte[] Key(int counter) => Encoding.UTF8.GetBytes($"c{counter}");
 
     private static async Task CountAsync(
-        IRawClient client, int counter, ConcurrentDictionary<int, (int Acknowledged, int Unknown)> counts, CancellationToken stop)
+        IRawClient client,
+        int counter,
+        ConcurrentDictionary<int, (int Acknowledged, int Unknown)> counts,
+        CancellationToken stop
+    )
     {
         while (!stop.IsCancellationRequested)
         {
@@ -107,7 +124,11 @@ public sealed class NemesisTests
                 var before = await client.GetAsync(Key(counter), CancellationToken.None);
                 var after = (before is null ? 0 : int.Parse(Encoding.UTF8.GetString(before))) + 1;
                 var result = await client.CompareAndSwapAsync(
-                    Key(counter), before, Encoding.UTF8.GetBytes($"{after}"), cancellationToken: CancellationToken.None);
+                    Key(counter),
+                    before,
+                    Encoding.UTF8.GetBytes($"{after}"),
+                    cancellationToken: CancellationToken.None
+                );
                 if (result.Swapped)
                     counts.AddOrUpdate(counter, (1, 0), (_, c) => (c.Acknowledged + 1, c.Unknown));
             }

@@ -24,6 +24,7 @@ internal sealed class NodeLog
 
     private sealed class Listener : ReceiveActor
     {
-        public Listener(ConcurrentQueue<string> lines) => Receive<LogEvent>(e => lines.Enqueue($"{e.Message} [{e.LogSource}]"));
+        public Listener(ConcurrentQueue<string> lines) =>
+            Receive<LogEvent>(e => lines.Enqueue($"{e.Message} [{e.LogSource}]"));
     }
 }

@@ -20,7 +20,10 @@ public sealed class NodeReportTests(ThreeNodes shared)
     {
         var (node, before) = (_cluster.Node(1), DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
         var report = await _cluster.ReportAsync(node, new NodeReportRequest());
-        Assert.Equal((node.Tikv.Address, "", node.StoreId, "warning"), (report.Address, report.Error, report.StoreId, report.LogLevel));
+        Assert.Equal(
+            (node.Tikv.Address, "", node.StoreId, "warning"),
+            (report.Address, report.Error, report.StoreId, report.LogLevel)
+        );
         Assert.Equal(["pd", "store"], report.Roles);
         Assert.Matches(@"^\d+\.\d+\.\d+", report.Version);
         Assert.InRange(report.TimeMillis, before, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
@@ -42,15 +45,27 @@ public sealed class NodeReportTests(ThreeNodes shared)
         // A request counts on the node that receives it, whatever its result.
         await _cluster.Client.AskLeaderAsync(leader, new RawPutRequest { Key = TestClient.Key(_prefix) });
         var sample = await Eventually.NotNullAsync(
-            async () => (await _cluster.ReportAsync(leader.Node, new NodeReportRequest { HistorySeconds = uint.MaxValue })).Samples
-                .FirstOrDefault(s => s.EndMillis > before - 2000 && s.Writes > 0),
-            "a sample has the write");
+            async () =>
+                (
+                    await _cluster.ReportAsync(leader.Node, new NodeReportRequest { HistorySeconds = uint.MaxValue })
+                ).Samples.FirstOrDefault(s => s.EndMillis > before - 2000 && s.Writes > 0),
+            "a sample has the write"
+        );
         Assert.Equal(0, sample.EndMillis % 2000);
-        Assert.DoesNotContain(0ul, new[] { sample.Millis, sample.WriteP99Micros, sample.CpuMicros, sample.MemoryBytes, sample.UsedBytes });
+        Assert.DoesNotContain(
+            0ul,
+            new[] { sample.Millis, sample.WriteP99Micros, sample.CpuMicros, sample.MemoryBytes, sample.UsedBytes }
+        );
         await Eventually.TrueAsync(
-            async () => (await _cluster.ReportAsync((await _cluster.LeaderOfAsync(_prefix)).Node, new() { HistorySeconds = 2 })).Samples
-                .Any(s => s.Leaders > 0),
-            "a sample of the leader counts its regions");
+            async () =>
+                (
+                    await _cluster.ReportAsync(
+                        (await _cluster.LeaderOfAsync(_prefix)).Node,
+                        new() { HistorySeconds = 2 }
+                    )
+                ).Samples.Any(s => s.Leaders > 0),
+            "a sample of the leader counts its regions"
+        );
     }
 
     [Fact]
@@ -62,23 +77,31 @@ public sealed class NodeReportTests(ThreeNodes shared)
         var parts = new[] { await _cluster.LeaderOfAsync(_prefix), await _cluster.LeaderOfAsync(_prefix + "m") };
         var created = parts.Single(part => part.Status.Region.Id != parent.Status.Region.Id);
         var id = created.Status.Region.Id;
-        var splits = await EventsAsync(e => e.Kind == Kind.Split && e.Text.Split(": ")[1].Split(", ").Contains($"{id}"));
+        var splits = await EventsAsync(e =>
+            e.Kind == Kind.Split && e.Text.Split(": ")[1].Split(", ").Contains($"{id}")
+        );
         Assert.Equal((parent.Node, parent.Status.Region.Id), (Assert.Single(splits).Node, splits[0].Event.RegionId));
 
         var winner = await _cluster.MoveLeadershipAsync(created == parts[0] ? _prefix : _prefix + "m");
         var text = $"Store {winner.Node.StoreId} became leader of region {id} in term {winner.Status.Term}";
         Assert.Equal(winner.Node, Assert.Single(await EventsAsync(e => e.Text == text)).Node);
-        Assert.DoesNotContain(
-            await EventsAsync(e => e.Kind == Kind.Election && e.RegionId == id),
-            e => e.Event.Text.EndsWith($"term {RegionState.InitialLogTerm + 1}", StringComparison.Ordinal));
+        Assert.DoesNotContain(await EventsAsync(e => e.Kind == Kind.Election && e.RegionId == id), e =>
+            e.Event.Text.EndsWith($"term {RegionState.InitialLogTerm + 1}", StringComparison.Ordinal)
+        );
     }
 
     [Fact]
     public async Task Start_of_PD_and_its_stores_are_events()
     {
-        Assert.NotEmpty(await EventsAsync(e => e.Kind == Kind.Membership && e.Text == $"PD started on {_cluster.Node(1).Tikv.Address}"));
+        Assert.NotEmpty(
+            await EventsAsync(e =>
+                e.Kind == Kind.Membership && e.Text == $"PD started on {_cluster.Node(1).Tikv.Address}"
+            )
+        );
         foreach (var node in _cluster.Nodes)
-            Assert.Single(await EventsAsync(e => e.Text == $"Store {node.StoreId} at {node.Tikv.Address} was registered"));
+            Assert.Single(
+                await EventsAsync(e => e.Text == $"Store {node.StoreId} at {node.Tikv.Address} was registered")
+            );
     }
 
     [Fact]
@@ -88,7 +111,10 @@ public sealed class NodeReportTests(ThreeNodes shared)
         log.Warning($"{_prefix}: Tried to associate with unreachable remote address");
         log.Warning(_prefix + ": region {RegionId} has\ntwo lines", 77ul);
         var (_, warning) = Assert.Single(await EventsAsync(e => e.Text.StartsWith(_prefix, StringComparison.Ordinal)));
-        Assert.Equal((Kind.Warning, 77ul, $"{_prefix}: region 77 has two lines"), (warning.Kind, warning.RegionId, warning.Text));
+        Assert.Equal(
+            (Kind.Warning, 77ul, $"{_prefix}: region 77 has two lines"),
+            (warning.Kind, warning.RegionId, warning.Text)
+        );
     }
 
     [Fact]
@@ -108,7 +134,9 @@ public sealed class NodeReportTests(ThreeNodes shared)
             var lines = new List<string>();
             while (await inbox.ReceiveAsync(TimeSpan.FromSeconds(30)) is Info info)
                 lines.Add($"{info.Message}");
-            return lines.Contains($"TKA201 Region {won.Region.Id}: peer {won.Self.Id} became leader in term {won.Term}");
+            return lines.Contains(
+                $"TKA201 Region {won.Region.Id}: peer {won.Self.Id} became leader in term {won.Term}"
+            );
         }
 
         Assert.True(await LogsItsElectionAsync("info"));
@@ -121,7 +149,10 @@ public sealed class NodeReportTests(ThreeNodes shared)
     [InlineData("not an address", "debug", "not an address is not a reachable member")]
     public async Task Bad_request_for_a_log_level_is_refused(string address, string level, string error)
     {
-        var response = await SetLogLevelAsync(_cluster.Node(3), new SetLogLevelRequest { Address = address, Level = level });
+        var response = await SetLogLevelAsync(
+            _cluster.Node(3),
+            new SetLogLevelRequest { Address = address, Level = level }
+        );
         Assert.StartsWith(error, response.Error, StringComparison.Ordinal);
         Assert.Equal("warning", (await _cluster.ReportAsync(_cluster.Node(3), new NodeReportRequest())).LogLevel);
     }
@@ -132,32 +163,47 @@ public sealed class NodeReportTests(ThreeNodes shared)
     {
         await using var cluster = await TestCluster.StartAsync(config: "tikv.store.engine-restart-backoff = 1h");
         var (node, store) = (cluster.Node(2), 0ul);
-        await Eventually.TrueAsync(async () => (store = (await cluster.ReportAsync(node, new())).StoreId) != 0, "the store serves");
+        await Eventually.TrueAsync(
+            async () => (store = (await cluster.ReportAsync(node, new())).StoreId) != 0,
+            "the store serves"
+        );
         node.Tikv.FailPoints.Set(FailPoints.JournalCommit, () => throw new IOException("the disk is on fire"));
         await cluster.Client.PutAsync("a", "1");
         await Eventually.TrueAsync(() => !node.Tikv.HoldsDirectory, "the engines are closed");
 
-        var report = await cluster.ReportAsync(node, new NodeReportRequest { WithEvents = true, WithLockWaits = true, WithShards = true });
+        var report = await cluster.ReportAsync(
+            node,
+            new NodeReportRequest
+            {
+                WithEvents = true,
+                WithLockWaits = true,
+                WithShards = true,
+            }
+        );
         Assert.Equal((store, ""), (report.StoreId, report.Error));
         Assert.Matches("the disk is on fire.*The store is closed", Assert.Single(report.Problems));
-        Assert.Contains(report.Events, e => e.Kind == Kind.Warning && e.Text.StartsWith("TKA103", StringComparison.Ordinal));
+        Assert.Contains(report.Events, e =>
+            e.Kind == Kind.Warning && e.Text.StartsWith("TKA103", StringComparison.Ordinal)
+        );
     }
 
     private Task<SetLogLevelResponse> SetLogLevelAsync(TestNode node, SetLogLevelRequest request) =>
         _cluster.Client.Selection(node, "monitor").Ask<SetLogLevelResponse>(request, TimeSpan.FromSeconds(30));
 
     /// <summary>Waits until a node has such an event, and returns those of all nodes.</summary>
-    private Task<List<(TestNode Node, NodeEvent Event)>> EventsAsync(Func<NodeEvent, bool> isWanted) => Eventually.NotNullAsync(
-        async () =>
-        {
-            var found = new List<(TestNode, NodeEvent)>();
-            foreach (var node in _cluster.Nodes)
+    private Task<List<(TestNode Node, NodeEvent Event)>> EventsAsync(Func<NodeEvent, bool> isWanted) =>
+        Eventually.NotNullAsync(
+            async () =>
             {
-                var report = await _cluster.ReportAsync(node, new NodeReportRequest { WithEvents = true });
-                found.AddRange(report.Events.Where(isWanted).Select(e => (node, e)));
-            }
+                var found = new List<(TestNode, NodeEvent)>();
+                foreach (var node in _cluster.Nodes)
+                {
+                    var report = await _cluster.ReportAsync(node, new NodeReportRequest { WithEvents = true });
+                    found.AddRange(report.Events.Where(isWanted).Select(e => (node, e)));
+                }
 
-            return found.Count > 0 ? found : null;
-        },
-        "a node has the event");
+                return found.Count > 0 ? found : null;
+            },
+            "a node has the event"
+        );
 }

@@ -22,13 +22,14 @@ public sealed class OverloadTests
 
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(90);
 
-    private static string Config => $$"""
-        tikv {
-          gateway { max-requests = {{MaxRequests}}, max-routed-requests = {{MaxRouted}}, attempt-timeout = 80s, default-deadline = 80s }
-          region { max-pending-requests = {{MaxPending}}, log-compaction-threshold = 64 KiB, log-limit = 256 KiB }
-          raft.cached-log-size = 64 KiB
-        }
-        """;
+    private static string Config =>
+        $$"""
+            tikv {
+              gateway { max-requests = {{MaxRequests}}, max-routed-requests = {{MaxRouted}}, attempt-timeout = 80s, default-deadline = 80s }
+              region { max-pending-requests = {{MaxPending}}, log-compaction-threshold = 64 KiB, log-limit = 256 KiB }
+              raft.cached-log-size = 64 KiB
+            }
+            """;
 
     [Theory]
     [Trait("Tier", "Full")]
@@ -49,25 +50,41 @@ public sealed class OverloadTests
             context.Peer = leader.Status.Self;
         }
 
-        var answers = await Task.WhenAll(Enumerable.Range(0, Requests).Select(i =>
-            kv.Ask<RawPutResponse>(
-                new RawPutRequest { Context = context.Clone(), Key = TestClient.Key($"a{i}"), Value = ByteString.CopyFromUtf8($"v{i}") },
-                _patience)));
+        var answers = await Task.WhenAll(
+            Enumerable
+                .Range(0, Requests)
+                .Select(i =>
+                    kv.Ask<RawPutResponse>(
+                        new RawPutRequest
+                        {
+                            Context = context.Clone(),
+                            Key = TestClient.Key($"a{i}"),
+                            Value = ByteString.CopyFromUtf8($"v{i}"),
+                        },
+                        _patience
+                    )
+                )
+        );
 
         var stored = Enumerable.Range(0, Requests).Where(i => answers[i] is { RegionError: null, Error: "" }).ToList();
         var busy = answers.Where(a => a.RegionError?.Kind() == RegionErrorKind.ServerIsBusy).ToList();
         Assert.NotEmpty(stored);
         Assert.NotEmpty(busy);
         // A leader that is deposed under the load answers with an error. Every request gets a response.
-        var moved = answers.Count(
-            a => a.RegionError?.Kind() is RegionErrorKind.NotLeader or RegionErrorKind.StaleCommand or RegionErrorKind.UndeterminedResult);
+        var moved = answers.Count(a =>
+            a.RegionError?.Kind()
+                is RegionErrorKind.NotLeader
+                    or RegionErrorKind.StaleCommand
+                    or RegionErrorKind.UndeterminedResult
+        );
         Assert.Equal(Requests, stored.Count + busy.Count + moved);
         Assert.All(busy, AsksToWait);
         await QueuesAreWithinTheirBoundsAsync(cluster);
         foreach (var share in stored.Chunk(100))
         {
-            var found = await cluster.Client.SendAsync<RawBatchGetResponse>(
-                () => new RawBatchGetRequest { Keys = { share.Select(i => TestClient.Key($"a{i}")) } });
+            var found = await cluster.Client.SendAsync<RawBatchGetResponse>(() =>
+                new RawBatchGetRequest { Keys = { share.Select(i => TestClient.Key($"a{i}")) } }
+            );
             Assert.Equal(share.Select(i => $"v{i}").Order(), found.Pairs.Select(p => p.Value.ToStringUtf8()).Order());
         }
     }
@@ -80,9 +97,16 @@ public sealed class OverloadTests
         var clients = new List<TikvClient>();
         for (var i = 0; i < 3; i++)
             clients.Add(
-                await ActorClient.ConnectAsync(endpoints, new TikvClientOptions { CallTimeout = _patience, ConnectTimeout = _patience }));
-        await Task.WhenAll(Enumerable.Range(0, Requests).Select(i => clients[i % clients.Count].Raw.PutAsync(Key(i), Key(i))));
-        var values = await clients[0].Raw.BatchGetAsync([.. Enumerable.Range(0, Requests).Select(i => (TikvBytes)Key(i))]);
+                await ActorClient.ConnectAsync(
+                    endpoints,
+                    new TikvClientOptions { CallTimeout = _patience, ConnectTimeout = _patience }
+                )
+            );
+        await Task.WhenAll(
+            Enumerable.Range(0, Requests).Select(i => clients[i % clients.Count].Raw.PutAsync(Key(i), Key(i)))
+        );
+        var values = await clients[0]
+            .Raw.BatchGetAsync([.. Enumerable.Range(0, Requests).Select(i => (TikvBytes)Key(i))]);
         Assert.Equal(Enumerable.Range(0, Requests).Select(Key), values);
         await QueuesAreWithinTheirBoundsAsync(cluster);
         foreach (var client in clients)
@@ -105,11 +129,15 @@ public sealed class OverloadTests
         RawPutResponse[] answers;
         try
         {
-            var asked = Enumerable.Range(0, Requests).Select(i => kv.Ask<RawPutResponse>(Put(leader, i), _patience)).ToList();
+            var asked = Enumerable
+                .Range(0, Requests)
+                .Select(i => kv.Ask<RawPutResponse>(Put(leader, i), _patience))
+                .ToList();
             // A put that was answered at its commit is pending, too.
             await Eventually.TrueAsync(
                 () => asked.Count(a => !a.IsCompleted || a.Result.RegionError is null) <= MaxPending,
-                "what is beyond the bound is refused");
+                "what is beyond the bound is refused"
+            );
             var refused = asked.Where(a => a.IsCompleted).Select(a => a.Result).Where(a => a.RegionError is not null);
             Assert.All(refused.Where(a => a.RegionError.Kind() == RegionErrorKind.ServerIsBusy), AsksToWait);
             await QueuesAreWithinTheirBoundsAsync(cluster);
@@ -141,28 +169,34 @@ public sealed class OverloadTests
         await using var cluster = await TestCluster.StartAsync(3, Config);
         await cluster.Client.PutAsync("warm", "1");
         var (answered, busy, stored, stop) = (0, 0, 0, false);
-        var callers = Enumerable.Range(0, Callers).Select(caller => Task.Run(async () =>
-        {
-            var (leader, kv) = await FindAsync();
-            while (!Volatile.Read(ref stop))
-            {
-                var answer = await kv.Ask<RawPutResponse>(Put(leader, caller), _patience);
-                Interlocked.Increment(ref answered);
-                if (answer.RegionError is null)
-                    Interlocked.Increment(ref stored);
-                else if (answer.RegionError.Kind() == RegionErrorKind.ServerIsBusy)
-                    Interlocked.Increment(ref busy);
-                else
-                    (leader, kv) = await FindAsync();
-            }
-        })).ToList();
+        var callers = Enumerable
+            .Range(0, Callers)
+            .Select(caller =>
+                Task.Run(async () =>
+                {
+                    var (leader, kv) = await FindAsync();
+                    while (!Volatile.Read(ref stop))
+                    {
+                        var answer = await kv.Ask<RawPutResponse>(Put(leader, caller), _patience);
+                        Interlocked.Increment(ref answered);
+                        if (answer.RegionError is null)
+                            Interlocked.Increment(ref stored);
+                        else if (answer.RegionError.Kind() == RegionErrorKind.ServerIsBusy)
+                            Interlocked.Increment(ref busy);
+                        else
+                            (leader, kv) = await FindAsync();
+                    }
+                })
+            )
+            .ToList();
 
         var heap = new List<long>();
         for (var round = 1; round <= Rounds; round++)
         {
             await Eventually.TrueAsync(
                 () => Volatile.Read(ref answered) >= round * AnswersARound || callers.Exists(c => c.IsFaulted),
-                $"{round * AnswersARound} requests are answered");
+                $"{round * AnswersARound} requests are answered"
+            );
             await QueuesAreWithinTheirBoundsAsync(cluster);
             GC.Collect();
             GC.WaitForPendingFinalizers();
@@ -185,20 +219,22 @@ public sealed class OverloadTests
         }
     }
 
-    private static RawPutRequest Put(TestCluster.Leadership leader, int number) => new()
-    {
-        Context = new Context
+    private static RawPutRequest Put(TestCluster.Leadership leader, int number) =>
+        new()
         {
-            ApiVersion = APIVersion.V2,
-            RegionId = leader.Status.Region.Id,
-            RegionEpoch = leader.Status.Region.RegionEpoch,
-            Peer = leader.Status.Self,
-        },
-        Key = TestClient.Key($"a{number}"),
-        Value = ByteString.CopyFromUtf8($"v{number}"),
-    };
+            Context = new Context
+            {
+                ApiVersion = APIVersion.V2,
+                RegionId = leader.Status.Region.Id,
+                RegionEpoch = leader.Status.Region.RegionEpoch,
+                Peer = leader.Status.Self,
+            },
+            Key = TestClient.Key($"a{number}"),
+            Value = ByteString.CopyFromUtf8($"v{number}"),
+        };
 
-    private static void AsksToWait(RawPutResponse answer) => Assert.InRange(answer.RegionError.ServerIsBusy.BackoffMs, 1ul, 10_000ul);
+    private static void AsksToWait(RawPutResponse answer) =>
+        Assert.InRange(answer.RegionError.ServerIsBusy.BackoffMs, 1ul, 10_000ul);
 
     /// <summary>Checks the current or the highest length of every queue between the gateway and the disk.</summary>
     private static async Task QueuesAreWithinTheirBoundsAsync(TestCluster cluster)

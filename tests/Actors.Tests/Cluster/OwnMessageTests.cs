@@ -23,14 +23,18 @@ public sealed class OwnMessageTests
         // end
         """;
 
-    private static readonly Config _remote = ConfigurationFactory.ParseString($$"""
-        {{Documented.Replace("Shop.", $"{typeof(OwnMessageTests).FullName}+").Replace(", Shop", ", Actors.Tests")}}
-        akka {
-          loglevel = ERROR
-          actor.provider = remote
-          remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
-        }
-        """).WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference));
+    private static readonly Config _remote = ConfigurationFactory
+        .ParseString(
+            $$"""
+            {{Documented.Replace("Shop.", $"{typeof(OwnMessageTests).FullName}+").Replace(", Shop", ", Actors.Tests")}}
+            akka {
+              loglevel = ERROR
+              actor.provider = remote
+              remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
+            }
+            """
+        )
+        .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference));
 
     [Fact]
     public async Task Messages_with_a_serializer_that_names_no_types_arrive()
@@ -52,16 +56,32 @@ public sealed class OwnMessageTests
     [Fact]
     public void A_system_with_a_serializer_that_takes_types_from_the_network_does_not_start()
     {
-        var json = ConfigurationFactory.ParseString("akka.actor.serializers.json = \"Akka.Serialization.NewtonSoftJsonSerializer, Akka\"");
-        Refuses(ActorSystemSetup.Create(BootstrapSetup.Create().WithConfig(json.WithFallback(_remote))), "akka.actor.serializers.json");
+        var json = ConfigurationFactory.ParseString(
+            "akka.actor.serializers.json = \"Akka.Serialization.NewtonSoftJsonSerializer, Akka\""
+        );
         Refuses(
-            BootstrapSetup.Create().WithConfig(_remote).And(SerializationSetup.Create(system =>
-                ImmutableHashSet.Create(SerializerDetails.Create("own", new NewtonSoftJsonSerializer(system), [typeof(AddItem)])))),
-            "akka.actor.serializers.own");
+            ActorSystemSetup.Create(BootstrapSetup.Create().WithConfig(json.WithFallback(_remote))),
+            "akka.actor.serializers.json"
+        );
+        Refuses(
+            BootstrapSetup
+                .Create()
+                .WithConfig(_remote)
+                .And(
+                    SerializationSetup.Create(system =>
+                        ImmutableHashSet.Create(
+                            SerializerDetails.Create("own", new NewtonSoftJsonSerializer(system), [typeof(AddItem)])
+                        )
+                    )
+                ),
+            "akka.actor.serializers.own"
+        );
 
         static void Refuses(ActorSystemSetup setup, string name)
         {
-            var refusal = Assert.Throws<TargetInvocationException>(() => ActorSystem.Create("refused", setup)).InnerException;
+            var refusal = Assert
+                .Throws<TargetInvocationException>(() => ActorSystem.Create("refused", setup))
+                .InnerException;
             Assert.Contains(name, Assert.IsType<ConfigurationException>(refusal).Message, StringComparison.Ordinal);
         }
     }
@@ -83,6 +103,7 @@ public sealed class OwnMessageTests
                 ? JsonSerializer.Deserialize<AddItem>(bytes)!
                 : throw new SerializationException($"unknown manifest {manifest}");
     }
+
     // end
 
     private sealed class Echo : ReceiveActor

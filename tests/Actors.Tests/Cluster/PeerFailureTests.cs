@@ -24,7 +24,11 @@ public sealed partial class PeerFailureTests
         var (store, other) = (cluster.Node(2), await PrepareAsync(cluster, leads));
         var router = store.Tikv.Node!.Services!.Router;
         var regionId = (await cluster.LeaderOfAsync("a")).Status.Region.Id;
-        var (engines, otherPeer, failingPeer) = (store.Tikv.Engines, router.Find(other.Status.Region.Id), router.Find(regionId));
+        var (engines, otherPeer, failingPeer) = (
+            store.Tikv.Engines,
+            router.Find(other.Status.Region.Id),
+            router.Find(regionId)
+        );
 
         await using var load = new WriteLoad(cluster.Client, letters: "nopqrstuvwxyz");
         await load.ProgressAsync(50);
@@ -47,7 +51,9 @@ public sealed partial class PeerFailureTests
         Assert.Same(engines, store.Tikv.Engines);
         Assert.Equal(otherPeer, router.Find(other.Status.Region.Id));
         Assert.NotEqual(failingPeer, router.Find(regionId));
-        Assert.All(store.Log.Of("TKA203"), line => Assert.Matches($"Region {regionId}: .* was not persisted: rejected by a test", line));
+        Assert.All(store.Log.Of("TKA203"), line =>
+            Assert.Matches($"Region {regionId}: .* was not persisted: rejected by a test", line)
+        );
         var pauses = Pauses(store, regionId);
         Assert.Equal(pauses.Select((_, i) => 100 << i), pauses);
     }
@@ -59,7 +65,11 @@ public sealed partial class PeerFailureTests
         var (store, other) = (cluster.Node(2), await PrepareAsync(cluster, leads: true));
         var router = store.Tikv.Node!.Services!.Router;
         var regionId = (await cluster.LeaderOfAsync("a")).Status.Region.Id;
-        var (engines, otherPeer, failingPeer) = (store.Tikv.Engines, router.Find(other.Status.Region.Id), router.Find(regionId));
+        var (engines, otherPeer, failingPeer) = (
+            store.Tikv.Engines,
+            router.Find(other.Status.Region.Id),
+            router.Find(regionId)
+        );
 
         // The other region gets no compare-and-swap, so it never reaches the fail point.
         await using var load = new WriteLoad(cluster.Client, letters: "nopqrstuvwxyz");
@@ -71,10 +81,15 @@ public sealed partial class PeerFailureTests
             throw new InvalidOperationException("a bug made by a test");
         });
         await Eventually.TrueAsync(
-            async () => await cluster.Client.CompareAndSwapAsync("a", null, "1") is not null, "the swap is answered by the next leader");
+            async () => await cluster.Client.CompareAndSwapAsync("a", null, "1") is not null,
+            "the swap is answered by the next leader"
+        );
         Assert.Equal("1", await cluster.Client.GetAsync("a"));
         await load.ProgressAsync(100);
-        await Eventually.TrueAsync(() => router.Find(regionId) is { } peer && !peer.Equals(failingPeer), "the peer has come back");
+        await Eventually.TrueAsync(
+            () => router.Find(regionId) is { } peer && !peer.Equals(failingPeer),
+            "the peer has come back"
+        );
         await load.ProgressAsync(20);
         await load.StopAsync();
         await cluster.AllReplicasAreEqualAsync();
@@ -82,18 +97,24 @@ public sealed partial class PeerFailureTests
 
         Assert.Same(engines, store.Tikv.Engines);
         Assert.Equal(otherPeer, router.Find(other.Status.Region.Id));
-        Assert.Contains(store.Log.Lines, line => line.Contains("a bug made by a test", StringComparison.Ordinal)
-            && line.Contains($"/region-{regionId}-", StringComparison.Ordinal));
+        Assert.Contains(store.Log.Lines, line =>
+            line.Contains("a bug made by a test", StringComparison.Ordinal)
+            && line.Contains($"/region-{regionId}-", StringComparison.Ordinal)
+        );
         Assert.Equal([100], Pauses(store, regionId));
     }
 
-    private static Task<TestCluster> StartAsync() => TestCluster.StartAsync(3, $$"""
-        tikv.store.peer-restart-backoff = 100ms
-        akka.persistence.journal.rocksdb {
-          event-adapters.rejecting = "{{typeof(RejectingAdapter).FullName}}, {{typeof(RejectingAdapter).Assembly.GetName().Name}}"
-          event-adapter-bindings { "{{typeof(RaftAdvanced).FullName}}, {{typeof(RaftAdvanced).Assembly.GetName().Name}}" = rejecting }
-        }
-        """);
+    private static Task<TestCluster> StartAsync() =>
+        TestCluster.StartAsync(
+            3,
+            $$"""
+            tikv.store.peer-restart-backoff = 100ms
+            akka.persistence.journal.rocksdb {
+              event-adapters.rejecting = "{{typeof(RejectingAdapter).FullName}}, {{typeof(RejectingAdapter).Assembly.GetName().Name}}"
+              event-adapter-bindings { "{{typeof(RaftAdvanced).FullName}}, {{typeof(RaftAdvanced).Assembly.GetName().Name}}" = rejecting }
+            }
+            """
+        );
 
     /// <summary>
     /// Splits the first region at "m". Node 2 becomes the leader of the second part, and of the first part if <paramref name="leads"/>
@@ -109,10 +130,13 @@ public sealed partial class PeerFailureTests
     }
 
     private static List<int> Pauses(TestNode node, ulong regionId) =>
-    [
-        .. node.Log.Of("TKA205").Select(line => StartsAgain().Match(line)).Where(m => m.Groups[1].Value == $"{regionId}")
-            .Select(m => int.Parse(m.Groups[2].Value, CultureInfo.InvariantCulture)),
-    ];
+        [
+            .. node
+                .Log.Of("TKA205")
+                .Select(line => StartsAgain().Match(line))
+                .Where(m => m.Groups[1].Value == $"{regionId}")
+                .Select(m => int.Parse(m.Groups[2].Value, CultureInfo.InvariantCulture)),
+        ];
 
     [GeneratedRegex("Region (\\d+): .* restarts in (\\d+) ms")]
     private static partial Regex StartsAgain();
@@ -134,8 +158,10 @@ public sealed class RejectingAdapter(ExtendedActorSystem system) : IWriteEventAd
 
     public object ToJournal(object evt)
     {
-        if (_rejected.TryGetValue(system.Provider.DefaultAddress.Port ?? 0, out var text)
-            && ((RaftAdvanced)evt).Entries.Any(e => e.Data.Span.IndexOf(text) >= 0))
+        if (
+            _rejected.TryGetValue(system.Provider.DefaultAddress.Port ?? 0, out var text)
+            && ((RaftAdvanced)evt).Entries.Any(e => e.Data.Span.IndexOf(text) >= 0)
+        )
             throw new InvalidOperationException("rejected by a test");
         return evt;
     }

@@ -18,7 +18,8 @@ public sealed class PutBudgetTests(ITestOutputHelper output)
     public async Task Put_stays_within_a_fifth_of_its_budget()
     {
         await using var cluster = await TestCluster.StartAsync(
-            config: CountingMailbox.Hocon + "\ntikv.region.hibernate-after = 0s\ntikv.store.apply-gather-time = 1s");
+            config: CountingMailbox.Hocon + "\ntikv.region.hibernate-after = 0s\ntikv.store.apply-gather-time = 1s"
+        );
         await cluster.Client.PutAsync("a", "the leader serves");
         await cluster.AllReplicasAreEqualAsync();
         var nodes = cluster.Nodes.Select(n => CountingMailbox.Of(n.System)).ToList();
@@ -40,17 +41,27 @@ public sealed class PutBudgetTests(ITestOutputHelper output)
         var readings = new List<long[]>();
         for (var i = 0; i <= Puts; i++)
         {
-            var put = new RawPutRequest { Key = TestClient.Key($"key{i:D12}"), Value = ByteString.CopyFrom(new byte[100]) };
+            var put = new RawPutRequest
+            {
+                Key = TestClient.Key($"key{i:D12}"),
+                Value = ByteString.CopyFrom(new byte[100]),
+            };
             Assert.Equal(new RawPutResponse(), await cluster.Client.AskLeaderAsync(leader, put));
             readings.Add([.. counts.Select(c => c.Read())]);
         }
 
         Assert.All(counts, (count, i) =>
         {
-            var median = readings.Zip(readings.Skip(1), (before, after) => after[i] - before[i]).Order().ElementAt(Puts / 2);
+            var median = readings
+                .Zip(readings.Skip(1), (before, after) => after[i] - before[i])
+                .Order()
+                .ElementAt(Puts / 2);
             output.WriteLine($"{count.Name}: {median}");
             Assert.True(median <= 1.2 * count.Budget, $"{count.Name}: {median}, but the budget is {count.Budget}");
-            Assert.True(median >= 0.5 * count.Budget, $"{count.Name}: only {median}; lower the budget of {count.Budget}");
+            Assert.True(
+                median >= 0.5 * count.Budget,
+                $"{count.Name}: only {median}; lower the budget of {count.Budget}"
+            );
         });
     }
 }

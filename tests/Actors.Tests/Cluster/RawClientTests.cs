@@ -18,7 +18,8 @@ public sealed class RawClientTests
         await using var cluster = await TestCluster.StartAsync();
         await using var tikv = await ActorClient.ConnectAsync(
             string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}")),
-            new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(2) });
+            new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(2) }
+        );
         var client = tikv.Raw;
         var key = "swapped"u8.ToArray();
         await client.PutAsync(key, "60"u8.ToArray());
@@ -28,7 +29,9 @@ public sealed class RawClientTests
         followers.ForEach(f => f.Tikv.FailPoints.Set(FailPoints.JournalCommit, goesOn.Wait));
         try
         {
-            await Assert.ThrowsAsync<UndeterminedException>(() => client.CompareAndSwapAsync(key, "60"u8.ToArray(), "61"u8.ToArray()));
+            await Assert.ThrowsAsync<UndeterminedException>(() =>
+                client.CompareAndSwapAsync(key, "60"u8.ToArray(), "61"u8.ToArray())
+            );
             Assert.Equal("60", await GetAsync());
         }
         finally
@@ -46,29 +49,36 @@ public sealed class RawClientTests
     public async Task Raw_client_keeps_working_through_splits_and_the_loss_of_a_leader()
     {
         await using var cluster = await TestCluster.StartAsync();
-        await using var tikv = await ActorClient.ConnectAsync(string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}")));
+        await using var tikv = await ActorClient.ConnectAsync(
+            string.Join(',', cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"))
+        );
         var client = tikv.Raw;
         await using var tikvOfAdmin = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
         var admin = tikvOfAdmin.Admin;
         var acknowledged = new ConcurrentDictionary<string, string>();
         using var stop = new CancellationTokenSource();
         var undetermined = 0;
-        var writers = Enumerable.Range(0, 32).Select(w => Task.Run(async () =>
-        {
-            for (var i = 0; !stop.IsCancellationRequested; i++)
-            {
-                var (key, value) = ($"{(char)('a' + (i % 26))}-{w}-{i}", $"{w}.{i}");
-                try
+        var writers = Enumerable
+            .Range(0, 32)
+            .Select(w =>
+                Task.Run(async () =>
                 {
-                    await client.PutAsync(Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(value));
-                    acknowledged[key] = value;
-                }
-                catch (UndeterminedException)
-                {
-                    Interlocked.Increment(ref undetermined);
-                }
-            }
-        })).ToList();
+                    for (var i = 0; !stop.IsCancellationRequested; i++)
+                    {
+                        var (key, value) = ($"{(char)('a' + (i % 26))}-{w}-{i}", $"{w}.{i}");
+                        try
+                        {
+                            await client.PutAsync(Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(value));
+                            acknowledged[key] = value;
+                        }
+                        catch (UndeterminedException)
+                        {
+                            Interlocked.Increment(ref undetermined);
+                        }
+                    }
+                })
+            )
+            .ToList();
 
         await Progress(500);
         await admin.SplitRegionAsync("m"u8.ToArray());
@@ -94,7 +104,9 @@ public sealed class RawClientTests
         {
             var goal = acknowledged.Count + more;
             await Eventually.TrueAsync(
-                () => acknowledged.Count >= goal || writers.Exists(w => w.IsFaulted), $"{goal} writes are acknowledged");
+                () => acknowledged.Count >= goal || writers.Exists(w => w.IsFaulted),
+                $"{goal} writes are acknowledged"
+            );
             await Task.WhenAll(writers.Where(w => w.IsFaulted));
         }
     }

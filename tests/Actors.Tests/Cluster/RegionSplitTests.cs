@@ -22,9 +22,12 @@ public sealed class RegionSplitTests
     [Trait("Tier", "Full")]
     [InlineData(true)]
     [InlineData(false)]
-    public async Task Regions_that_grow_as_fast_as_they_can_are_split_before_one_and_a_half_times_the_split_size(bool isSequential)
+    public async Task Regions_that_grow_as_fast_as_they_can_are_split_before_one_and_a_half_times_the_split_size(
+        bool isSequential
+    )
     {
-        const int values = 8_000, valueBytes = 5_000;
+        const int values = 8_000,
+            valueBytes = 5_000;
         await using var cluster = await TestCluster.StartAsync(1, Config);
         await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
         var beforeSplits = new List<long>();
@@ -44,12 +47,17 @@ public sealed class RegionSplitTests
         if (!isSequential)
             new Random(1).Shuffle(order);
         await Parallel.ForEachAsync(order, new ParallelOptions { MaxDegreeOfParallelism = 64 }, async (i, _) =>
-            await tikv.Raw.PutAsync(Encoding.ASCII.GetBytes($"{i:000000}"), new byte[valueBytes]));
+            await tikv.Raw.PutAsync(Encoding.ASCII.GetBytes($"{i:000000}"), new byte[valueBytes])
+        );
         await isWritten.CancelAsync();
         await watching;
         Assert.InRange(beforeSplits.Max(), SplitSize * 3 / 4, long.MaxValue);
         Assert.InRange(beforeSplits.Order().ElementAt(beforeSplits.Count / 2), 0, SplitSize * 3 / 2);
-        Assert.InRange(Sizes(cluster.Node(1)).Count, values / (SplitSize / valueBytes), 3 * values / (SplitSize / valueBytes));
+        Assert.InRange(
+            Sizes(cluster.Node(1)).Count,
+            values / (SplitSize / valueBytes),
+            3 * values / (SplitSize / valueBytes)
+        );
     }
 
     /// <summary>Nothing is written after the restart, so that only the new leader's own measurement can find the region.</summary>
@@ -71,7 +79,10 @@ public sealed class RegionSplitTests
         await node.StopAsync();
         node.Config = $"{Config}\n{node.Config}";
         node.Start();
-        await Eventually.TrueAsync(() => Sizes(node) is { Count: >= 4 } sizes && sizes.Max() < SplitSize, "the region is split into parts");
+        await Eventually.TrueAsync(
+            () => Sizes(node) is { Count: >= 4 } sizes && sizes.Max() < SplitSize,
+            "the region is split into parts"
+        );
     }
 
     /// <summary>Only <c>hot-read</c> runs, so it is the load that moves a leader, not the number of leaders.</summary>
@@ -79,23 +90,36 @@ public sealed class RegionSplitTests
     [Trait("Tier", "Full")]
     public async Task Zipfian_hot_spot_is_split_where_the_reads_are_and_spread_over_the_stores()
     {
-        await using var cluster = await TestCluster.StartAsync(3, "tikv.region.split-qps = 50, tikv.pd.schedulers = [hot-read]");
+        await using var cluster = await TestCluster.StartAsync(
+            3,
+            "tikv.region.split-qps = 50, tikv.pd.schedulers = [hot-read]"
+        );
         await using var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
         var keys = Enumerable.Range(0, 1000).Select(i => Encoding.ASCII.GetBytes($"{i:000}")).ToList();
         // Large values make the load count as high for PD even on a busy machine.
         await tikv.Raw.BatchPutAsync([.. keys.Select(key => new Client.RawKeyValue(key, new byte[4_000]))]);
         using var isSpread = new CancellationTokenSource();
-        var readers = Enumerable.Range(0, 4).Select(async _ =>
-        {
-            while (!isSpread.IsCancellationRequested)
-                await tikv.Raw.GetAsync(keys[(int)Math.Pow(keys.Count, Random.Shared.NextDouble()) - 1]);
-        }).ToList();
+        var readers = Enumerable
+            .Range(0, 4)
+            .Select(async _ =>
+            {
+                while (!isSpread.IsCancellationRequested)
+                    await tikv.Raw.GetAsync(keys[(int)Math.Pow(keys.Count, Random.Shared.NextDouble()) - 1]);
+            })
+            .ToList();
         var regions = await Eventually.NotNullAsync(
-            async () => await cluster.Client.RegionsAsync() is { Count: > 1 } parts ? parts : null, "the region is split");
+            async () => await cluster.Client.RegionsAsync() is { Count: > 1 } parts ? parts : null,
+            "the region is split"
+        );
         // Half of the reads are for the first 31 keys.
-        Assert.Contains(regions, r => KeyRanges.Compare(r.Region_.StartKey, TestClient.RegionKey("010")) > 0
-            && KeyRanges.Compare(r.Region_.StartKey, TestClient.RegionKey("100")) < 0);
-        await Eventually.TrueAsync(() => cluster.Running.Count(n => n.Tikv.Counters.Leaders > 0) > 1, "another store leads a part");
+        Assert.Contains(regions, r =>
+            KeyRanges.Compare(r.Region_.StartKey, TestClient.RegionKey("010")) > 0
+            && KeyRanges.Compare(r.Region_.StartKey, TestClient.RegionKey("100")) < 0
+        );
+        await Eventually.TrueAsync(
+            () => cluster.Running.Count(n => n.Tikv.Counters.Leaders > 0) > 1,
+            "another store leads a part"
+        );
         await isSpread.CancelAsync();
         await Task.WhenAll(readers);
     }
@@ -114,7 +138,8 @@ public sealed class RegionSplitTests
                 await tikv.Raw.ScanAsync(keys[Random.Shared.Next(keys.Count)], default).ToListAsync();
                 return Sizes(cluster.Node(1)).Count > 1;
             },
-            "the region is split");
+            "the region is split"
+        );
     }
 
     [Fact]
@@ -126,13 +151,16 @@ public sealed class RegionSplitTests
         await cluster.Client.PutAsync("a", "1");
         await cluster.Client.GetAsync("a");
         var (written, read) = (0ul, 0ul);
-        var last = await Eventually.NotNullAsync(async () =>
-        {
-            var stats = await StatsAsync(cluster);
-            written = Math.Max(written, stats?.KeysWritten ?? 0);
-            read = Math.Max(read, stats?.KeysRead ?? 0);
-            return written > 0 && read > 0 ? stats : null;
-        }, "the store's heartbeats have its load");
+        var last = await Eventually.NotNullAsync(
+            async () =>
+            {
+                var stats = await StatsAsync(cluster);
+                written = Math.Max(written, stats?.KeysWritten ?? 0);
+                read = Math.Max(read, stats?.KeysRead ?? 0);
+                return written > 0 && read > 0 ? stats : null;
+            },
+            "the store's heartbeats have its load"
+        );
         Assert.InRange(last.Available, 1ul, last.Capacity);
         Assert.NotEqual(0u, last.StartTime);
         Assert.Equal(1ul, last.SlowScore);
@@ -145,11 +173,17 @@ public sealed class RegionSplitTests
         await using var cluster = await TestCluster.StartAsync(1, "tikv.disk.reserve = 1000000 GiB");
         var put = new RawPutRequest { Key = TestClient.Key("a"), Value = TestClient.Key("a") };
         await Eventually.TrueAsync(
-            async () => (await cluster.Client.AskAsync<RawPutResponse>(put))?.RegionError?.DiskFull is not null, "the write is refused");
-        var delete = await cluster.Client.SendAsync<RawDeleteResponse>(() => new RawDeleteRequest { Key = TestClient.Key("a") });
+            async () => (await cluster.Client.AskAsync<RawPutResponse>(put))?.RegionError?.DiskFull is not null,
+            "the write is refused"
+        );
+        var delete = await cluster.Client.SendAsync<RawDeleteResponse>(() =>
+            new RawDeleteRequest { Key = TestClient.Key("a") }
+        );
         Assert.Null(delete.RegionError);
         var stats = await Eventually.NotNullAsync(
-            async () => await StatsAsync(cluster) is { Capacity: > 0 } known ? known : null, "PD knows the disk");
+            async () => await StatsAsync(cluster) is { Capacity: > 0 } known ? known : null,
+            "PD knows the disk"
+        );
         Assert.Equal(0ul, stats.Available);
     }
 
@@ -158,8 +192,14 @@ public sealed class RegionSplitTests
     {
         var node = cluster.Node(1);
         var header = new RequestHeader { ClusterId = node.Tikv.Node!.Services!.ClusterId };
-        return (await cluster.Client.Selection(node, "pd").Ask<GetStoreResponse>(
-            new GetStoreRequest { Header = header, StoreId = node.StoreId }, TimeSpan.FromSeconds(5))).Stats;
+        return (
+            await cluster
+                .Client.Selection(node, "pd")
+                .Ask<GetStoreResponse>(
+                    new GetStoreRequest { Header = header, StoreId = node.StoreId },
+                    TimeSpan.FromSeconds(5)
+                )
+        ).Stats;
     }
 
     /// <summary>Returns the sizes of all regions, calculated from their rows.</summary>

@@ -22,28 +22,71 @@ public sealed class RequestTests(ThreeNodes shared)
     public async Task Error_of_an_invalid_request_names_the_input_and_the_limit()
     {
         Assert.Contains("empty", (await Ask<RawPutResponse>(new RawPutRequest { Key = TestClient.Key("") })).Error);
-        Assert.Contains("8192", (await Ask<RawPutResponse>(new RawPutRequest { Key = TestClient.Key(new string('k', 8193)) })).Error);
-        var large =
-            await Ask<RawPutResponse>(new RawPutRequest { Key = Key("k"), Value = ByteString.CopyFrom(new byte[8 << 20]) });
+        Assert.Contains(
+            "8192",
+            (await Ask<RawPutResponse>(new RawPutRequest { Key = TestClient.Key(new string('k', 8193)) })).Error
+        );
+        var large = await Ask<RawPutResponse>(
+            new RawPutRequest { Key = Key("k"), Value = ByteString.CopyFrom(new byte[8 << 20]) }
+        );
         Assert.Contains($"{(8 << 20) + Own("k").Length}", large.Error);
         Assert.Contains("8388608", large.Error);
-        Assert.Contains("invalid key mode", (await Ask<RawGetResponse>(new RawGetRequest { Key = ByteString.CopyFromUtf8("k") })).Error);
-        Assert.Contains("nosuch", (await Ask<RawGetResponse>(new RawGetRequest { Key = Key("k"), Cf = "nosuch" })).Error);
-        Assert.Contains("inverted range", (await Ask<RawDeleteRangeResponse>(
-            new RawDeleteRangeRequest { StartKey = Key("b"), EndKey = Key("a") })).Error);
-        Assert.Contains("limit 0", (await Ask<RawScanResponse>(
-            new RawScanRequest { StartKey = Key("b"), EndKey = Key("c") })).Kvs[0].Error.Abort);
         Assert.Contains(
-            "100 years", (await Ask<RawPutResponse>(new RawPutRequest { Key = Key("k"), Ttl = ulong.MaxValue })).Error);
-        Assert.Contains("3 TTLs for 2 pairs", (await Ask<RawBatchPutResponse>(new RawBatchPutRequest
+            "invalid key mode",
+            (await Ask<RawGetResponse>(new RawGetRequest { Key = ByteString.CopyFromUtf8("k") })).Error
+        );
+        Assert.Contains(
+            "nosuch",
+            (await Ask<RawGetResponse>(new RawGetRequest { Key = Key("k"), Cf = "nosuch" })).Error
+        );
+        Assert.Contains(
+            "inverted range",
+            (
+                await Ask<RawDeleteRangeResponse>(new RawDeleteRangeRequest { StartKey = Key("b"), EndKey = Key("a") })
+            ).Error
+        );
+        Assert.Contains(
+            "limit 0",
+            (await Ask<RawScanResponse>(new RawScanRequest { StartKey = Key("b"), EndKey = Key("c") }))
+                .Kvs[0]
+                .Error
+                .Abort
+        );
+        Assert.Contains(
+            "100 years",
+            (await Ask<RawPutResponse>(new RawPutRequest { Key = Key("k"), Ttl = ulong.MaxValue })).Error
+        );
+        Assert.Contains(
+            "3 TTLs for 2 pairs",
+            (
+                await Ask<RawBatchPutResponse>(
+                    new RawBatchPutRequest
+                    {
+                        Pairs =
+                        {
+                            new KvPair { Key = Key("a") },
+                            new KvPair { Key = Key("b") },
+                        },
+                        Ttls = { 1, 2, 3 },
+                    }
+                )
+            ).Error
+        );
+        var v1 = new RawGetRequest
         {
-            Pairs = { new KvPair { Key = Key("a") }, new KvPair { Key = Key("b") } },
-            Ttls = { 1, 2, 3 },
-        })).Error);
-        var v1 = new RawGetRequest { Key = Key("k"), Context = new Context { ApiVersion = APIVersion.V1 } };
+            Key = Key("k"),
+            Context = new Context { ApiVersion = APIVersion.V1 },
+        };
         Assert.Contains("API mode v1", (await Client.AskAsync<RawGetResponse>(_cluster.Node(1), v1))!.Error);
-        var foreign = new RawGetRequest { Key = Key("k"), Context = new Context { ApiVersion = APIVersion.V2, ClusterId = 1 } };
-        Assert.Contains("mismatch cluster id", (await Client.AskAsync<RawGetResponse>(_cluster.Node(1), foreign))!.Error);
+        var foreign = new RawGetRequest
+        {
+            Key = Key("k"),
+            Context = new Context { ApiVersion = APIVersion.V2, ClusterId = 1 },
+        };
+        Assert.Contains(
+            "mismatch cluster id",
+            (await Client.AskAsync<RawGetResponse>(_cluster.Node(1), foreign))!.Error
+        );
     }
 
     [Fact]
@@ -55,28 +98,52 @@ public sealed class RequestTests(ThreeNodes shared)
             ApiVersion = APIVersion.V2,
             RegionId = leader.Status.Region.Id,
             RegionEpoch = leader.Status.Region.RegionEpoch,
-            Peer = leader.Status.Self
+            Peer = leader.Status.Self,
         };
         var follower = leader.Status.Region.Peers.First(p => p.Id != leader.Status.Self.Id);
         var followerNode = _cluster.Nodes.First(n => n.StoreId == follower.StoreId);
 
         Assert.Null((await Try(leader.Node, _ => { })).RegionError);
-        Assert.Equal(RegionErrorKind.RegionNotFound, (await Try(leader.Node, c => c.RegionId = 99999)).RegionError.Kind());
-        Assert.Equal(RegionErrorKind.StoreNotMatch, (await Try(leader.Node, c => c.Peer = follower)).RegionError.Kind());
+        Assert.Equal(
+            RegionErrorKind.RegionNotFound,
+            (await Try(leader.Node, c => c.RegionId = 99999)).RegionError.Kind()
+        );
+        Assert.Equal(
+            RegionErrorKind.StoreNotMatch,
+            (await Try(leader.Node, c => c.Peer = follower)).RegionError.Kind()
+        );
         Assert.Equal(
             RegionErrorKind.MismatchPeerId,
-            (await Try(leader.Node, c => c.Peer = new Peer { Id = 7777, StoreId = leader.Node.StoreId })).RegionError.Kind());
-        Assert.Equal(leader.Status.Self.Id, (await Try(followerNode, c => c.Peer = follower)).RegionError.NotLeader.Leader.Id);
+            (
+                await Try(leader.Node, c => c.Peer = new Peer { Id = 7777, StoreId = leader.Node.StoreId })
+            ).RegionError.Kind()
+        );
+        Assert.Equal(
+            leader.Status.Self.Id,
+            (await Try(followerNode, c => c.Peer = follower)).RegionError.NotLeader.Leader.Id
+        );
         Assert.Equal(
             RegionErrorKind.EpochNotMatch,
-            (await Try(leader.Node, c => c.RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 99 })).RegionError.Kind());
+            (
+                await Try(leader.Node, c => c.RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 99 })
+            ).RegionError.Kind()
+        );
 
         async Task<RawPutResponse> Try(TestNode node, Action<Context> change)
         {
             var context = right.Clone();
             change(context);
-            return (await Client.AskAsync<RawPutResponse>(
-                node, new RawPutRequest { Context = context, Key = Key("a"), Value = ByteString.CopyFromUtf8("1") }))!;
+            return (
+                await Client.AskAsync<RawPutResponse>(
+                    node,
+                    new RawPutRequest
+                    {
+                        Context = context,
+                        Key = Key("a"),
+                        Value = ByteString.CopyFromUtf8("1"),
+                    }
+                )
+            )!;
         }
     }
 
@@ -85,26 +152,37 @@ public sealed class RequestTests(ThreeNodes shared)
     {
         await Client.SplitAsync(Own("m"));
         var keys = "abcdefghijklmnopqrstuvwxyz".Select(c => $"{c}").ToList();
-        await Client.SendAsync<RawBatchPutResponse>(() => new RawBatchPutRequest
-        {
-            Pairs = { keys.Select(k => new KvPair { Key = Key(k), Value = ByteString.CopyFromUtf8(k + k) }) }
-        });
+        await Client.SendAsync<RawBatchPutResponse>(() =>
+            new RawBatchPutRequest
+            {
+                Pairs = { keys.Select(k => new KvPair { Key = Key(k), Value = ByteString.CopyFromUtf8(k + k) }) },
+            }
+        );
 
-        var gets = await Client.SendAsync<RawBatchGetResponse>(
-            () => new RawBatchGetRequest { Keys = { keys.Append("nothing").Select(Key) } });
+        var gets = await Client.SendAsync<RawBatchGetResponse>(() =>
+            new RawBatchGetRequest { Keys = { keys.Append("nothing").Select(Key) } }
+        );
         Assert.Equal(keys.Select(k => k + k), gets.Pairs.Select(p => p.Value.ToStringUtf8()).Order());
 
-        var scan = await Client.SendAsync<RawScanResponse>(
-            () => new RawScanRequest { StartKey = Key("k"), EndKey = Key("p"), Limit = 100 });
+        var scan = await Client.SendAsync<RawScanResponse>(() =>
+            new RawScanRequest
+            {
+                StartKey = Key("k"),
+                EndKey = Key("p"),
+                Limit = 100,
+            }
+        );
         Assert.Equal(["k", "l", "m", "n", "o"], Names(scan));
-        var reverse = await Client.SendAsync<RawScanResponse>(() => new RawScanRequest
-        {
-            StartKey = Key("p"),
-            EndKey = Key("k"),
-            Limit = 4,
-            Reverse = true,
-            KeyOnly = true
-        });
+        var reverse = await Client.SendAsync<RawScanResponse>(() =>
+            new RawScanRequest
+            {
+                StartKey = Key("p"),
+                EndKey = Key("k"),
+                Limit = 4,
+                Reverse = true,
+                KeyOnly = true,
+            }
+        );
         Assert.Equal(["o", "n", "m", "l"], Names(reverse));
         Assert.All(reverse.Kvs, p => Assert.True(p.Value.IsEmpty));
 
@@ -113,13 +191,21 @@ public sealed class RequestTests(ThreeNodes shared)
         Assert.Equal(26ul, sum.TotalKvs);
         Assert.Equal((ulong)(26 * (4 + _prefix.Length + 1 + 2)), sum.TotalBytes);
 
-        await Client.SendAsync<RawDeleteRangeResponse>(
-            () => new RawDeleteRangeRequest { StartKey = Key("c"), EndKey = Key("y") });
-        var left = await Client.SendAsync<RawScanResponse>(
-            () => new RawScanRequest { StartKey = Key("a"), EndKey = Key("zz"), Limit = 100 });
+        await Client.SendAsync<RawDeleteRangeResponse>(() =>
+            new RawDeleteRangeRequest { StartKey = Key("c"), EndKey = Key("y") }
+        );
+        var left = await Client.SendAsync<RawScanResponse>(() =>
+            new RawScanRequest
+            {
+                StartKey = Key("a"),
+                EndKey = Key("zz"),
+                Limit = 100,
+            }
+        );
         Assert.Equal(["a", "b", "y", "z"], Names(left));
-        await Client.SendAsync<RawBatchDeleteResponse>(
-            () => new RawBatchDeleteRequest { Keys = { Key("a"), Key("z") } });
+        await Client.SendAsync<RawBatchDeleteResponse>(() =>
+            new RawBatchDeleteRequest { Keys = { Key("a"), Key("z") } }
+        );
         Assert.Null(await Client.GetAsync(Own("z")));
         Assert.Equal("bb", await Client.GetAsync(Own("b")));
         await _cluster.AllReplicasAreEqualAsync();
@@ -128,19 +214,38 @@ public sealed class RequestTests(ThreeNodes shared)
     [Fact]
     public async Task Scan_that_exceeds_the_response_limit_returns_a_key_to_resume_from()
     {
-        await Client.SendAsync<RawBatchPutResponse>(() => new RawBatchPutRequest
-        {
-            Pairs = { Enumerable.Range(0, 30)
-                .Select(i => new KvPair { Key = Key($"k{i:00}"), Value = ByteString.CopyFrom(new byte[10_000]) }) },
-        });
+        await Client.SendAsync<RawBatchPutResponse>(() =>
+            new RawBatchPutRequest
+            {
+                Pairs =
+                {
+                    Enumerable
+                        .Range(0, 30)
+                        .Select(i => new KvPair
+                        {
+                            Key = Key($"k{i:00}"),
+                            Value = ByteString.CopyFrom(new byte[10_000]),
+                        }),
+                },
+            }
+        );
         var names = new List<string>();
         var start = Key("k");
         var pages = 0;
         while (!start.IsEmpty)
         {
             var from = start;
-            var page = (await Client.AskAsync<RawScanResponse>(
-                _cluster.Node(2), new RawScanRequest { StartKey = from, EndKey = Key("l"), Limit = 100 }))!;
+            var page = (
+                await Client.AskAsync<RawScanResponse>(
+                    _cluster.Node(2),
+                    new RawScanRequest
+                    {
+                        StartKey = from,
+                        EndKey = Key("l"),
+                        Limit = 100,
+                    }
+                )
+            )!;
             Assert.Null(page.RegionError);
             Assert.True(page.CalculateSize() < 128_000);
             names.AddRange(Names(page));
@@ -165,22 +270,30 @@ public sealed class RequestTests(ThreeNodes shared)
             ApiVersion = APIVersion.V2,
             RegionId = leader.Status.Region.Id,
             RegionEpoch = leader.Status.Region.RegionEpoch,
-            Peer = leader.Status.Self
+            Peer = leader.Status.Self,
         };
         var batch = new BatchCommandsRequest();
         for (ulong id = 1; id <= 100; id++)
         {
             batch.RequestIds.Add(id);
-            batch.Requests.Add((id % 10) switch
-            {
-                0 => BatchCommandsCases.ToRequest(new BatchCommandsEmptyRequest { TestId = id }),
-                // A request type that this program does not know.
-                5 => new BatchCommandsRequest.Types.Request(),
-                // Field 34, a request for a raw coprocessor.
-                7 => BatchCommandsRequest.Types.Request.Parser.ParseFrom([0x92, 0x02, 0x00]),
-                _ => BatchCommandsCases.ToRequest(
-                    new RawPutRequest { Context = context, Key = Key($"b{id}"), Value = ByteString.CopyFromUtf8("1") }),
-            });
+            batch.Requests.Add(
+                (id % 10) switch
+                {
+                    0 => BatchCommandsCases.ToRequest(new BatchCommandsEmptyRequest { TestId = id }),
+                    // A request type that this program does not know.
+                    5 => new BatchCommandsRequest.Types.Request(),
+                    // Field 34, a request for a raw coprocessor.
+                    7 => BatchCommandsRequest.Types.Request.Parser.ParseFrom([0x92, 0x02, 0x00]),
+                    _ => BatchCommandsCases.ToRequest(
+                        new RawPutRequest
+                        {
+                            Context = context,
+                            Key = Key($"b{id}"),
+                            Value = ByteString.CopyFromUtf8("1"),
+                        }
+                    ),
+                }
+            );
         }
 
         var responses = Channel.CreateUnbounded<object>();
@@ -199,7 +312,10 @@ public sealed class RequestTests(ThreeNodes shared)
                 else if (response.RequestIds[i] % 10 == 5)
                     Assert.Null(response.Responses[i].Message());
                 else if (response.RequestIds[i] % 10 == 7)
-                    Assert.Contains("Coprocessor is not supported", response.Responses[i].ToByteString().ToString(Encoding.Latin1));
+                    Assert.Contains(
+                        "Coprocessor is not supported",
+                        response.Responses[i].ToByteString().ToString(Encoding.Latin1)
+                    );
                 else
                     Assert.Null(response.Responses[i].RawPut.RegionError);
             }
@@ -217,7 +333,8 @@ public sealed class RequestTests(ThreeNodes shared)
         {
             var before = round == 0 ? null : $"{round - 1}";
             var results = await Task.WhenAll(
-                Enumerable.Range(0, 8).Select(_ => Client.CompareAndSwapAsync(Own("counter"), before, $"{round}")));
+                Enumerable.Range(0, 8).Select(_ => Client.CompareAndSwapAsync(Own("counter"), before, $"{round}"))
+            );
             Assert.Equal(1, results.Count(r => r is true));
         }
 
@@ -233,12 +350,23 @@ public sealed class RequestTests(ThreeNodes shared)
         var ttl = await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = Key("long") });
         Assert.InRange(ttl.Ttl, 900ul, 1000ul);
         Assert.Equal(
-            0ul, (await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = Key("ever") })).Ttl);
+            0ul,
+            (await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = Key("ever") })).Ttl
+        );
         await Eventually.TrueAsync(async () => await Client.GetAsync(Own("short")) is null, "the key has expired");
         Assert.True(
-            (await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = Key("short") })).NotFound);
-        var scan = await Client.SendAsync<RawScanResponse>(
-            () => new RawScanRequest { StartKey = Key("long"), EndKey = Key("zz"), Limit = 10 });
+            (
+                await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = Key("short") })
+            ).NotFound
+        );
+        var scan = await Client.SendAsync<RawScanResponse>(() =>
+            new RawScanRequest
+            {
+                StartKey = Key("long"),
+                EndKey = Key("zz"),
+                Limit = 10,
+            }
+        );
         Assert.Equal(["long"], Names(scan));
         // An expired value counts as absent.
         Assert.Equal(true, await Client.CompareAndSwapAsync(Own("short"), null, "again"));
@@ -266,5 +394,6 @@ public sealed class RequestTests(ThreeNodes shared)
 
     private ByteString Key(string key) => TestClient.Key(Own(key));
 
-    private List<string> Names(RawScanResponse scan) => [.. scan.Kvs.Select(p => p.Key.ToStringUtf8()[Key("").Length..])];
+    private List<string> Names(RawScanResponse scan) =>
+        [.. scan.Kvs.Select(p => p.Key.ToStringUtf8()[Key("").Length..])];
 }

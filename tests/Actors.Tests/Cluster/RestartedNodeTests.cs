@@ -33,7 +33,9 @@ public sealed class RestartedNodeTests
                 heard.Clear();
                 await Eventually.TrueAsync(
                     () => heard.Count == ports.Count * (ports.Count - 1),
-                    () => $"everybody hears everybody after restart {restart} of {port}; heard: {string.Join(", ", heard.Keys)}");
+                    () =>
+                        $"everybody hears everybody after restart {restart} of {port}; heard: {string.Join(", ", heard.Keys)}"
+                );
             }
         }
         finally
@@ -42,20 +44,31 @@ public sealed class RestartedNodeTests
         }
     }
 
-    private static ActorSystem Start(int port, IReadOnlyList<int> ports, ConcurrentDictionary<(int From, int To), int> heard)
+    private static ActorSystem Start(
+        int port,
+        IReadOnlyList<int> ports,
+        ConcurrentDictionary<(int From, int To), int> heard
+    )
     {
-        var system = ActorSystem.Create("tikv", ConfigurationFactory.ParseString($$"""
-            akka {
-              loglevel = OFF
-              stdout-loglevel = OFF
-              log-dead-letters = off
-              actor.provider = remote
-              remote {
-                retry-gate-closed-for = 500ms
-                dot-netty.tcp { hostname = "127.0.0.1", port = {{port}} }
-              }
-            }
-            """).WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference)));
+        var system = ActorSystem.Create(
+            "tikv",
+            ConfigurationFactory
+                .ParseString(
+                    $$"""
+                    akka {
+                      loglevel = OFF
+                      stdout-loglevel = OFF
+                      log-dead-letters = off
+                      actor.provider = remote
+                      remote {
+                        retry-gate-closed-for = 500ms
+                        dot-netty.tcp { hostname = "127.0.0.1", port = {{port}} }
+                      }
+                    }
+                    """
+                )
+                .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference))
+        );
         system.ActorOf(Props.Create(() => new Caller(port, ports, heard)), "caller");
         return system;
     }
@@ -65,8 +78,10 @@ public sealed class RestartedNodeTests
     {
         public Caller(int port, IReadOnlyList<int> ports, ConcurrentDictionary<(int From, int To), int> heard)
         {
-            var others = ports.Where(p => p != port)
-                .Select(p => Context.ActorSelection($"akka.tcp://tikv@127.0.0.1:{p}/user/caller")).ToList();
+            var others = ports
+                .Where(p => p != port)
+                .Select(p => Context.ActorSelection($"akka.tcp://tikv@127.0.0.1:{p}/user/caller"))
+                .ToList();
             Receive<string>(_ => others.ForEach(o => o.Tell(port)));
             Receive<int>(from => heard[(from, port)] = 1);
         }

@@ -13,7 +13,10 @@ public sealed class SchedulingTests
     [Fact]
     public async Task Leaders_of_new_regions_spread_over_all_stores_within_seconds()
     {
-        await using var cluster = await TestCluster.StartAsync(3, "tikv.pd.schedulers = [balance-leader, balance-region]");
+        await using var cluster = await TestCluster.StartAsync(
+            3,
+            "tikv.pd.schedulers = [balance-leader, balance-region]"
+        );
         for (var key = 'b'; key < 'k'; key++)
             await cluster.Client.SplitAsync($"{key}");
         await Eventually.TrueAsync(
@@ -24,7 +27,8 @@ public sealed class SchedulingTests
                     leaders.Add((await node.PeersAsync()).Count(p => p.Leader?.Id == p.Self.Id));
                 return leaders.Order().SequenceEqual([3, 3, 4]);
             },
-            "each store leads a third of the regions");
+            "each store leads a third of the regions"
+        );
         await using var load = new WriteLoad(cluster.Client);
         await load.ProgressAsync(50);
         await load.StopAsync();
@@ -45,7 +49,8 @@ public sealed class SchedulingTests
                     link.Tell(new StoreLink.Probe(services.Clock.Now - TimeSpan.FromSeconds(1)));
                 return services.Health.SlowScore > 1;
             },
-            "the slow score rises");
+            "the slow score rises"
+        );
     }
 
     [Theory]
@@ -55,8 +60,11 @@ public sealed class SchedulingTests
     public async Task Snapshot_is_no_faster_than_its_sender_and_its_receiver_allow(bool limitsSender)
     {
         await using var cluster = await TestCluster.StartAsync(
-            2, "tikv.storage.snapshot-chunk-size = 50000",
-            c => c.Node(limitsSender ? 1 : 2).Config += "\ntikv.snapshot.max-rate = 100000", later: 1);
+            2,
+            "tikv.storage.snapshot-chunk-size = 50000",
+            c => c.Node(limitsSender ? 1 : 2).Config += "\ntikv.snapshot.max-rate = 100000",
+            later: 1
+        );
         for (var i = 0; i < 40; i++)
             await cluster.Client.PutAsync($"{i}", new string('v', 10_000));
         cluster.Node(2).Start();
@@ -65,10 +73,16 @@ public sealed class SchedulingTests
         cluster.Node(2).Tikv.FailPoints.Set(FailPoints.SnapshotStaged, () => times.Enqueue(watch.Elapsed));
         await Eventually.TrueAsync(
             async () =>
-                (await cluster.Client.AskPdAsync<SetReplicasResponse>(new SetReplicasRequest { Replicas = 2 })).Header.Error is null,
-            "PD wants a replica on the new store");
+                (await cluster.Client.AskPdAsync<SetReplicasResponse>(new SetReplicasRequest { Replicas = 2 }))
+                    .Header
+                    .Error
+                    is null,
+            "PD wants a replica on the new store"
+        );
         await Eventually.TrueAsync(
-            () => cluster.Node(2).Checksums().Values.Any(c => c.Sum.TotalBytes > 400_000), "the new store has the data");
+            () => cluster.Node(2).Checksums().Values.Any(c => c.Sum.TotalBytes > 400_000),
+            "the new store has the data"
+        );
         Assert.InRange(times.Last() - times.First(), TimeSpan.FromSeconds(3), TimeSpan.MaxValue);
     }
 
@@ -77,16 +91,22 @@ public sealed class SchedulingTests
     public async Task Store_that_is_down_for_too_long_is_replaced_without_an_administrator()
     {
         await using var cluster = await TestCluster.StartAsync(
-            4, "tikv.pd { store-disconnect-time = 3s, max-store-down-time = 5s }", later: 1);
+            4,
+            "tikv.pd { store-disconnect-time = 3s, max-store-down-time = 5s }",
+            later: 1
+        );
         await using var load = new WriteLoad(cluster.Client);
         await load.ProgressAsync(50);
         await cluster.Client.SplitAsync("h");
         await cluster.Node(3).StopAsync();
         cluster.Node(4).Start();
         await Eventually.TrueAsync(
-            async () => (await cluster.Node(4).PeersAsync()).Count(p => p.Region.Peers.Count == 3
-                && p.Region.Peers.All(q => q.Role == Protocol.Metapb.PeerRole.Voter)) == 2,
-            "the new store has the replicas of the dead one");
+            async () =>
+                (await cluster.Node(4).PeersAsync()).Count(p =>
+                    p.Region.Peers.Count == 3 && p.Region.Peers.All(q => q.Role == Protocol.Metapb.PeerRole.Voter)
+                ) == 2,
+            "the new store has the replicas of the dead one"
+        );
         await load.ProgressAsync(50);
         await load.StopAsync();
         await cluster.AllReplicasAreEqualAsync();

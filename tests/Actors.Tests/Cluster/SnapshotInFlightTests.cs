@@ -11,13 +11,14 @@ namespace TiKvActors.Actors.Tests.Cluster;
 [Trait("Tier", "Full")]
 public sealed class SnapshotInFlightTests
 {
-    public static TheoryData<string> Places => [
-        FailPoints.StagingBegun,
-        FailPoints.ChunkStaged,
-        FailPoints.SnapshotStaged,
-        RegionFailPoints.SnapshotStaged,
-        FailPoints.SnapshotRecorded
-    ];
+    public static TheoryData<string> Places =>
+        [
+            FailPoints.StagingBegun,
+            FailPoints.ChunkStaged,
+            FailPoints.SnapshotStaged,
+            RegionFailPoints.SnapshotStaged,
+            FailPoints.SnapshotRecorded,
+        ];
 
     [Theory]
     [MemberData(nameof(Places))]
@@ -53,7 +54,10 @@ public sealed class SnapshotInFlightTests
             await cluster.Client.SplitAsync("m");
             await load.ProgressAsync(100);
             await load.StopAsync();
-            await Eventually.TrueAsync(() => cluster.Nodes.Any(n => n.Tikv.Counters.Hibernated > 0), "a peer of the new region hibernates");
+            await Eventually.TrueAsync(
+                () => cluster.Nodes.Any(n => n.Tikv.Counters.Hibernated > 0),
+                "a peer of the new region hibernates"
+            );
         }
 
         await cluster.AllReplicasAreEqualAsync();
@@ -70,7 +74,10 @@ public sealed class SnapshotInFlightTests
     [InlineData(FailPoints.SnapshotStaged, true)]
     [InlineData(RegionFailPoints.SnapshotStaged, false)]
     [InlineData(FailPoints.SnapshotRecorded, false)]
-    public async Task Replica_catches_up_when_the_leader_changes_while_it_receives_a_snapshot(string place, bool answers)
+    public async Task Replica_catches_up_when_the_leader_changes_while_it_receives_a_snapshot(
+        string place,
+        bool answers
+    )
     {
         await using var cluster = await StartAsync();
         await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);
@@ -83,7 +90,10 @@ public sealed class SnapshotInFlightTests
             await cluster.MoveLeadershipAsync("a", next);
             // Write so much that the first snapshot and the leader's log together are not enough for the replica to catch up.
             await load.ProgressAsync(100);
-            await Eventually.TrueAsync(() => !answers || Volatile.Read(ref made) > 0, "the next leader has made a snapshot");
+            await Eventually.TrueAsync(
+                () => !answers || Volatile.Read(ref made) > 0,
+                "the next leader has made a snapshot"
+            );
         }
 
         await load.ProgressAsync(20);
@@ -98,10 +108,12 @@ public sealed class SnapshotInFlightTests
     [InlineData(true)]
     public async Task Region_that_has_no_majority_without_a_snapshot_gets_it_at_full_speed(bool stopsSender)
     {
-        await using var cluster = await StartAsync("""
+        await using var cluster = await StartAsync(
+            """
             tikv.snapshot { max-rate = 1 KiB, chunk-timeout = 1h }
             tikv.storage.snapshot-chunk-size = 1 KiB
-            """);
+            """
+        );
         await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);
         await load.ProgressAsync(300);
         var away = await cluster.LoseFollowerAsync(load);
@@ -147,19 +159,27 @@ public sealed class SnapshotInFlightTests
         return cluster.Nodes.First(n => n != away && n != leader.Node);
     }
 
-    private static Task<TestCluster> StartAsync(string more = "") => TestCluster.StartAsync(3, $$"""
-        tikv.region { log-compaction-threshold = 8 KiB, log-limit = 16 KiB, catch-up-log-limit = 16 KiB }
-        tikv.store.peer-restart-backoff = 50ms
-        tikv.snapshot.chunk-timeout = 2s
-        tikv.storage.snapshot-chunk-size = 8 KiB
-        {{more}}
-        """);
+    private static Task<TestCluster> StartAsync(string more = "") =>
+        TestCluster.StartAsync(
+            3,
+            $$"""
+            tikv.region { log-compaction-threshold = 8 KiB, log-limit = 16 KiB, catch-up-log-limit = 16 KiB }
+            tikv.store.peer-restart-backoff = 50ms
+            tikv.snapshot.chunk-timeout = 2s
+            tikv.storage.snapshot-chunk-size = 8 KiB
+            {{more}}
+            """
+        );
 
     /// <summary>
     /// Stops a follower until the other peers have compacted the log entries that it lacks, and starts it again. Returns when the follower
     /// has reached the fail point <paramref name="place"/> of its first snapshot, where it waits until the caller disposes <c>Held</c>.
     /// </summary>
-    private static async Task<(TestNode Away, IDisposable Held)> ReturnAsync(TestCluster cluster, WriteLoad load, string place)
+    private static async Task<(TestNode Away, IDisposable Held)> ReturnAsync(
+        TestCluster cluster,
+        WriteLoad load,
+        string place
+    )
     {
         await load.ProgressAsync(20);
         var away = await cluster.LoseFollowerAsync(load);
@@ -177,12 +197,12 @@ public sealed class SnapshotInFlightTests
         private int _comers;
 
         public Hold(FailPoints failPoints, string place) => failPoints.Set(place, () =>
-        {
-            if (Interlocked.Increment(ref _comers) > 1)
-                return;
-            _reached.SetResult();
-            _released.Wait();
-        });
+            {
+                if (Interlocked.Increment(ref _comers) > 1)
+                    return;
+                _reached.SetResult();
+                _released.Wait();
+            });
 
         public Task Reached => _reached.Task.WaitAsync(TimeSpan.FromSeconds(60));
 

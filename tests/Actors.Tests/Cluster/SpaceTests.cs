@@ -41,8 +41,11 @@ public sealed class SpaceTests
         }
 
         await Eventually.TrueAsync(
-            async () => (await cluster.Client.RegionsAsync()).Count >= 4 && cluster.Nodes.All(n => n.Tikv.Counters.Hibernated >= 4),
-            "the regions have split, and hibernate");
+            async () =>
+                (await cluster.Client.RegionsAsync()).Count >= 4
+                && cluster.Nodes.All(n => n.Tikv.Counters.Hibernated >= 4),
+            "the regions have split, and hibernate"
+        );
         Assert.All(cluster.Nodes, node => Assert.InRange(BytesOf(node), Keys * ValueBytes, long.MaxValue));
 
         if (how == "range")
@@ -58,8 +61,12 @@ public sealed class SpaceTests
 
         await Eventually.TrueAsync(
             () => cluster.Nodes.All(n => BytesOf(n) < EmptyBytes && n.Tikv.Engines!.Data.Files.TableBytes < 2 << 20),
-            () => $"the disks are empty; they have {string.Join(", ", cluster.Nodes.Select(BytesOf))} bytes");
-        await Eventually.TrueAsync(async () => (await cluster.Client.RegionsAsync()).Count == 1, "the regions have merged");
+            () => $"the disks are empty; they have {string.Join(", ", cluster.Nodes.Select(BytesOf))} bytes"
+        );
+        await Eventually.TrueAsync(
+            async () => (await cluster.Client.RegionsAsync()).Count == 1,
+            "the regions have merged"
+        );
     }
 
     private static async Task CommitAsync(TikvClient tikv, Func<ITransaction, Task> write)
@@ -72,5 +79,7 @@ public sealed class SpaceTests
     private static byte[] Key(int number) => Encoding.UTF8.GetBytes($"key{number:000}");
 
     private static long BytesOf(TestNode node) =>
-        new DirectoryInfo(node.DataDirectory).EnumerateFiles("*", SearchOption.AllDirectories).Sum(file => file.Exists ? file.Length : 0);
+        new DirectoryInfo(node.DataDirectory)
+            .EnumerateFiles("*", SearchOption.AllDirectories)
+            .Sum(file => file.Exists ? file.Length : 0);
 }

@@ -11,7 +11,9 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>Replica reads and stale reads, which followers answer, too, on a real cluster.</summary>
-public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixture<StaleReadTests.OneRegion>, IAsyncLifetime
+public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
+    : IClassFixture<StaleReadTests.OneRegion>,
+        IAsyncLifetime
 {
     private const string Config = "tikv.store.safe-ts-interval = 50ms";
 
@@ -62,9 +64,15 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixt
 
         await Eventually.TrueAsync(async () => await AllAsync(p => p.IsAsleep), "the region sleeps");
         var before = await SafeTsAsync(_cluster.Node(2));
-        await Eventually.TrueAsync(async () => await SafeTsAsync(_cluster.Node(2)) > before, "the safe timestamp advances in its sleep");
+        await Eventually.TrueAsync(
+            async () => await SafeTsAsync(_cluster.Node(2)) > before,
+            "the safe timestamp advances in its sleep"
+        );
         foreach (var node in _cluster.Nodes)
-            Assert.Equal("19", (await ReadAsync(node, await SafeTsAsync(node), c => c.StaleRead = true)).Value.ToStringUtf8());
+            Assert.Equal(
+                "19",
+                (await ReadAsync(node, await SafeTsAsync(node), c => c.StaleRead = true)).Value.ToStringUtf8()
+            );
         Assert.True(await AllAsync(p => p.IsAsleep));
 
         var now = (await Transactions.SnapshotAsync()).Timestamp + (ulong)TimestampLayout.Compose(60_000, 0);
@@ -81,11 +89,16 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixt
     public async Task Transactions_never_commit_below_a_safe_timestamp()
     {
         using var end = new CancellationTokenSource();
-        var writers = Enumerable.Range(0, 4).Select(w => Task.Run(async () =>
-        {
-            for (var i = 0; !end.IsCancellationRequested; i++)
-                await PutAsync($"{w}-{i}", pessimistic: i % 2 == 0);
-        })).ToList();
+        var writers = Enumerable
+            .Range(0, 4)
+            .Select(w =>
+                Task.Run(async () =>
+                {
+                    for (var i = 0; !end.IsCancellationRequested; i++)
+                        await PutAsync($"{w}-{i}", pessimistic: i % 2 == 0);
+                })
+            )
+            .ToList();
         await Eventually.TrueAsync(async () => await SafeTsAsync(_cluster.Node(1)) != 0, "there is a safe timestamp");
         for (var i = 0; i < 100; i++)
         {
@@ -97,8 +110,7 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixt
             Assert.Null(stale.RegionError);
             var leader = (await _cluster.LeaderOfAsync("a")).Node;
             GetResponse asked;
-            do
-                asked = await ReadAsync(leader, safeTs, _ => { });
+            do asked = await ReadAsync(leader, safeTs, _ => { });
             while (asked.Error?.Locked is not null);
             Assert.Equal(asked.Value, stale.Value);
         }
@@ -119,24 +131,59 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixt
 
         var start = (await Transactions.SnapshotAsync()).Timestamp;
         var key = Keys.ToRequestKey(_key);
-        var mutation = new Mutation { Op = Op.Put, Key = key, Value = ByteString.CopyFromUtf8("v") };
-        Assert.Empty((await AskLeaderAsync<PrewriteResponse>(
-            new PrewriteRequest { StartVersion = start, PrimaryLock = key, LockTtl = 60_000, Mutations = { mutation } })).Errors);
-        await Eventually.TrueAsync(async () => await SafeTsAsync(_cluster.Node(1)) == start - 1, "the safe timestamp stops at the lock");
+        var mutation = new Mutation
+        {
+            Op = Op.Put,
+            Key = key,
+            Value = ByteString.CopyFromUtf8("v"),
+        };
+        Assert.Empty(
+            (
+                await AskLeaderAsync<PrewriteResponse>(
+                    new PrewriteRequest
+                    {
+                        StartVersion = start,
+                        PrimaryLock = key,
+                        LockTtl = 60_000,
+                        Mutations = { mutation },
+                    }
+                )
+            ).Errors
+        );
+        await Eventually.TrueAsync(
+            async () => await SafeTsAsync(_cluster.Node(1)) == start - 1,
+            "the safe timestamp stops at the lock"
+        );
         var commit = (await Transactions.SnapshotAsync()).Timestamp;
         Assert.InRange(await SafeTsAsync(_cluster.Node(2)), 0ul, start - 1);
-        Assert.Null((await AskLeaderAsync<CommitResponse>(
-            new CommitRequest { StartVersion = start, CommitVersion = commit, Keys = { key } })).Error);
+        Assert.Null(
+            (
+                await AskLeaderAsync<CommitResponse>(
+                    new CommitRequest
+                    {
+                        StartVersion = start,
+                        CommitVersion = commit,
+                        Keys = { key },
+                    }
+                )
+            ).Error
+        );
         foreach (var node in _cluster.Nodes)
         {
-            await Eventually.TrueAsync(async () => await SafeTsAsync(node) > commit, "the safe timestamp passes the commit");
+            await Eventually.TrueAsync(
+                async () => await SafeTsAsync(node) > commit,
+                "the safe timestamp passes the commit"
+            );
             Assert.True((await ReadAsync(node, commit - 1, c => c.StaleRead = true)).NotFound);
             Assert.Equal("v", (await ReadAsync(node, commit, c => c.StaleRead = true)).Value.ToStringUtf8());
         }
     }
 
-    private Task PutAsync(string value, bool pessimistic = false) => Transactions.RunAsync(
-        t => t.PutAsync(_key, Encoding.UTF8.GetBytes(value)), new TransactionOptions { Pessimistic = pessimistic });
+    private Task PutAsync(string value, bool pessimistic = false) =>
+        Transactions.RunAsync(
+            t => t.PutAsync(_key, Encoding.UTF8.GetBytes(value)),
+            new TransactionOptions { Pessimistic = pessimistic }
+        );
 
     private async Task<bool> AllAsync(Func<PeerStatus, bool> has)
     {
@@ -150,7 +197,9 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixt
     }
 
     private async Task<ulong> SafeTsAsync(TestNode node) =>
-        (await _cluster.Client.Selection(node, "kv").Ask<StoreSafeTSResponse>(new StoreSafeTSRequest(), Patience)).SafeTs;
+        (
+            await _cluster.Client.Selection(node, "kv").Ask<StoreSafeTSResponse>(new StoreSafeTSRequest(), Patience)
+        ).SafeTs;
 
     private async Task<T> AskLeaderAsync<T>(IRegionRequest request) =>
         await AskAsync<T>((await _cluster.LeaderOfAsync("a")).Node, request, _ => { });
@@ -161,8 +210,13 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared) : IClassFixt
     private async Task<T> AskAsync<T>(TestNode node, IRegionRequest request, Action<Context> how)
     {
         var peer = (await node.PeersAsync()).Single();
-        request.Context =
-            new Context { ApiVersion = APIVersion.V2, RegionId = peer.Region.Id, RegionEpoch = peer.Region.RegionEpoch, Peer = peer.Self };
+        request.Context = new Context
+        {
+            ApiVersion = APIVersion.V2,
+            RegionId = peer.Region.Id,
+            RegionEpoch = peer.Region.RegionEpoch,
+            Peer = peer.Self,
+        };
         how(request.Context);
         return await _cluster.Client.Selection(node, "kv").Ask<T>(request, Patience);
     }

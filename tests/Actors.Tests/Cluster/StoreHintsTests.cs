@@ -38,10 +38,14 @@ public sealed class StoreHintsTests
     [Fact]
     public async Task Store_runs_although_it_cannot_write_its_hints_file()
     {
-        await using var cluster = await TestCluster.StartAsync(
-            2, prepare: c => Directory.CreateDirectory(Path.Combine(c.Node(2).DataDirectory, "stores.tmp")));
+        await using var cluster = await TestCluster.StartAsync(2, prepare: c =>
+            Directory.CreateDirectory(Path.Combine(c.Node(2).DataDirectory, "stores.tmp"))
+        );
         var log = cluster.Node(2).Log;
-        await Eventually.TrueAsync(() => log.Of("TKA122").Count + log.Of("TKA103").Count > 0, "the store has heard of the other one");
+        await Eventually.TrueAsync(
+            () => log.Of("TKA122").Count + log.Of("TKA103").Count > 0,
+            "the store has heard of the other one"
+        );
         Assert.Empty(log.Of("TKA103"));
     }
 

@@ -47,7 +47,9 @@ public sealed class StoreRemovalTests
         node.Start();
         await Eventually.TrueAsync(() => node.StoreId > storeId, "the node joins as a new store");
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(node.StoreId))?.Condition == StoreCondition.Up, "the new store is up");
+            async () => (await admin.GetStoreStatusAsync(node.StoreId))?.Condition == StoreCondition.Up,
+            "the new store is up"
+        );
         await load.StopAsync();
         await node.StopAsync();
         await cluster.AllReplicasAreEqualAsync();
@@ -70,24 +72,34 @@ public sealed class StoreRemovalTests
 
         // The dead store's regions cannot move until another store joins.
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(deadId))!.Condition == StoreCondition.Disconnected, "the dead store is missed");
+            async () => (await admin.GetStoreStatusAsync(deadId))!.Condition == StoreCondition.Disconnected,
+            "the dead store is missed"
+        );
         await admin.RemoveStoreAsync(deadId);
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(deadId))!.WaitsFor.Contains(
-                "every store that is up already has a peer of the region", StringComparison.Ordinal),
-            "the removal says what it waits for");
+            async () =>
+                (await admin.GetStoreStatusAsync(deadId))!.WaitsFor.Contains(
+                    "every store that is up already has a peer of the region",
+                    StringComparison.Ordinal
+                ),
+            "the removal says what it waits for"
+        );
         Assert.Equal(2u, (await admin.GetStoreStatusAsync(deadId))!.Regions);
         cluster.Node(4).Start();
         await Eventually.TrueAsync(
             async () => (await admin.GetStoreStatusAsync(deadId))!.Condition == StoreCondition.Tombstone,
-            "every region has left the dead store");
+            "every region has left the dead store"
+        );
         await load.ProgressAsync(50);
         await load.StopAsync();
         await cluster.AllReplicasAreEqualAsync();
         Assert.Equal(2, cluster.Node(4).Checksums().Count);
         await load.EveryAcknowledgedWriteIsThereAsync();
         foreach (var region in await admin.ListRegionsAsync())
-            Assert.Equal(3, region.Region.Peers.Count(p => p.Role == Protocol.Metapb.PeerRole.Voter && p.StoreId != deadId));
+            Assert.Equal(
+                3,
+                region.Region.Peers.Count(p => p.Role == Protocol.Metapb.PeerRole.Voter && p.StoreId != deadId)
+            );
 
         // When the dead node starts again, it learns that its store has been removed.
         dead.Start();
@@ -108,15 +120,26 @@ public sealed class StoreRemovalTests
         Directory.Delete(node.DataDirectory, true);
         node.Start();
         await Eventually.TrueAsync(
-            () => node.Log.Of("TKA105")
-                .Any(line => line.Contains($"RemoveStoreAsync({deadId}, physicallyDestroyed: true)", StringComparison.Ordinal)),
-            "the empty store's refusal names the remedy");
+            () =>
+                node
+                    .Log.Of("TKA105")
+                    .Any(line =>
+                        line.Contains(
+                            $"RemoveStoreAsync({deadId}, physicallyDestroyed: true)",
+                            StringComparison.Ordinal
+                        )
+                    ),
+            "the empty store's refusal names the remedy"
+        );
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(deadId))!.Condition == StoreCondition.Disconnected, "the dead store is missed");
+            async () => (await admin.GetStoreStatusAsync(deadId))!.Condition == StoreCondition.Disconnected,
+            "the dead store is missed"
+        );
         await admin.RemoveStoreAsync(deadId, physicallyDestroyed: true);
         await Eventually.TrueAsync(
             async () => (await admin.GetStoreStatusAsync(deadId))!.Condition == StoreCondition.Tombstone,
-            "the region has left the dead store");
+            "the region has left the dead store"
+        );
         await load.ProgressAsync(50);
         await load.StopAsync();
         await cluster.AllReplicasAreEqualAsync();
@@ -128,10 +151,13 @@ public sealed class StoreRemovalTests
     public async Task Store_that_restarts_at_another_address_is_found_by_peers_and_clients()
     {
         // The heartbeat intervals are so long that no heartbeat announces the new address.
-        await using var cluster = await TestCluster.StartAsync(3, """
+        await using var cluster = await TestCluster.StartAsync(
+            3,
+            """
             tikv.store.pd-heartbeat-interval = 600s
             tikv.store.region-heartbeat-interval = 600s
-            """);
+            """
+        );
         await using var tikvOfClient = await ActorClient.ConnectAsync($"127.0.0.1:{cluster.Node(1).Port}");
         var client = tikvOfClient.Raw;
         await using var tikv = await ConnectAsync(cluster);
@@ -146,7 +172,9 @@ public sealed class StoreRemovalTests
         Assert.NotEqual(oldPort, node.Port);
         node.Start();
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(storeId))!.Store.Address == $"127.0.0.1:{node.Port}", "PD knows the new address");
+            async () => (await admin.GetStoreStatusAsync(storeId))!.Store.Address == $"127.0.0.1:{node.Port}",
+            "PD knows the new address"
+        );
 
         // Raft messages reach the node at its new address, and so do clients' requests when it leads.
         await cluster.MoveLeadershipAsync("k", node);
@@ -167,7 +195,11 @@ public sealed class StoreRemovalTests
     {
         // The last store asks PD less often, so most probably it joins too late to get a peer of the first region.
         await using var cluster = await TestCluster.StartAsync(
-            4, "tikv.pd.initial-stores = 3", c => c.Node(4).Config += "\ntikv.store.pd-retry-interval = 2s", allAreMembers: true);
+            4,
+            "tikv.pd.initial-stores = 3",
+            c => c.Node(4).Config += "\ntikv.store.pd-retry-interval = 2s",
+            allAreMembers: true
+        );
         await using var tikv = await ConnectAsync(cluster);
         var admin = tikv.Admin;
         await using var load = new WriteLoad(cluster.Client);
@@ -185,15 +217,28 @@ public sealed class StoreRemovalTests
         await Eventually.TrueAsync(async () => (await admin.ListStoresAsync()).Count == 4, "all stores have joined");
         await admin.RemoveStoreAsync(storeId);
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(storeId))!.WaitsFor.Contains(
-                "its node is member 1 of the meta group", StringComparison.Ordinal),
-            "the removal says what it waits for");
+            async () =>
+                (await admin.GetStoreStatusAsync(storeId))!.WaitsFor.Contains(
+                    "its node is member 1 of the meta group",
+                    StringComparison.Ordinal
+                ),
+            "the removal says what it waits for"
+        );
         await Eventually.TrueAsync(
-            async () => (await cluster.Node(2).System.ActorSelection("/user/tikv/members").Ask<MetaMembersResponse>(
-                MemberChanges.Remove(1), TimeSpan.FromSeconds(20))).Verdict == Verdict.Accepted,
-            "the member is removed");
+            async () =>
+                (
+                    await cluster
+                        .Node(2)
+                        .System.ActorSelection("/user/tikv/members")
+                        .Ask<MetaMembersResponse>(MemberChanges.Remove(1), TimeSpan.FromSeconds(20))
+                ).Verdict == Verdict.Accepted,
+            "the member is removed"
+        );
         Assert.DoesNotContain(
-            "also contains member", await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60)), StringComparison.Ordinal);
+            "also contains member",
+            await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60)),
+            StringComparison.Ordinal
+        );
         load.Resume();
         await load.ProgressAsync(50);
 

@@ -10,18 +10,30 @@ public sealed class StrangerTests
     {
         await using var cluster = await TestCluster.StartAsync(1);
         await using var other = await TestCluster.StartAsync(2);
-        var (here, there) = (cluster.Node(1).Tikv.Node!.Services!.ClusterId, other.Node(1).Tikv.Node!.Services!.ClusterId);
+        var (here, there) = (
+            cluster.Node(1).Tikv.Node!.Services!.ClusterId,
+            other.Node(1).Tikv.Node!.Services!.ClusterId
+        );
         var stray = other.Node(2);
         await stray.StopAsync();
         stray.PdPort = cluster.Node(1).Port;
         stray.Start();
         await Eventually.TrueAsync(
-            () => stray.Log.Of("TKA105").Any(line => line.Contains($"{here}", StringComparison.Ordinal)
-                && line.Contains($"{there}", StringComparison.Ordinal) && line.Contains(stray.DataDirectory, StringComparison.Ordinal)),
-            () => $"the store names clusters {here} and {there}: {string.Join('\n', stray.Log.Lines)}");
+            () =>
+                stray
+                    .Log.Of("TKA105")
+                    .Any(line =>
+                        line.Contains($"{here}", StringComparison.Ordinal)
+                        && line.Contains($"{there}", StringComparison.Ordinal)
+                        && line.Contains(stray.DataDirectory, StringComparison.Ordinal)
+                    ),
+            () => $"the store names clusters {here} and {there}: {string.Join('\n', stray.Log.Lines)}"
+        );
         // The stray store still serves its own cluster, but this cluster has not registered it.
         Assert.Equal(
-            [cluster.Node(1).StoreId], (await cluster.Client.RegionsAsync()).SelectMany(r => r.Region_.Peers).Select(p => p.StoreId));
+            [cluster.Node(1).StoreId],
+            (await cluster.Client.RegionsAsync()).SelectMany(r => r.Region_.Peers).Select(p => p.StoreId)
+        );
     }
 
     [Fact]
@@ -31,34 +43,48 @@ public sealed class StrangerTests
         var node = cluster.Node(1);
         var services = node.Tikv.Node!.Services!;
         var store = cluster.Client.Selection(node, "store");
-        store.Tell(new StoreRaftBatch
-        {
-            Header = new StoreHeader
+        store.Tell(
+            new StoreRaftBatch
             {
-                ClusterId = services.ClusterId,
-                FromStoreId = 77,
-                ToStoreId = node.StoreId,
-                ProtocolVersion = StoreProtocol.Version + 1,
+                Header = new StoreHeader
+                {
+                    ClusterId = services.ClusterId,
+                    FromStoreId = 77,
+                    ToStoreId = node.StoreId,
+                    ProtocolVersion = StoreProtocol.Version + 1,
+                },
             }
-        });
-        store.Tell(new StoreRaftBatch
-        {
-            Header = new StoreHeader
+        );
+        store.Tell(
+            new StoreRaftBatch
             {
-                ClusterId = services.ClusterId + 1,
-                FromStoreId = 78,
-                ToStoreId = node.StoreId,
-                ProtocolVersion = StoreProtocol.Version,
+                Header = new StoreHeader
+                {
+                    ClusterId = services.ClusterId + 1,
+                    FromStoreId = 78,
+                    ToStoreId = node.StoreId,
+                    ProtocolVersion = StoreProtocol.Version,
+                },
             }
-        });
-        await SaysAsync("store 77", $"protocol version {StoreProtocol.Version + 1}", $"this store uses version {StoreProtocol.Version}");
-        await SaysAsync("store 78", $"cluster {services.ClusterId + 1}", $"this store belongs to cluster {services.ClusterId}");
+        );
+        await SaysAsync(
+            "store 77",
+            $"protocol version {StoreProtocol.Version + 1}",
+            $"this store uses version {StoreProtocol.Version}"
+        );
+        await SaysAsync(
+            "store 78",
+            $"cluster {services.ClusterId + 1}",
+            $"this store belongs to cluster {services.ClusterId}"
+        );
 
         cluster.Client.System.ActorSelection($"akka.tcp://other@127.0.0.1:{node.Port}/user/tikv/kv").Tell("hello");
         await SaysAsync($"akka.tcp://other@127.0.0.1:{node.Port}", $"akka.tcp://tikv@127.0.0.1:{node.Port}");
 
-        Task SaysAsync(params string[] words) => Eventually.TrueAsync(
-            () => node.Log.Lines.Any(line => words.All(word => line.Contains(word, StringComparison.Ordinal))),
-            () => $"the node says \"{string.Join("\", \"", words)}\": {string.Join('\n', node.Log.Lines)}");
+        Task SaysAsync(params string[] words) =>
+            Eventually.TrueAsync(
+                () => node.Log.Lines.Any(line => words.All(word => line.Contains(word, StringComparison.Ordinal))),
+                () => $"the node says \"{string.Join("\", \"", words)}\": {string.Join('\n', node.Log.Lines)}"
+            );
     }
 }

@@ -31,8 +31,17 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
 
     public static ByteString RegionKey(string key) => RegionKeys.FromRawRequestKey(APIVersion.V2, Key(key));
 
-    public async Task PutAsync(string key, string value, ulong ttl = 0) => Check(await SendAsync<RawPutResponse>(
-        () => new RawPutRequest { Key = Key(key), Value = ByteString.CopyFromUtf8(value), Ttl = ttl }));
+    public async Task PutAsync(string key, string value, ulong ttl = 0) =>
+        Check(
+            await SendAsync<RawPutResponse>(() =>
+                new RawPutRequest
+                {
+                    Key = Key(key),
+                    Value = ByteString.CopyFromUtf8(value),
+                    Ttl = ttl,
+                }
+            )
+        );
 
     public async Task<string?> GetAsync(string key)
     {
@@ -62,15 +71,22 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
     /// Splits a region, and repeats the request until a region begins at the key: the response to a successful split may be lost.
     /// </summary>
     /// <param name="pointless">Returns true when the split is no longer needed.</param>
-    public Task SplitAsync(string key, Func<bool>? pointless = null) => Eventually.TrueAsync(
-        async () =>
-        {
-            if (pointless?.Invoke() == true || (await cluster.LeaderOfAsync(key)).Status.Region.StartKey.Equals(RegionKey(key)))
-                return true;
-            await AskAsync<SplitRegionResponse>(new SplitRegionRequest { SplitKeys = { Key(key) }, IsRawKv = true });
-            return false;
-        },
-        $"a region begins at \"{key}\"");
+    public Task SplitAsync(string key, Func<bool>? pointless = null) =>
+        Eventually.TrueAsync(
+            async () =>
+            {
+                if (
+                    pointless?.Invoke() == true
+                    || (await cluster.LeaderOfAsync(key)).Status.Region.StartKey.Equals(RegionKey(key))
+                )
+                    return true;
+                await AskAsync<SplitRegionResponse>(
+                    new SplitRegionRequest { SplitKeys = { Key(key) }, IsRawKv = true }
+                );
+                return false;
+            },
+            $"a region begins at \"{key}\""
+        );
 
     /// <summary>Repeats a request until the response has no region error, or one that a repetition would not resolve.</summary>
     public async Task<T> SendAsync<T>(Func<IRegionRequest> build)
@@ -82,10 +98,12 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
             {
                 var node = NextNode();
                 var response = node is null ? null : await AskAsync<T>(node, WithContext(build()));
-                last = $"node {node?.Number.ToString(CultureInfo.InvariantCulture) ?? "none"}: {response?.ToString() ?? "silent"}";
+                last =
+                    $"node {node?.Number.ToString(CultureInfo.InvariantCulture) ?? "none"}: {response?.ToString() ?? "silent"}";
                 return response is not null && MayStand(response) ? response : null;
             },
-            () => $"{build().Descriptor.Name} is answered; last, {last}");
+            () => $"{build().Descriptor.Name} is answered; last, {last}"
+        );
     }
 
     /// <returns>Null if no node answered.</returns>
@@ -121,7 +139,9 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
     {
         var pd = Selection(cluster.Node(1), "pd");
         var identity = await pd.Ask<Protocol.GetClusterIdentityResponse>(
-            new Protocol.GetClusterIdentityRequest { Header = new RequestHeader() }, _attempt);
+            new Protocol.GetClusterIdentityRequest { Header = new RequestHeader() },
+            _attempt
+        );
         request.Header = new RequestHeader { ClusterId = identity.Header.ClusterId };
         return await pd.Ask<T>(request, _attempt);
     }
@@ -141,14 +161,17 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
         {
             ApiVersion = APIVersion.V2,
             MaxExecutionDurationMs = (ulong)_attempt.TotalMilliseconds,
-            MaxResponseBytes = 4 << 20
+            MaxResponseBytes = 4 << 20,
         };
         return request;
     }
 
     private static bool MayStand(IRegionResponse response) =>
-        response.RegionError is null || response.RegionError.Kind() is RegionErrorKind.RaftEntryTooLarge or RegionErrorKind.Unknown
-            or RegionErrorKind.KeyNotInRegion;
+        response.RegionError is null
+        || response.RegionError.Kind()
+            is RegionErrorKind.RaftEntryTooLarge
+                or RegionErrorKind.Unknown
+                or RegionErrorKind.KeyNotInRegion;
 
     private static void Check(IErrorTextResponse response)
     {
@@ -173,8 +196,13 @@ internal sealed class WriteLoad : IAsyncDisposable
     /// <param name="swaps">Whether to compare and swap values, too. The results of the swaps are not checked.</param>
     /// <param name="letters">The first letters of the keys. They determine which of a test's regions get the writes.</param>
     public WriteLoad(
-        TestClient client, int writers = 8, int valueBytes = 20, string letters = "abcdefghijklmnopqrstuvwxyz", string name = "",
-        bool swaps = false)
+        TestClient client,
+        int writers = 8,
+        int valueBytes = 20,
+        string letters = "abcdefghijklmnopqrstuvwxyz",
+        string name = "",
+        bool swaps = false
+    )
     {
         _client = client;
         _name = name;
@@ -204,7 +232,8 @@ internal sealed class WriteLoad : IAsyncDisposable
                     throw failed.Exception!;
                 return Acknowledged >= goal || isOver?.Invoke() == true;
             },
-            $"{goal} writes are acknowledged");
+            $"{goal} writes are acknowledged"
+        );
     }
 
     /// <summary>Stops new writes until <see cref="Resume"/>. Writes that are under way continue.</summary>
@@ -223,13 +252,15 @@ internal sealed class WriteLoad : IAsyncDisposable
     {
         foreach (var share in _acknowledged.Chunk(200))
         {
-            var response = await _client.SendAsync<RawBatchGetResponse>(
-                () => new RawBatchGetRequest { Keys = { share.Select(p => TestClient.Key(p.Key)) } });
+            var response = await _client.SendAsync<RawBatchGetResponse>(() =>
+                new RawBatchGetRequest { Keys = { share.Select(p => TestClient.Key(p.Key)) } }
+            );
             var found = response.Pairs.ToDictionary(p => p.Key, p => p.Value.ToStringUtf8());
             foreach (var (key, value) in share)
                 Assert.True(
                     found.TryGetValue(TestClient.Key(key), out var stored) && stored == value,
-                    $"acknowledged write of {key} is lost (found: {found.GetValueOrDefault(TestClient.Key(key))})");
+                    $"acknowledged write of {key} is lost (found: {found.GetValueOrDefault(TestClient.Key(key))})"
+                );
         }
     }
 

@@ -27,13 +27,20 @@ internal sealed class TestCluster : IAsyncDisposable
     {
         _directory = directory;
         Nodes = nodes;
-        _clientSystem = ActorSystem.Create("client", ConfigurationFactory.ParseString("""
-            akka {
-              loglevel = ERROR
-              actor.provider = remote
-              remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
-            }
-            """).WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference)));
+        _clientSystem = ActorSystem.Create(
+            "client",
+            ConfigurationFactory
+                .ParseString(
+                    """
+                    akka {
+                      loglevel = ERROR
+                      actor.provider = remote
+                      remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
+                    }
+                    """
+                )
+                .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference))
+        );
         Client = new TestClient(_clientSystem, this);
     }
 
@@ -50,15 +57,24 @@ internal sealed class TestCluster : IAsyncDisposable
     /// <param name="later">How many of the nodes, counted from the last one, are not started here. The test starts them later.</param>
     /// <returns>The cluster, as soon as its first region has a leader.</returns>
     public static async Task<TestCluster> StartAsync(
-        int nodes = 3, string config = "", Action<TestCluster>? prepare = null, bool allAreMembers = false, int later = 0)
+        int nodes = 3,
+        string config = "",
+        Action<TestCluster>? prepare = null,
+        bool allAreMembers = false,
+        int later = 0
+    )
     {
         var directory = Directory.CreateTempSubdirectory("tikv-cluster-").FullName;
         var ports = FreePorts(nodes);
         config = $"tikv.pd.initial-stores = {nodes - later}\n{MembersAt(allAreMembers ? ports : ports[..1])}\n{config}";
         var cluster = new TestCluster(
             directory,
-            [.. Enumerable.Range(1, nodes)
-                .Select(n => new TestNode(n, ports[n - 1], ports[0], Path.Combine(directory, $"node-{n}"), config))]);
+            [
+                .. Enumerable
+                    .Range(1, nodes)
+                    .Select(n => new TestNode(n, ports[n - 1], ports[0], Path.Combine(directory, $"node-{n}"), config)),
+            ]
+        );
         prepare?.Invoke(cluster);
         foreach (var node in cluster.Nodes.SkipLast(later))
             node.Start();
@@ -73,21 +89,29 @@ internal sealed class TestCluster : IAsyncDisposable
     public Task<Leadership> LeaderOfAsync(string key) => LeaderOfAsync(TestClient.RegionKey(key));
 
     /// <summary>Waits until a peer leads the region of a region key, and returns that peer's status and its node.</summary>
-    public Task<Leadership> LeaderOfAsync(ByteString regionKey) => Eventually.NotNullAsync(async () =>
-    {
-        Leadership? leader = null;
-        foreach (var node in Running)
-        {
-            foreach (var peer in await node.PeersAsync())
+    public Task<Leadership> LeaderOfAsync(ByteString regionKey) =>
+        Eventually.NotNullAsync(
+            async () =>
             {
-                if (peer.Region.Peers.Count > 0 && peer.Leader?.Id == peer.Self.Id && KeyRanges.Contains(peer.Region, regionKey)
-                    && (leader is null || leader.Status.Term < peer.Term))
-                    leader = new Leadership(node, peer);
-            }
-        }
+                Leadership? leader = null;
+                foreach (var node in Running)
+                {
+                    foreach (var peer in await node.PeersAsync())
+                    {
+                        if (
+                            peer.Region.Peers.Count > 0
+                            && peer.Leader?.Id == peer.Self.Id
+                            && KeyRanges.Contains(peer.Region, regionKey)
+                            && (leader is null || leader.Status.Term < peer.Term)
+                        )
+                            leader = new Leadership(node, peer);
+                    }
+                }
 
-        return leader;
-    }, $"a peer leads the region of {KeyText.Brief(regionKey.Span)}");
+                return leader;
+            },
+            $"a peer leads the region of {KeyText.Brief(regionKey.Span)}"
+        );
 
     /// <summary>Waits until all running nodes have the same regions, at the same applied index, with the same bytes.</summary>
     public async Task AllReplicasAreEqualAsync()
@@ -99,12 +123,25 @@ internal sealed class TestCluster : IAsyncDisposable
                 () =>
                 {
                     var sums = Running.Select(n => n.Checksums()).ToList();
-                    last = string.Join("; ", sums.Select(s => string.Join(
-                        ", ", s.Select(r => $"{r.Key}@{r.Value.Applied}: {r.Value.Sum.TotalKvs} keys {r.Value.Sum.Crc64Xor:x}"))));
-                    return sums[0].Count > 0 && sums.All(
-                        s => s.Count == sums[0].Count && s.All(r => sums[0].TryGetValue(r.Key, out var same) && same == r.Value));
+                    last = string.Join(
+                        "; ",
+                        sums.Select(s =>
+                            string.Join(
+                                ", ",
+                                s.Select(r =>
+                                    $"{r.Key}@{r.Value.Applied}: {r.Value.Sum.TotalKvs} keys {r.Value.Sum.Crc64Xor:x}"
+                                )
+                            )
+                        )
+                    );
+                    return sums[0].Count > 0
+                        && sums.All(s =>
+                            s.Count == sums[0].Count
+                            && s.All(r => sums[0].TryGetValue(r.Key, out var same) && same == r.Value)
+                        );
                 },
-                "all replicas are equal");
+                "all replicas are equal"
+            );
         }
         catch (TimeoutException e)
         {
@@ -138,7 +175,8 @@ internal sealed class TestCluster : IAsyncDisposable
 
                 return true;
             },
-            $"the logs begin after entry {last}");
+            $"the logs begin after entry {last}"
+        );
         return away;
     }
 
@@ -159,7 +197,8 @@ internal sealed class TestCluster : IAsyncDisposable
     /// </summary>
     public static List<int> FreePorts(int count)
     {
-        const int first = 30_100, ports = 2_600;
+        const int first = 30_100,
+            ports = 2_600;
         var free = new List<int>();
         while (free.Count < count)
         {

@@ -9,7 +9,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>A node with its own actor system and real remoting. Its data directory remains when the node stops.</summary>
-internal sealed class TestNode(int number, int port, int pdPort, string directory, string extraConfig) : IAsyncDisposable
+internal sealed class TestNode(int number, int port, int pdPort, string directory, string extraConfig)
+    : IAsyncDisposable
 {
     private ActorSystem? _system;
 
@@ -47,37 +48,50 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
 
     public void Start()
     {
-        var config = ConfigurationFactory.ParseString(Config).WithFallback(ConfigurationFactory.ParseString($$"""
-            akka {
-              loglevel = WARNING
-              actor.provider = remote
-              remote.dot-netty.tcp {
-                hostname = "127.0.0.1"
-                port = {{Port}}
-              }
-            }
-            tikv {
-              data-directory = "{{directory}}"
-              pd {
-                enabled = {{(RunsPd ? "on" : "off")}}
-                endpoint = "127.0.0.1:{{PdPort}}"
-                # Most tests begin with one region.
-                split-keyspaces = off
-                # Most tests expect that leaders and peers stay where they are.
-                schedulers = []
-                # Tests count entries and ticks.
-                verify-interval = 0
-              }
-              store {
-                pd-retry-interval = 100ms
-                pd-heartbeat-interval = 1s
-                region-heartbeat-interval = 1s
-              }
-              storage.block-cache-size = 8 MiB
-            }
-            """)).WithFallback(TikvSettings.Reference());
+        var config = ConfigurationFactory
+            .ParseString(Config)
+            .WithFallback(
+                ConfigurationFactory.ParseString(
+                    $$"""
+                    akka {
+                      loglevel = WARNING
+                      actor.provider = remote
+                      remote.dot-netty.tcp {
+                        hostname = "127.0.0.1"
+                        port = {{Port}}
+                      }
+                    }
+                    tikv {
+                      data-directory = "{{directory}}"
+                      pd {
+                        enabled = {{(RunsPd ? "on" : "off")}}
+                        endpoint = "127.0.0.1:{{PdPort}}"
+                        # Most tests begin with one region.
+                        split-keyspaces = off
+                        # Most tests expect that leaders and peers stay where they are.
+                        schedulers = []
+                        # Tests count entries and ticks.
+                        verify-interval = 0
+                      }
+                      store {
+                        pd-retry-interval = 100ms
+                        pd-heartbeat-interval = 1s
+                        region-heartbeat-interval = 1s
+                      }
+                      storage.block-cache-size = 8 MiB
+                    }
+                    """
+                )
+            )
+            .WithFallback(TikvSettings.Reference());
         _system = ActorSystem.Create(
-            "tikv", ActorSystemSetup.Create([BootstrapSetup.Create().WithConfig(config), RemotingLog.WithoutLostConnections, .. Setups]));
+            "tikv",
+            ActorSystemSetup.Create([
+                BootstrapSetup.Create().WithConfig(config),
+                RemotingLog.WithoutLostConnections,
+                .. Setups,
+            ])
+        );
         ActorClient.Started(Port, _system);
         Log.Follow(_system);
         _ = Tikv;
@@ -151,12 +165,13 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
     /// Returns all files with their lengths. The length of a log is given as 0, because writes may still be appended to it.
     /// </summary>
     private List<(string File, long Length)> Files() =>
-    [
-        .. new DirectoryInfo(directory).GetFiles("*", SearchOption.AllDirectories)
-            .Where(f => f.Name is not ("LOCK" or "pid" or "LOG"))
-            .Select(f => (f.FullName, f.Extension == ".log" ? 0 : f.Length))
-            .Order(),
-    ];
+        [
+            .. new DirectoryInfo(directory)
+                .GetFiles("*", SearchOption.AllDirectories)
+                .Where(f => f.Name is not ("LOCK" or "pid" or "LOG"))
+                .Select(f => (f.FullName, f.Extension == ".log" ? 0 : f.Length))
+                .Order(),
+        ];
 
     /// <summary>Returns the status of each peer on this node. The list is empty while the node does not serve.</summary>
     public async Task<List<PeerStatus>> PeersAsync()
@@ -189,8 +204,10 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
         {
             using var snapshot = engines.Data.NewSnapshot();
             if (snapshot.ReadRegionState(state.Region.Id) is { State: Protocol.RaftServerpb.PeerState.Normal } now)
-                sums[now.Region.Id] = (snapshot.ReadApplyState(now.Region.Id)!.AppliedIndex,
-                    RangeChecksum.OfRegion(snapshot, now.Region.StartKey.Span, now.Region.EndKey.Span));
+                sums[now.Region.Id] = (
+                    snapshot.ReadApplyState(now.Region.Id)!.AppliedIndex,
+                    RangeChecksum.OfRegion(snapshot, now.Region.StartKey.Span, now.Region.EndKey.Span)
+                );
         }
 
         return sums;

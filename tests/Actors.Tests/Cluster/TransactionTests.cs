@@ -45,9 +45,20 @@ public sealed class TransactionTests(ThreeNodes shared)
     {
         var future = await TimestampAsync() + (ulong)TimestampLayout.Compose(48L * 60 * 60 * 1000, 0);
         Assert.Contains("invalid max_ts update", (await GetAsync("a", future)).Error.Abort);
-        Assert.Contains("invalid max_ts update", (await GetAsync("a", (1ul << 63) + await TimestampAsync())).Error.Abort);
-        Assert.Contains("invalid max_ts update", Assert.Single((await PrewriteAsync(future, Put("a", "1"))).Errors).Abort);
-        var asked = new CheckTxnStatusRequest { PrimaryKey = Key("a"), LockTs = await TimestampAsync(), CallerStartTs = future };
+        Assert.Contains(
+            "invalid max_ts update",
+            (await GetAsync("a", (1ul << 63) + await TimestampAsync())).Error.Abort
+        );
+        Assert.Contains(
+            "invalid max_ts update",
+            Assert.Single((await PrewriteAsync(future, Put("a", "1"))).Errors).Abort
+        );
+        var asked = new CheckTxnStatusRequest
+        {
+            PrimaryKey = Key("a"),
+            LockTs = await TimestampAsync(),
+            CallerStartTs = future,
+        };
         Assert.Contains("invalid max_ts update", (await AskAsync<CheckTxnStatusResponse>(asked)).Error.Abort);
         Assert.True((await GetAsync("a", ulong.MaxValue)).NotFound);
     }
@@ -57,7 +68,9 @@ public sealed class TransactionTests(ThreeNodes shared)
     public async Task Commits_are_visible_at_once_after_a_read_with_a_timestamp_ahead_of_PD()
     {
         await using var cluster = await UseOwnClusterAsync();
-        await using var tikv = await ActorClient.ConnectAsync(string.Join(',', _cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}")));
+        await using var tikv = await ActorClient.ConnectAsync(
+            string.Join(',', _cluster.Nodes.Select(n => $"127.0.0.1:{n.Port}"))
+        );
         var client = tikv.Transactions;
         var now = (await client.SnapshotAsync()).Timestamp;
         var future = new Client.Snapshot(tikv.TxnCluster, now + (ulong)TimestampLayout.Compose(3_600_000, 0));
@@ -74,13 +87,19 @@ public sealed class TransactionTests(ThreeNodes shared)
     public async Task First_transaction_of_a_new_cluster_commits_in_one_phase()
     {
         await using var cluster = await UseOwnClusterAsync();
-        Assert.NotEqual(0ul, (await PrewriteAsync(await TimestampAsync(), r => r.TryOnePc = true, Put("a", "0"))).OnePcCommitTs);
+        Assert.NotEqual(
+            0ul,
+            (await PrewriteAsync(await TimestampAsync(), r => r.TryOnePc = true, Put("a", "0"))).OnePcCommitTs
+        );
     }
 
     [Fact]
     public async Task One_phase_commit_gets_a_timestamp_above_every_read()
     {
-        Assert.NotEqual(0ul, (await PrewriteAsync(await TimestampAsync(), r => r.TryOnePc = true, Put("a", "0"))).OnePcCommitTs);
+        Assert.NotEqual(
+            0ul,
+            (await PrewriteAsync(await TimestampAsync(), r => r.TryOnePc = true, Put("a", "0"))).OnePcCommitTs
+        );
         for (var i = 1; i <= 50; i++)
         {
             var start = await TimestampAsync();
@@ -102,7 +121,9 @@ public sealed class TransactionTests(ThreeNodes shared)
         Assert.Empty((await LockAsync(first, "k")).Errors);
         var waiting = LockAsync(second, "k");
         await Eventually.TrueAsync(
-            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
+            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1,
+            "the second one waits"
+        );
         await CommitPessimisticAsync(first, "k");
         // The key has changed since the second transaction asked for its lock.
         Assert.Equal(first, Assert.Single((await waiting).Errors).Conflict.ConflictTs);
@@ -116,13 +137,20 @@ public sealed class TransactionTests(ThreeNodes shared)
         Assert.Empty((await LockAsync(first, "k")).Errors);
         var (waiting, node) = (LockAsync(second, "k"), (await _cluster.LeaderOfAsync(RegionKey)).Node);
         var wait = await Eventually.NotNullAsync(
-            async () => (await _cluster.ReportAsync(node, new NodeReportRequest { WithLockWaits = true })).LockWaits.SingleOrDefault(),
-            "the second one waits");
+            async () =>
+                (
+                    await _cluster.ReportAsync(node, new NodeReportRequest { WithLockWaits = true })
+                ).LockWaits.SingleOrDefault(),
+            "the second one waits"
+        );
         Assert.Equal((second, first, Key("k")), (wait.WaitingTs, wait.HolderTs, wait.Key));
         Assert.Single(node.Tikv.Node!.Services!.Router.PeersWithLockWaits);
         await UnlockAsync(first, "k");
         await waiting;
-        await Eventually.TrueAsync(() => !node.Tikv.Node!.Services!.Router.PeersWithLockWaits.Any(), "no peer has to be asked");
+        await Eventually.TrueAsync(
+            () => !node.Tikv.Node!.Services!.Router.PeersWithLockWaits.Any(),
+            "no peer has to be asked"
+        );
     }
 
     [Fact]
@@ -132,10 +160,15 @@ public sealed class TransactionTests(ThreeNodes shared)
         Assert.Empty((await LockAsync(first, "k")).Errors);
         var waiting = LockAsync(second, "k");
         await Eventually.TrueAsync(
-            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
+            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1,
+            "the second one waits"
+        );
         await UnlockAsync(first, "k");
         var conflict = Assert.Single((await waiting).Errors).Conflict;
-        Assert.Equal((first, 0ul, Reason.PessimisticRetry), (conflict.ConflictTs, conflict.ConflictCommitTs, conflict.Reason));
+        Assert.Equal(
+            (first, 0ul, Reason.PessimisticRetry),
+            (conflict.ConflictTs, conflict.ConflictCommitTs, conflict.Reason)
+        );
         Assert.Empty((await LockAsync(second, "k")).Errors);
     }
 
@@ -151,7 +184,10 @@ public sealed class TransactionTests(ThreeNodes shared)
         Assert.Equal([Key("k"), Key("other")], scan.Locks.Select(l => l.Key));
 
         var leader = (await _cluster.MoveLeadershipAsync(RegionKey)).Node;
-        await Eventually.TrueAsync(() => HasLockRow(leader, "k") && HasLockRow(leader, "other"), "the new leader has the locks");
+        await Eventually.TrueAsync(
+            () => HasLockRow(leader, "k") && HasLockRow(leader, "other"),
+            "the new leader has the locks"
+        );
         Assert.Equal(first, Assert.Single((await LockAsync(second, "k", waitMs: -1)).Errors).Locked.LockVersion);
         await CommitPessimisticAsync(first, "k");
         Assert.Equal("locked", (await GetAsync("k", await TimestampAsync())).Value.ToStringUtf8());
@@ -169,7 +205,10 @@ public sealed class TransactionTests(ThreeNodes shared)
         await mortal.StopAsync();
         Assert.Empty((await LockAsync(second, "written")).Errors);
         await CommitPessimisticAsync(second, "written");
-        Assert.Contains("PessimisticLockNotFound", Assert.Single((await PrewriteLockedAsync(first, "written")).Errors).Abort);
+        Assert.Contains(
+            "PessimisticLockNotFound",
+            Assert.Single((await PrewriteLockedAsync(first, "written")).Errors).Abort
+        );
         await CommitPessimisticAsync(first, "untouched");
     }
 
@@ -180,7 +219,10 @@ public sealed class TransactionTests(ThreeNodes shared)
         Assert.Empty((await LockAsync(start, "k")).Errors);
         Assert.Empty((await LockAsync(start, "other")).Errors);
         var leader = (await _cluster.LeaderOfAsync(RegionKey)).Node;
-        Assert.Equal(2, (await AskAsync<SplitRegionResponse>(new SplitRegionRequest { SplitKeys = { Key("l") } })).Regions.Count);
+        Assert.Equal(
+            2,
+            (await AskAsync<SplitRegionResponse>(new SplitRegionRequest { SplitKeys = { Key("l") } })).Regions.Count
+        );
         Assert.True(HasLockRow(leader, "k") && HasLockRow(leader, "other"));
     }
 
@@ -210,17 +252,25 @@ public sealed class TransactionTests(ThreeNodes shared)
         await WriteAsync("a", "old");
         var (version, start) = (await TimestampAsync(), await TimestampAsync());
         await WriteAsync("a", "new");
-        var prepare = new PrepareFlashbackToVersionRequest { StartKey = Key("a"), EndKey = Key("b"), StartTs = start, Version = version };
+        var prepare = new PrepareFlashbackToVersionRequest
+        {
+            StartKey = Key("a"),
+            EndKey = Key("b"),
+            StartTs = start,
+            Version = version,
+        };
         Assert.Empty((await AskAsync<PrepareFlashbackToVersionResponse>(prepare)).Error);
 
         await _cluster.MoveLeadershipAsync(RegionKey);
-        var refused = await TryAsync<PrewriteResponse>(new PrewriteRequest
-        {
-            Mutations = { Put("a", "late") },
-            PrimaryLock = Key("a"),
-            StartVersion = await TimestampAsync(),
-            LockTtl = 3000,
-        });
+        var refused = await TryAsync<PrewriteResponse>(
+            new PrewriteRequest
+            {
+                Mutations = { Put("a", "late") },
+                PrimaryLock = Key("a"),
+                StartVersion = await TimestampAsync(),
+                LockTtl = 3000,
+            }
+        );
         Assert.Equal(start, refused.RegionError.FlashbackInProgress.FlashbackStartTs);
         Assert.Equal("old", (await GetAsync("a", version)).Value.ToStringUtf8());
 
@@ -261,7 +311,9 @@ public sealed class TransactionTests(ThreeNodes shared)
         Assert.Empty((await LockAsync(second, "b")).Errors);
         var waits = LockAsync(first, "b", waitMs: 20_000);
         await Eventually.TrueAsync(
-            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the first one waits");
+            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1,
+            "the first one waits"
+        );
         var refused = Assert.Single((await LockAsync(second, "a", waitMs: 20_000)).Errors).Deadlock;
         Assert.Equal(first, refused.LockTs);
         Assert.Equal([(first, second), (second, first)], refused.WaitChain.Select(w => (w.Txn, w.WaitForTxn)));
@@ -277,23 +329,34 @@ public sealed class TransactionTests(ThreeNodes shared)
         Assert.Empty((await LockAsync(first, "a")).Errors);
         var waits = LockAsync(second, "a", waitMs: 20_000);
         await Eventually.TrueAsync(
-            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1, "the second one waits");
+            async () => (await _cluster.LeaderOfAsync(RegionKey)).Status.WaitsForLocks.Count == 1,
+            "the second one waits"
+        );
         await UnlockAsync(second, "a");
         await UnlockAsync(first, "a");
         Assert.Equal(first, Assert.Single((await waits).Errors).Locked.LockVersion);
     }
 
-    private Task UnlockAsync(ulong start, string key) => AskAsync<PessimisticRollbackResponse>(
-        new PessimisticRollbackRequest { StartVersion = start, ForUpdateTs = start, Keys = { Key(key) } });
+    private Task UnlockAsync(ulong start, string key) =>
+        AskAsync<PessimisticRollbackResponse>(
+            new PessimisticRollbackRequest
+            {
+                StartVersion = start,
+                ForUpdateTs = start,
+                Keys = { Key(key) },
+            }
+        );
 
-    private Task<PrewriteResponse> PrewriteLockedAsync(ulong start, string key) => PrewriteAsync(
-        start,
-        r =>
-        {
-            r.ForUpdateTs = start;
-            r.PessimisticActions.Add(PrewriteRequest.Types.PessimisticAction.DoPessimisticCheck);
-        },
-        Put(key, "locked"));
+    private Task<PrewriteResponse> PrewriteLockedAsync(ulong start, string key) =>
+        PrewriteAsync(
+            start,
+            r =>
+            {
+                r.ForUpdateTs = start;
+                r.PessimisticActions.Add(PrewriteRequest.Types.PessimisticAction.DoPessimisticCheck);
+            },
+            Put(key, "locked")
+        );
 
     private async Task CommitPessimisticAsync(ulong start, string key)
     {
@@ -310,10 +373,15 @@ public sealed class TransactionTests(ThreeNodes shared)
                 PrimaryLock = Key(key),
                 LockTtl = 60_000,
                 WaitTimeout = waitMs,
-                Mutations = { new Mutation { Op = Op.PessimisticLock, Key = Key(key) } },
-            });
+                Mutations =
+                {
+                    new Mutation { Op = Op.PessimisticLock, Key = Key(key) },
+                },
+            }
+        );
 
-    private Task<PrewriteResponse> PrewriteAsync(ulong start, params Mutation[] mutations) => PrewriteAsync(start, _ => { }, mutations);
+    private Task<PrewriteResponse> PrewriteAsync(ulong start, params Mutation[] mutations) =>
+        PrewriteAsync(start, _ => { }, mutations);
 
     private Task<PrewriteResponse> PrewriteAsync(ulong start, Action<PrewriteRequest> more, params Mutation[] mutations)
     {
@@ -329,7 +397,14 @@ public sealed class TransactionTests(ThreeNodes shared)
     }
 
     private Task<CommitResponse> CommitAsync(ulong start, ulong commit, params string[] keys) =>
-        AskAsync<CommitResponse>(new CommitRequest { StartVersion = start, CommitVersion = commit, Keys = { keys.Select(Key) } });
+        AskAsync<CommitResponse>(
+            new CommitRequest
+            {
+                StartVersion = start,
+                CommitVersion = commit,
+                Keys = { keys.Select(Key) },
+            }
+        );
 
     private Task<GetResponse> GetAsync(string key, ulong version) =>
         AskAsync<GetResponse>(new GetRequest { Key = Key(key), Version = version });
@@ -359,13 +434,22 @@ public sealed class TransactionTests(ThreeNodes shared)
     private async Task<ulong> TimestampAsync()
     {
         var pd = _cluster.Client.Selection(_cluster.Node(1), "pd");
-        var identity = await pd.Ask<GetClusterIdentityResponse>(new GetClusterIdentityRequest { Header = new RequestHeader() }, Patience);
+        var identity = await pd.Ask<GetClusterIdentityResponse>(
+            new GetClusterIdentityRequest { Header = new RequestHeader() },
+            Patience
+        );
         var header = new RequestHeader { ClusterId = identity.Header.ClusterId };
         var issued = (await pd.Ask<TsoResponse>(new TsoRequest { Header = header, Count = 1 }, Patience)).Timestamp;
         return (ulong)TimestampLayout.Compose(issued.Physical, issued.Logical);
     }
 
-    private Mutation Put(string key, string value) => new() { Op = Op.Put, Key = Key(key), Value = ByteString.CopyFromUtf8(value) };
+    private Mutation Put(string key, string value) =>
+        new()
+        {
+            Op = Op.Put,
+            Key = Key(key),
+            Value = ByteString.CopyFromUtf8(value),
+        };
 
     private ByteString Key(string key) => ByteString.CopyFromUtf8(_prefix + key);
 }

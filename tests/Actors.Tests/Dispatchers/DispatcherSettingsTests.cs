@@ -8,5 +8,8 @@ public sealed class DispatcherSettingsTests
     [InlineData("rocksdb-dispatcher", typeof(SharedThreads))]
     [InlineData("rocksdb-replay-dispatcher", typeof(DedicatedThreads))]
     public void Node_runs_the_journal_plugin_on_its_own_thread_pools(string dispatcher, Type executor) =>
-        Assert.Equal(executor, Type.GetType(TikvSettings.Reference().GetString($"akka.persistence.dispatchers.{dispatcher}.executor")));
+        Assert.Equal(
+            executor,
+            Type.GetType(TikvSettings.Reference().GetString($"akka.persistence.dispatchers.{dispatcher}.executor"))
+        );
 }

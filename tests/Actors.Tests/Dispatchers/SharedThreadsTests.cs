@@ -21,7 +21,8 @@ public sealed class SharedThreadsTests
     public void Another_thread_helps_if_much_work_waits()
     {
         _work.Take(1000);
-        var helpers = Enumerable.Range(0, 17)
+        var helpers = Enumerable
+            .Range(0, 17)
             .Select(i => _work.Add(new Named($"{i}"), gathers: i % 2 == 0, running: i <= 8 ? 1 : 2, now: 1000));
         Assert.Equal([8, 16], helpers.Select((helps, i) => (helps, i)).Where(h => h.helps).Select(h => h.i));
     }
@@ -59,9 +60,12 @@ public sealed class SharedThreadsTests
     [Fact]
     public async Task Blocked_actors_do_not_stop_the_others()
     {
-        using var system = ActorSystem.Create("threads", $$"""
+        using var system = ActorSystem.Create(
+            "threads",
+            $$"""
             shared { executor = "{{typeof(SharedThreads).AssemblyQualifiedName}}", gathers = off }
-            """);
+            """
+        );
         var dispatcher = system.Dispatchers.Lookup("shared");
         using var release = new ManualResetEventSlim();
         for (var i = 0; i < Environment.ProcessorCount + 2; i++)
@@ -74,7 +78,8 @@ public sealed class SharedThreadsTests
                 dispatcher.Schedule(() => Volatile.Write(ref isDone, true));
                 return Volatile.Read(ref isDone);
             },
-            "another thread does the work");
+            "another thread does the work"
+        );
         release.Set();
     }
 

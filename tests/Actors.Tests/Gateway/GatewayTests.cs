@@ -22,11 +22,14 @@ public sealed class GatewayTests(OneNode shared)
     {
         await using var cluster = await TestCluster.StartAsync(1, "tikv.gateway.max-requests = 1");
         await Eventually.NotNullAsync(
-            async () => (await cluster.Client.RegionsAsync()).Find(r => r.Leader is { Id: not 0 }), "PD knows the leader");
+            async () => (await cluster.Client.RegionsAsync()).Find(r => r.Leader is { Id: not 0 }),
+            "PD knows the leader"
+        );
         for (var i = 0; i < 3; i++)
         {
             var put = await cluster.Client.AskAsync<RawPutResponse>(
-                new RawPutRequest { Key = Key("a"), Value = ByteString.CopyFromUtf8("1") });
+                new RawPutRequest { Key = Key("a"), Value = ByteString.CopyFromUtf8("1") }
+            );
             Assert.Null(put!.RegionError);
         }
     }
@@ -40,19 +43,24 @@ public sealed class GatewayTests(OneNode shared)
         await AskAsync<RawPutResponse>(new RawPutRequest { Key = key, Value = ByteString.CopyFromUtf8("default") });
         Assert.Null(await Swap(null, "1"));
         Assert.Equal("1", await Swap("1", "2"));
-        Assert.Equal("2", (await AskAsync<RawGetResponse>(new RawGetRequest { Key = key, Cf = "lock" })).Value.ToStringUtf8());
+        Assert.Equal(
+            "2",
+            (await AskAsync<RawGetResponse>(new RawGetRequest { Key = key, Cf = "lock" })).Value.ToStringUtf8()
+        );
         Assert.Equal("default", (await AskAsync<RawGetResponse>(new RawGetRequest { Key = key })).Value.ToStringUtf8());
 
         async Task<string?> Swap(string? expected, string value)
         {
-            var response = await AskAsync<RawCASResponse>(new RawCASRequest
-            {
-                Key = key,
-                Cf = "lock",
-                PreviousNotExist = expected is null,
-                PreviousValue = ByteString.CopyFromUtf8(expected ?? ""),
-                Value = ByteString.CopyFromUtf8(value),
-            });
+            var response = await AskAsync<RawCASResponse>(
+                new RawCASRequest
+                {
+                    Key = key,
+                    Cf = "lock",
+                    PreviousNotExist = expected is null,
+                    PreviousValue = ByteString.CopyFromUtf8(expected ?? ""),
+                    Value = ByteString.CopyFromUtf8(value),
+                }
+            );
             Assert.Equal("", response.Error);
             Assert.True(response.Succeed);
             return response.PreviousNotExist ? null : response.PreviousValue.ToStringUtf8();
@@ -73,7 +81,9 @@ public sealed class GatewayTests(OneNode shared)
     {
         await Client.SplitAsync(Own("m"));
         var bound = Key("m");
-        var response = await Client.AskAsync<RawDeleteRangeResponse>(new RawDeleteRangeRequest { StartKey = bound, EndKey = bound });
+        var response = await Client.AskAsync<RawDeleteRangeResponse>(
+            new RawDeleteRangeRequest { StartKey = bound, EndKey = bound }
+        );
         Assert.Equal(new RawDeleteRangeResponse(), response);
     }
 
@@ -81,12 +91,16 @@ public sealed class GatewayTests(OneNode shared)
     public async Task Batch_put_of_an_old_client_keeps_its_TTL()
     {
 #pragma warning disable CS0612 // What old clients set.
-        await Client.SendAsync<RawBatchPutResponse>(() => new RawBatchPutRequest { Pairs = { Pair("a"), Pair("b") }, Ttl = 1000 });
+        await Client.SendAsync<RawBatchPutResponse>(() =>
+            new RawBatchPutRequest { Pairs = { Pair("a"), Pair("b") }, Ttl = 1000 }
+        );
 #pragma warning restore CS0612
         foreach (var key in new[] { "a", "b" })
             Assert.InRange(
-                (await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = Key(key) })).Ttl, 900ul,
-                1000ul);
+                (await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = Key(key) })).Ttl,
+                900ul,
+                1000ul
+            );
 
         KvPair Pair(string key) => new() { Key = Key(key), Value = ByteString.CopyFromUtf8(key) };
     }
@@ -106,9 +120,14 @@ public sealed class GatewayTests(OneNode shared)
         var left = keys.Append(Key("z")).ToList();
         while (left.Count > 0)
         {
-            var response = (await Client.AskAsync<RawBatchGetResponse>(_cluster.Node(1), new RawBatchGetRequest { Keys = { left } }))!;
+            var response = (
+                await Client.AskAsync<RawBatchGetResponse>(_cluster.Node(1), new RawBatchGetRequest { Keys = { left } })
+            )!;
             Assert.Null(response.RegionError);
-            Assert.True(response.CalculateSize() <= RequestScope.DefaultMaxResponseBytes, $"{response.CalculateSize()} bytes");
+            Assert.True(
+                response.CalculateSize() <= RequestScope.DefaultMaxResponseBytes,
+                $"{response.CalculateSize()} bytes"
+            );
             Assert.Equal(left.ToHashSet(), response.Pairs.Select(p => p.Key).ToHashSet());
             Assert.All(response.Pairs, p => Assert.True(p.Error is null || p.Error.Retryable.Length > 0, $"{p.Error}"));
             var fitted = response.Pairs.Where(p => p.Error is null).Select(p => p.Key).ToList();
@@ -126,7 +145,11 @@ public sealed class GatewayTests(OneNode shared)
     // Four rows of this size fill the response, so the key at which the scan resumes would not fit.
     [InlineData(false, 2996, 21_600)]
     [InlineData(true, 2996, 21_600)]
-    public async Task Scan_over_regions_stops_at_the_response_limit_with_a_key_to_resume_from(bool reverse, int keyBytes, int valueBytes)
+    public async Task Scan_over_regions_stops_at_the_response_limit_with_a_key_to_resume_from(
+        bool reverse,
+        int keyBytes,
+        int valueBytes
+    )
     {
         await Client.SplitAsync(Own("k06"));
         await Client.SplitAsync(Own("k15"));
@@ -135,8 +158,18 @@ public sealed class GatewayTests(OneNode shared)
         var (start, end) = reverse ? (Key("l"), Key("k")) : (Key("k"), Key("l"));
         while (!start.IsEmpty)
         {
-            var page = (await Client.AskAsync<RawScanResponse>(
-                _cluster.Node(1), new RawScanRequest { StartKey = start, EndKey = end, Limit = 100, Reverse = reverse }))!;
+            var page = (
+                await Client.AskAsync<RawScanResponse>(
+                    _cluster.Node(1),
+                    new RawScanRequest
+                    {
+                        StartKey = start,
+                        EndKey = end,
+                        Limit = 100,
+                        Reverse = reverse,
+                    }
+                )
+            )!;
             Assert.Null(page.RegionError);
             Assert.True(page.CalculateSize() <= RequestScope.DefaultMaxResponseBytes, $"{page.CalculateSize()} bytes");
             Assert.All(page.Kvs, p => Assert.Null(p.Error));
@@ -165,13 +198,25 @@ public sealed class GatewayTests(OneNode shared)
         var (start, end) = (Key("a"), Key("z"));
         Told(await Client.SendAsync<RawGetResponse>(() => new RawGetRequest { Key = key }), r => r.Error);
         Told(await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = key }), r => r.Error);
-        Told(await Client.SendAsync<RawCASResponse>(() => new RawCASRequest { Key = key, PreviousNotExist = true }), r => r.Error);
+        Told(
+            await Client.SendAsync<RawCASResponse>(() => new RawCASRequest { Key = key, PreviousNotExist = true }),
+            r => r.Error
+        );
         // TiKV's clients ignore an error in a raw pair.
         var range = new Protocol.Kvrpcpb.KeyRange { StartKey = start, EndKey = end };
         await ToldByRegionErrorAsync(new RawBatchGetRequest { Keys = { key } });
-        await ToldByRegionErrorAsync(new RawScanRequest { StartKey = start, EndKey = end, Limit = 9 });
+        await ToldByRegionErrorAsync(
+            new RawScanRequest
+            {
+                StartKey = start,
+                EndKey = end,
+                Limit = 9,
+            }
+        );
         await ToldByRegionErrorAsync(new RawBatchScanRequest { Ranges = { range }, EachLimit = 9 });
-        Told(await Client.SendAsync<RawChecksumResponse>(() => new RawChecksumRequest { Ranges = { range } }), r => r.Error);
+        Told(await Client.SendAsync<RawChecksumResponse>(() => new RawChecksumRequest { Ranges = { range } }), r =>
+            r.Error
+        );
         // The failed compare-and-swap does not block later writes of the key.
         await Client.PutAsync(Own("bad"), "good");
         Assert.Equal("good", await Client.GetAsync(Own("bad")));
@@ -205,13 +250,23 @@ public sealed class GatewayTests(OneNode shared)
                 await Client.AskAsync<SplitRegionResponse>(new SplitRegionRequest { SplitKeys = { border } });
                 return false;
             },
-            "a region begins at the border");
+            "a region begins at the border"
+        );
         using (var batch = _cluster.Node(1).Tikv.Engines!.Data.NewBatch())
         {
             for (byte i = 0; i < 10; i++)
             {
-                var write = new WriteRecord { Kind = WriteKind.Put, StartTs = 10, ShortValue = ByteString.CopyFrom(i) };
-                batch.Put(ColumnFamily.Write, MvccKeys.Versioned(RegionKeys.FromTxnKey(TxnKey(i)).Span, 11), write.Encode());
+                var write = new WriteRecord
+                {
+                    Kind = WriteKind.Put,
+                    StartTs = 10,
+                    ShortValue = ByteString.CopyFrom(i),
+                };
+                batch.Put(
+                    ColumnFamily.Write,
+                    MvccKeys.Versioned(RegionKeys.FromTxnKey(TxnKey(i)).Span, 11),
+                    write.Encode()
+                );
             }
 
             _cluster.Node(1).Tikv.Engines!.Data.Write(batch);
@@ -222,7 +277,13 @@ public sealed class GatewayTests(OneNode shared)
         Assert.Equal(ByteString.CopyFrom(7), one.Value);
         var many = await AskAsync<BatchGetResponse>(new BatchGetRequest { Keys = { keys }, Version = 20 });
         Assert.Equal(keys, many.Pairs.Select(p => p.Key));
-        var scan = new ScanRequest { StartKey = keys[1], EndKey = ByteString.CopyFromUtf8("x\0\0\u0001"), Version = 20, Limit = 8 };
+        var scan = new ScanRequest
+        {
+            StartKey = keys[1],
+            EndKey = ByteString.CopyFromUtf8("x\0\0\u0001"),
+            Version = 20,
+            Limit = 8,
+        };
         Assert.Equal(keys[1..9], (await AskAsync<ScanResponse>(scan)).Pairs.Select(p => p.Key));
 
         async Task<T> AskAsync<T>(IRegionRequest request)
@@ -242,11 +303,16 @@ public sealed class GatewayTests(OneNode shared)
 
     private async Task<List<ByteString>> FillAsync(int count, int keyBytes = 3, int valueBytes = 10_000)
     {
-        var keys = Enumerable.Range(0, count).Select(i => TestClient.Key(Own($"k{i:00}").PadRight(keyBytes, '.'))).ToList();
-        await Client.SendAsync<RawBatchPutResponse>(() => new RawBatchPutRequest
-        {
-            Pairs = { keys.Select(k => new KvPair { Key = k, Value = ByteString.CopyFrom(new byte[valueBytes]) }) },
-        });
+        var keys = Enumerable
+            .Range(0, count)
+            .Select(i => TestClient.Key(Own($"k{i:00}").PadRight(keyBytes, '.')))
+            .ToList();
+        await Client.SendAsync<RawBatchPutResponse>(() =>
+            new RawBatchPutRequest
+            {
+                Pairs = { keys.Select(k => new KvPair { Key = k, Value = ByteString.CopyFrom(new byte[valueBytes]) }) },
+            }
+        );
         return keys;
     }
 }

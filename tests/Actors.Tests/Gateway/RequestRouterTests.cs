@@ -25,9 +25,12 @@ public sealed class RequestRouterTests : IAsyncLifetime
         var pd = _system.ActorOf(Props.Create(() => new Late(time)));
         var settings = new GatewaySettings(1, 1, 1, 1, 1, TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1));
         var router = new RequestRouter(
-            new ActorTransport(_system, pd, settings, clusterId: 1, time: time), APIVersion.V2, TimeSpan.FromSeconds(1));
-        var response = (IRegionResponse)await router.RouteAsync(
-            new RawPutRequest { Key = ByteString.CopyFromUtf8("r") }, maxResponseBytes: 1);
+            new ActorTransport(_system, pd, settings, clusterId: 1, time: time),
+            APIVersion.V2,
+            TimeSpan.FromSeconds(1)
+        );
+        var response = (IRegionResponse)
+            await router.RouteAsync(new RawPutRequest { Key = ByteString.CopyFromUtf8("r") }, maxResponseBytes: 1);
         Assert.NotEqual(RegionErrorKind.UndeterminedResult, response.RegionError.Kind());
     }
 
@@ -45,17 +48,27 @@ public sealed class RequestRouterTests : IAsyncLifetime
         protected override void OnReceive(object message)
         {
             time.Seconds = 2;
-            Sender.Tell(new ScanRegionsResponse
-            {
-                Header = new ResponseHeader(),
-                Regions =
+            Sender.Tell(
+                new ScanRegionsResponse
                 {
-                    new Protocol.Pdpb.Region
+                    Header = new ResponseHeader(),
+                    Regions =
                     {
-                        Region_ = new() { Id = 1, RegionEpoch = new RegionEpoch(), Peers = { new Peer { Id = 2, StoreId = 3 } } },
+                        new Protocol.Pdpb.Region
+                        {
+                            Region_ = new()
+                            {
+                                Id = 1,
+                                RegionEpoch = new RegionEpoch(),
+                                Peers =
+                                {
+                                    new Peer { Id = 2, StoreId = 3 },
+                                },
+                            },
+                        },
                     },
-                },
-            });
+                }
+            );
         }
     }
 }

@@ -7,8 +7,13 @@ namespace TiKvActors.Actors.Tests.Membership;
 public sealed class ClusterFormationRulesTests
 {
     private static readonly FormationSettings Settings = new(
-        TimeSpan.FromSeconds(0.5), TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(3), TimeSpan.FromSeconds(5), TimeSpan.FromSeconds(20),
-        TimeSpan.FromSeconds(5));
+        TimeSpan.FromSeconds(0.5),
+        TimeSpan.FromSeconds(5),
+        TimeSpan.FromSeconds(3),
+        TimeSpan.FromSeconds(5),
+        TimeSpan.FromSeconds(20),
+        TimeSpan.FromSeconds(5)
+    );
 
     private static readonly SystemAddress Self = Id("a", 1);
 
@@ -72,7 +77,10 @@ public sealed class ClusterFormationRulesTests
     [InlineData(ClusterStanding.Leaving, 3)]
     [InlineData(ClusterStanding.Up, 0)]
     [InlineData(ClusterStanding.Up, 4)]
-    public void Leader_founds_no_cluster_while_a_voter_may_belong_to_the_newest_one(ClusterStanding standing, ulong incarnation)
+    public void Leader_founds_no_cluster_while_a_voter_may_belong_to_the_newest_one(
+        ClusterStanding standing,
+        ulong incarnation
+    )
     {
         Ask(newest: 3, founder: Id("b", 9));
         Receive("b", ClusterStanding.Outside);
@@ -163,7 +171,10 @@ public sealed class ClusterFormationRulesTests
         var b = Id("b", 2);
         BecomeMember(MemberPhase.Up, Self, b);
         Ask(newest: 3, founder: Id("c", 9));
-        Assert.Equal(RestartCause.OutdatedIncarnation, CauseOf(Receive("b", ClusterStanding.Up, 2, knows: true, uid: 2)));
+        Assert.Equal(
+            RestartCause.OutdatedIncarnation,
+            CauseOf(Receive("b", ClusterStanding.Up, 2, knows: true, uid: 2))
+        );
         Assert.Equal((ClusterStanding.Outside, false), (Answer(b).Standing, Answer(b).KnowsAsker));
         Assert.Empty(TickAfter(100));
     }
@@ -174,7 +185,13 @@ public sealed class ClusterFormationRulesTests
     [InlineData(MemberPhase.Joining, 3, true, 3, false)]
     [InlineData(MemberPhase.Joining, 3, true, 0, true)]
     [InlineData(MemberPhase.Joining, 3, false, 3, true)]
-    public void Member_restarts_when_its_cluster_has_forgotten_it(object phase, ulong incarnation, bool known, ulong up, bool restarts)
+    public void Member_restarts_when_its_cluster_has_forgotten_it(
+        object phase,
+        ulong incarnation,
+        bool known,
+        ulong up,
+        bool restarts
+    )
     {
         var b = Id("b", 2);
         BecomeMember((MemberPhase)phase, Self, b);
@@ -246,7 +263,11 @@ public sealed class ClusterFormationRulesTests
     [InlineData("client", "store", 1, false)]
     [InlineData("b", "store", 60, false)]
     public void Node_without_a_majority_restarts_if_a_voter_that_it_has_quarantined_does_not(
-        string refused, string fellow, int interval, bool restarts)
+        string refused,
+        string fellow,
+        int interval,
+        bool restarts
+    )
     {
         BecomeMember(MemberPhase.Up, Self, Id(fellow, 5));
         for (var i = 0; i <= 5; i++)
@@ -299,7 +320,10 @@ public sealed class ClusterFormationRulesTests
     [Theory]
     [InlineData("0", true)]
     [InlineData("b", false)]
-    public void Only_the_part_with_the_lowest_address_goes_on_when_a_cluster_has_split_evenly(string other, bool restarts)
+    public void Only_the_part_with_the_lowest_address_goes_on_when_a_cluster_has_split_evenly(
+        string other,
+        bool restarts
+    )
     {
         _formation.Voters = ["a", other, "c"];
         BecomeMember(MemberPhase.Up, Self);
@@ -349,7 +373,8 @@ public sealed class ClusterFormationRulesTests
 
     private static SystemAddress Id(string address, long uid) => new() { Address = address, Uid = uid };
 
-    private static FormationAction.CommitRecord Founds(ulong after) => new(after, new ClusterIncarnation { Id = 42, Founder = Self });
+    private static FormationAction.CommitRecord Founds(ulong after) =>
+        new(after, new ClusterIncarnation { Id = 42, Founder = Self });
 
     private static RestartCause CauseOf(IEnumerable<FormationAction> actions) =>
         Assert.IsType<FormationAction.Restart>(Assert.Single(actions)).Reason.Cause;
@@ -357,7 +382,8 @@ public sealed class ClusterFormationRulesTests
     private void BecomeMember(MemberPhase phase, params SystemAddress[] members) =>
         _view = new ClusterView(phase, members.ToHashSet(), new HashSet<SystemAddress>());
 
-    private MembershipResponse Answer(SystemAddress to) => _formation.Answer(new MembershipRequest { Round = 1, From = to }, _view)!;
+    private MembershipResponse Answer(SystemAddress to) =>
+        _formation.Answer(new MembershipRequest { Round = 1, From = to }, _view)!;
 
     private List<FormationAction> TickAfter(double seconds)
     {
@@ -375,19 +401,34 @@ public sealed class ClusterFormationRulesTests
                 _round = read.Round;
         }
 
-        Assert.Equal(_formation.Voters.Except(["a"]), Read(newest, founder).Select(a => Assert.IsType<FormationAction.Ask>(a).Address));
+        Assert.Equal(
+            _formation.Voters.Except(["a"]),
+            Read(newest, founder).Select(a => Assert.IsType<FormationAction.Ask>(a).Address)
+        );
     }
 
     private List<FormationAction> Read(ulong newest, SystemAddress? founder)
     {
         var record = newest == 0 ? null : new MetaRecord { Revision = newest };
-        _formation.RecordRead(_round, record, record is null ? null : new ClusterIncarnation { Founder = founder }, _view, _now);
+        _formation.RecordRead(
+            _round,
+            record,
+            record is null ? null : new ClusterIncarnation { Founder = founder },
+            _view,
+            _now
+        );
         return Take();
     }
 
     private List<FormationAction> Receive(
-        string from, ClusterStanding standing, ulong incarnation = 0, bool knows = false, long uid = 9, bool leads = true,
-        bool isUnconfirmed = false)
+        string from,
+        ClusterStanding standing,
+        ulong incarnation = 0,
+        bool knows = false,
+        long uid = 9,
+        bool leads = true,
+        bool isUnconfirmed = false
+    )
     {
         _formation.Receive(
             new MembershipResponse
@@ -399,7 +440,10 @@ public sealed class ClusterFormationRulesTests
                 KnowsAsker = knows,
                 IsUnconfirmed = isUnconfirmed,
             },
-            _view, leads, _now);
+            _view,
+            leads,
+            _now
+        );
         return Take();
     }
 

@@ -26,7 +26,11 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
     [InlineData(2, 3, 1)]
     [InlineData(3, 1, 2)]
     [InlineData(3, 2, 1)]
-    public void Node_that_loses_the_others_one_after_the_other_returns_when_the_network_does(int node, int first, int second)
+    public void Node_that_loses_the_others_one_after_the_other_returns_when_the_network_does(
+        int node,
+        int first,
+        int second
+    )
     {
         for (var seed = 1; seed <= Tier.Count(5, full: 50); seed++)
         {
@@ -97,13 +101,18 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
                 causes[cause] = causes.GetValueOrDefault(cause) + count;
         }
 
-        output.WriteLine($"{incarnations} incarnations; started again: {string.Join(", ", causes.Select(c => $"{c.Key} {c.Value}"))}");
+        output.WriteLine(
+            $"{incarnations} incarnations; started again: {string.Join(", ", causes.Select(c => $"{c.Key} {c.Value}"))}"
+        );
         if (!Tier.IsFull)
             return;
         // The situations that the simulation is meant for must have occurred.
         Assert.True(incarnations > 1500, $"{incarnations} incarnations");
         foreach (var cause in Enum.GetValues<RestartCause>())
-            Assert.True(causes.GetValueOrDefault(cause) > 10, $"{cause}: {causes.GetValueOrDefault(cause)} of {restarts} restarts");
+            Assert.True(
+                causes.GetValueOrDefault(cause) > 10,
+                $"{cause}: {causes.GetValueOrDefault(cause)} of {restarts} restarts"
+            );
     }
 
     [Fact]

@@ -53,11 +53,19 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [Fact]
     public async Task Nodes_that_start_together_form_one_cluster_and_clients_join_it()
     {
-        var client = ActorSystem.Create("tikv", ConfigurationFactory.ParseString("""
-            akka.loglevel = WARNING
-            akka.cluster.roles = [client]
-            akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
-            """).WithFallback(ConfigurationFactory.ParseString(_nodes.Config)).WithFallback(TikvSettings.Reference()));
+        var client = ActorSystem.Create(
+            "tikv",
+            ConfigurationFactory
+                .ParseString(
+                    """
+                    akka.loglevel = WARNING
+                    akka.cluster.roles = [client]
+                    akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
+                    """
+                )
+                .WithFallback(ConfigurationFactory.ParseString(_nodes.Config))
+                .WithFallback(TikvSettings.Reference())
+        );
         try
         {
             var membership = TikvMembership.Get(client);
@@ -196,9 +204,17 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     {
         _nodes.Start();
         await AreOneClusterAsync(_nodes);
-        var other = new ClusterIncarnation { Id = 7, Founder = new SystemAddress { Address = $"127.0.0.1:{_nodes[0].Port}", Uid = 7 } };
-        Assert.True(await MetaClient.Get(_nodes[0].System).PutRecordAsync(MembershipActor.Record, 1, other.ToByteString()));
-        Assert.False(await MetaClient.Get(_nodes[0].System).PutRecordAsync(MembershipActor.Record, 0, other.ToByteString()));
+        var other = new ClusterIncarnation
+        {
+            Id = 7,
+            Founder = new SystemAddress { Address = $"127.0.0.1:{_nodes[0].Port}", Uid = 7 },
+        };
+        Assert.True(
+            await MetaClient.Get(_nodes[0].System).PutRecordAsync(MembershipActor.Record, 1, other.ToByteString())
+        );
+        Assert.False(
+            await MetaClient.Get(_nodes[0].System).PutRecordAsync(MembershipActor.Record, 0, other.ToByteString())
+        );
         foreach (var node in _nodes)
             await StartAgainAsync(node, RestartCause.OutdatedIncarnation);
         await AreOneClusterAsync(_nodes);
@@ -227,7 +243,8 @@ public sealed class ClusterFormationTests : IAsyncLifetime
                 var status = await paused.Ask<MembershipActor.Status>(MembershipActor.GetStatus.Instance, Patience);
                 return status.Step == ClusterFormation.Step.Asking;
             },
-            "the leader asks the voters");
+            "the leader asks the voters"
+        );
         paused.Suspend();
         var others = _nodes.Where(n => n != leader).ToList();
         foreach (var node in others)
@@ -240,7 +257,8 @@ public sealed class ClusterFormationTests : IAsyncLifetime
                     await LeaderTransfer.StartAsync(await PeerAsync(leader), (ulong)others[0].Number, Patience);
                 return now != leader;
             },
-            "another node leads");
+            "another node leads"
+        );
         await AreOneClusterAsync(others);
         paused.Resume();
         await AreOneClusterAsync(_nodes);
@@ -254,14 +272,26 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     [InlineData("akka.actor.provider = remote", "provider")]
     public async Task Configuration_that_cannot_form_a_cluster_is_refused(string config, string names)
     {
-        var system = ActorSystem.Create("tikv", ConfigurationFactory.ParseString($$"""
-            {{config}}
-            akka.loglevel = ERROR
-            akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
-            """).WithFallback(ConfigurationFactory.ParseString(_nodes.Config)).WithFallback(TikvSettings.Reference()));
+        var system = ActorSystem.Create(
+            "tikv",
+            ConfigurationFactory
+                .ParseString(
+                    $$"""
+                    {{config}}
+                    akka.loglevel = ERROR
+                    akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
+                    """
+                )
+                .WithFallback(ConfigurationFactory.ParseString(_nodes.Config))
+                .WithFallback(TikvSettings.Reference())
+        );
         try
         {
-            Assert.Contains(names, Assert.ThrowsAny<Exception>(() => TikvMembership.Get(system)).Message, StringComparison.Ordinal);
+            Assert.Contains(
+                names,
+                Assert.ThrowsAny<Exception>(() => TikvMembership.Get(system)).Message,
+                StringComparison.Ordinal
+            );
         }
         finally
         {
@@ -269,16 +299,24 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         }
     }
 
-    private static Task ChangeAsync(TestNode by, MetaMembersRequest request, Func<MetaMembersResponse.Types.Member, bool> isDone) =>
+    private static Task ChangeAsync(
+        TestNode by,
+        MetaMembersRequest request,
+        Func<MetaMembersResponse.Types.Member, bool> isDone
+    ) =>
         Eventually.TrueAsync(
             async () =>
             {
-                var response = await by.System.ActorSelection("/user/tikv/members").Ask<MetaMembersResponse>(request, Patience);
+                var response = await by
+                    .System.ActorSelection("/user/tikv/members")
+                    .Ask<MetaMembersResponse>(request, Patience);
                 return response.Members.Any(isDone);
             },
-            "the members have changed");
+            "the members have changed"
+        );
 
-    private static Task AreOneClusterAsync(IEnumerable<TestNode> nodes) => AreOneClusterAsync([.. nodes.Select(n => n.System)]);
+    private static Task AreOneClusterAsync(IEnumerable<TestNode> nodes) =>
+        AreOneClusterAsync([.. nodes.Select(n => n.System)]);
 
     /// <summary>
     /// Waits until each node sees exactly these nodes Up, and knows the founder of the cluster incarnation. Before that, they would restart
@@ -290,9 +328,14 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         await Eventually.TrueAsync(
             () => systems.All(s => Members(s).SequenceEqual(expected)),
             () =>
-                $"{string.Join(", ", expected)} are one cluster: " + string.Join("; ", systems.Select(s => string.Join(", ", Members(s)))));
+                $"{string.Join(", ", expected)} are one cluster: "
+                + string.Join("; ", systems.Select(s => string.Join(", ", Members(s))))
+        );
         foreach (var system in systems)
-            await Eventually.TrueAsync(async () => await IncarnationAsync(system) != 0, "the member knows its incarnation");
+            await Eventually.TrueAsync(
+                async () => await IncarnationAsync(system) != 0,
+                "the member knows its incarnation"
+            );
     }
 
     private static async Task<ulong> IncarnationAsync(ActorSystem system)
@@ -315,30 +358,40 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     }
 
     private static async Task<MetaRecord> NewestAsync(TestNode node) =>
-        await MetaClient.Get(node.System).ReadRecordAsync(MembershipActor.Record) ?? throw new InvalidOperationException("no incarnation");
+        await MetaClient.Get(node.System).ReadRecordAsync(MembershipActor.Record)
+        ?? throw new InvalidOperationException("no incarnation");
 
     private static async Task<IInternalActorRef> MembershipAsync(TestNode node) =>
         (IInternalActorRef)await node.System.ActorSelection($"/system/{NodePaths.MembershipName}").ResolveOne(Patience);
 
     private static Task<IActorRef> PeerAsync(TestNode node) =>
-        node.System.ActorSelection($"/user/tikv/meta/region-{MetaRegion.Id}-{node.Number}").ResolveOne(TimeSpan.FromSeconds(5));
+        node
+            .System.ActorSelection($"/user/tikv/meta/region-{MetaRegion.Id}-{node.Number}")
+            .ResolveOne(TimeSpan.FromSeconds(5));
 
-    private static Task<TestNode> LeaderAsync(IEnumerable<TestNode> nodes) => Eventually.NotNullAsync(async () =>
-    {
-        foreach (var node in nodes)
-        {
-            try
+    private static Task<TestNode> LeaderAsync(IEnumerable<TestNode> nodes) =>
+        Eventually.NotNullAsync(
+            async () =>
             {
-                var status = await (await PeerAsync(node)).Ask<PeerStatus>(PeerMessage.GetStatus.Instance, TimeSpan.FromSeconds(5));
-                if (status.Leader?.Id == status.Self.Id)
-                    return node;
-            }
-            catch (Exception e) when (e is ActorNotFoundException or AskTimeoutException)
-            {
-                // The node's member of the meta group does not run yet.
-            }
-        }
+                foreach (var node in nodes)
+                {
+                    try
+                    {
+                        var status = await (await PeerAsync(node)).Ask<PeerStatus>(
+                            PeerMessage.GetStatus.Instance,
+                            TimeSpan.FromSeconds(5)
+                        );
+                        if (status.Leader?.Id == status.Self.Id)
+                            return node;
+                    }
+                    catch (Exception e) when (e is ActorNotFoundException or AskTimeoutException)
+                    {
+                        // The node's member of the meta group does not run yet.
+                    }
+                }
 
-        return null;
-    }, "a member leads");
+                return null;
+            },
+            "a member leads"
+        );
 }

@@ -14,8 +14,10 @@ internal sealed class FormationSimulation
 {
     private static readonly TimeSpan Longest = TimeSpan.FromSeconds(10);
 
-    private static readonly FormationSettings Settings =
-        TikvSettings.ReadCluster(Config.Empty) with { RetryInterval = TimeSpan.FromSeconds(0.5) };
+    private static readonly FormationSettings Settings = TikvSettings.ReadCluster(Config.Empty) with
+    {
+        RetryInterval = TimeSpan.FromSeconds(0.5),
+    };
 
     /// <summary>How long a member is silent before the failure detector suspects it.</summary>
     private static readonly TimeSpan Suspicion = TimeSpan.FromSeconds(4.5);
@@ -200,15 +202,25 @@ internal sealed class FormationSimulation
     public bool IsOneCluster()
     {
         var running = _nodes.Where(n => n.IsRunning).ToList();
-        return running.All(n => n.Phase == MemberPhase.Up && n.Cluster == running[0].Cluster && n.Core.Incarnation == (ulong)_records.Count
-            && running.All(m => n.Members.Contains(m.Id)));
+        return running.All(n =>
+            n.Phase == MemberPhase.Up
+            && n.Cluster == running[0].Cluster
+            && n.Core.Incarnation == (ulong)_records.Count
+            && running.All(m => n.Members.Contains(m.Id))
+        );
     }
 
-    public string Show() => string.Join("; ", _nodes.Select(n =>
-        $"{Show([n.Id])}{(n.Votes ? "*" : "")}{(n.IsRunning ? "" : " stopped")} {n.Phase} in incarnation {n.Core?.Incarnation} "
-        + $"of {_records.Count}, members [{Show(n.Members)}], quarantined [{Show(n.Quarantined)}]"));
+    public string Show() =>
+        string.Join(
+            "; ",
+            _nodes.Select(n =>
+                $"{Show([n.Id])}{(n.Votes ? "*" : "")}{(n.IsRunning ? "" : " stopped")} {n.Phase} in incarnation {n.Core?.Incarnation} "
+                + $"of {_records.Count}, members [{Show(n.Members)}], quarantined [{Show(n.Quarantined)}]"
+            )
+        );
 
-    private static string Show(IEnumerable<SystemAddress> systems) => string.Join(' ', systems.Select(s => $"{s.Address}#{s.Uid}").Order());
+    private static string Show(IEnumerable<SystemAddress> systems) =>
+        string.Join(' ', systems.Select(s => $"{s.Address}#{s.Uid}").Order());
 
     // ---- invariants
 
@@ -218,7 +230,9 @@ internal sealed class FormationSimulation
         {
             var founder = _records[(int)node.Core.Incarnation - 1].Founder;
             if (!_clusters.TryGetValue(founder, out var cluster) || cluster != node.Cluster)
-                throw new InvalidOperationException($"{node.Id} is in another cluster than the founder of its incarnation: {Show()}");
+                throw new InvalidOperationException(
+                    $"{node.Id} is in another cluster than the founder of its incarnation: {Show()}"
+                );
         }
     }
 
@@ -235,7 +249,9 @@ internal sealed class FormationSimulation
                 return;
         }
 
-        throw new InvalidOperationException($"{node.Id} makes a cluster without a commit of the newest incarnation: {Show()}");
+        throw new InvalidOperationException(
+            $"{node.Id} makes a cluster without a commit of the newest incarnation: {Show()}"
+        );
     }
 
     // ---- processes
@@ -246,7 +262,9 @@ internal sealed class FormationSimulation
             return;
         node.IsRunning = true;
         node.Id = new SystemAddress { Address = node.Address, Uid = ++_lastUid };
-        node.Core = new ClusterFormation(Settings, node.Id, [.. Voters.Select(v => v.Address)], () => (ulong)_random.NextInt64());
+        node.Core = new ClusterFormation(Settings, node.Id, [.. Voters.Select(v => v.Address)], () =>
+            (ulong)_random.NextInt64()
+        );
         (node.Phase, node.Cluster, node.Joining, node.AskedForRestart) = (MemberPhase.Outside, null, null, false);
         node.Members.Clear();
         node.Quarantined.Clear();
@@ -315,7 +333,9 @@ internal sealed class FormationSimulation
             case 8:
                 var side = _nodes.Where(_ => _random.Next(2) == 0).ToHashSet();
                 foreach (var any in _nodes)
-                    any.Cuts.UnionWith(_nodes.Where(n => side.Contains(n) != side.Contains(any)).Select(n => n.Address));
+                    any.Cuts.UnionWith(
+                        _nodes.Where(n => side.Contains(n) != side.Contains(any)).Select(n => n.Address)
+                    );
                 After(_random.NextDouble() * 20, Heal);
                 break;
             case 11 or 12:
@@ -360,8 +380,11 @@ internal sealed class FormationSimulation
     /// </summary>
     private void Remove(Node node)
     {
-        if (node.Cluster is { } cluster && node.IsMember
-            && _nodes.Any(n => n != node && n.Cluster == cluster && n.Phase == MemberPhase.Up))
+        if (
+            node.Cluster is { } cluster
+            && node.IsMember
+            && _nodes.Any(n => n != node && n.Cluster == cluster && n.Phase == MemberPhase.Up)
+        )
             cluster.Removed.Add(node.Id);
     }
 
@@ -390,7 +413,11 @@ internal sealed class FormationSimulation
 
     private void Elect()
     {
-        foreach (var old in _nodes.Where(n => n.Leads && (!n.IsRunning || (!n.IsPaused && !HasQuorum(n) && _random.Next(20) == 0))))
+        foreach (
+            var old in _nodes.Where(n =>
+                n.Leads && (!n.IsRunning || (!n.IsPaused && !HasQuorum(n) && _random.Next(20) == 0))
+            )
+        )
             old.Leads = false;
         var able = Voters.Where(v => v.IsRunning && !v.IsPaused && HasQuorum(v)).ToList();
         if (able.Count == 0 || (able.Any(v => v.Leads) && _random.Next(300) > 0) || _random.Next(10) > 0)
@@ -411,23 +438,23 @@ internal sealed class FormationSimulation
             if (!known && _now < deadline)
             {
                 After(1, () => In(node, id, () =>
-                {
-                    foreach (var voter in Voters.Where(v => v != node))
-                        Send(node, voter.Address, _ => { });
-                    Read(node, round, deadline);
-                }));
+                    {
+                        foreach (var voter in Voters.Where(v => v != node))
+                            Send(node, voter.Address, _ => { });
+                        Read(node, round, deadline);
+                    }));
                 return;
             }
 
             var record = _records.Count == 0 ? null : new MetaRecord { Revision = (ulong)_records.Count };
             var incarnation = _records.Count == 0 ? null : new ClusterIncarnation { Founder = _records[^1].Founder };
             After(Delay(), () => In(node, id, () =>
-            {
-                if (known)
-                    node.Core.RecordRead(round, record, incarnation, node.View, _now);
-                else
-                    node.Core.RecordReadFailed(round, _now);
-            }));
+                {
+                    if (known)
+                        node.Core.RecordRead(round, record, incarnation, node.View, _now);
+                    else
+                        node.Core.RecordReadFailed(round, _now);
+                }));
         });
     }
 
@@ -441,7 +468,9 @@ internal sealed class FormationSimulation
             if (HasQuorum(node) && (ulong)_records.Count == commit.ExpectedRevision)
                 _records.Add((_now, commit.Incarnation.Founder));
             // The answer may be lost.
-            After(_random.NextDouble() < _loss ? Longest.TotalSeconds : Delay(), () => In(node, id, () => node.Core.CommitEnded(_now)));
+            After(_random.NextDouble() < _loss ? Longest.TotalSeconds : Delay(), () =>
+                In(node, id, () => node.Core.CommitEnded(_now))
+            );
         });
         // The write may be carried out long after the node has stopped waiting for it.
         if (_random.NextDouble() < _loss)
@@ -483,7 +512,13 @@ internal sealed class FormationSimulation
             return;
         }
 
-        if (node.Cluster is { } cluster && cluster.Removed.Contains(id) && node.IsMember && _random.Next(10) == 0 && HearsOfRemoval(node))
+        if (
+            node.Cluster is { } cluster
+            && cluster.Removed.Contains(id)
+            && node.IsMember
+            && _random.Next(10) == 0
+            && HearsOfRemoval(node)
+        )
             node.Phase = MemberPhase.Downed;
         action();
         var wanted = node.Core.Actions.ToList();
@@ -492,8 +527,8 @@ internal sealed class FormationSimulation
             Perform(node, one);
     }
 
-    private bool HearsOfRemoval(Node node) => _nodes.Any(
-        n => n != node && Converses(node, n) && n.Cluster == node.Cluster && n.IsMember);
+    private bool HearsOfRemoval(Node node) =>
+        _nodes.Any(n => n != node && Converses(node, n) && n.Cluster == node.Cluster && n.IsMember);
 
     private void Perform(Node node, FormationAction action)
     {
@@ -573,13 +608,25 @@ internal sealed class FormationSimulation
                 continue;
             node.Members.RemoveWhere(m => m != node.Id && node.Cluster!.Removed.Contains(m));
             var to = node.Members.ElementAt(_random.Next(node.Members.Count));
-            var (from, isUp, cluster, members) = (node.Id, node.Phase == MemberPhase.Up, node.Cluster!, node.Members.ToList());
+            var (from, isUp, cluster, members) = (
+                node.Id,
+                node.Phase == MemberPhase.Up,
+                node.Cluster!,
+                node.Members.ToList()
+            );
             var downed = node.Quarantined.ToList();
             Send(node, to.Address, receiver =>
             {
-                if (receiver.Cluster != cluster || !receiver.IsMember || !members.Contains(receiver.Id) || !receiver.Members.Contains(from))
+                if (
+                    receiver.Cluster != cluster
+                    || !receiver.IsMember
+                    || !members.Contains(receiver.Id)
+                    || !receiver.Members.Contains(from)
+                )
                     return;
-                receiver.Members.UnionWith(members.Where(m => !cluster.Removed.Contains(m) && !receiver.Quarantined.Contains(m)));
+                receiver.Members.UnionWith(
+                    members.Where(m => !cluster.Removed.Contains(m) && !receiver.Quarantined.Contains(m))
+                );
                 Down(receiver, downed);
                 if (isUp && receiver.Phase == MemberPhase.Joining && AllKnow(receiver))
                     receiver.Phase = MemberPhase.Up;
@@ -592,7 +639,9 @@ internal sealed class FormationSimulation
     /// members have the same state.
     /// </summary>
     private bool AllKnow(Node node) =>
-        _nodes.Where(n => n.IsRunning && n.IsMember && node.Members.Contains(n.Id)).All(n => n.Members.Contains(node.Id));
+        _nodes
+            .Where(n => n.IsRunning && n.IsMember && node.Members.Contains(n.Id))
+            .All(n => n.Members.Contains(node.Id));
 
     /// <summary>
     /// Runs each member's failure detector and split-brain resolver (keep-majority), on what that member alone has observed. So two members
@@ -605,7 +654,11 @@ internal sealed class FormationSimulation
             foreach (var member in node.Members)
             {
                 // A paused node suspects nobody.
-                if (node.IsPaused || !node.HeardAt.ContainsKey(member) || _nodes.Any(n => n.Id.Equals(member) && Converses(node, n)))
+                if (
+                    node.IsPaused
+                    || !node.HeardAt.ContainsKey(member)
+                    || _nodes.Any(n => n.Id.Equals(member) && Converses(node, n))
+                )
                     node.HeardAt[member] = _now;
             }
 
@@ -614,9 +667,15 @@ internal sealed class FormationSimulation
                 node.Suspects = (suspects.Count, _now);
             if (suspects.Count == 0 || _now - node.Suspects.Since < Stable)
                 continue;
-            var voters = node.Members.Where(m => Voters.Any(v => v.Address == m.Address)).OrderBy(m => m.Address).ToList();
+            var voters = node
+                .Members.Where(m => Voters.Any(v => v.Address == m.Address))
+                .OrderBy(m => m.Address)
+                .ToList();
             var lead = voters.Count - (2 * voters.Count(suspects.Contains));
-            Down(node, lead > 0 || (lead == 0 && voters.Count > 0 && !suspects.Contains(voters[0])) ? suspects : [node.Id]);
+            Down(
+                node,
+                lead > 0 || (lead == 0 && voters.Count > 0 && !suspects.Contains(voters[0])) ? suspects : [node.Id]
+            );
         }
     }
 
@@ -635,11 +694,16 @@ internal sealed class FormationSimulation
     // ---- time and network
 
     /// <summary>Returns whether a connection can be opened. That needs both directions.</summary>
-    private static bool Connects(Node from, Node to) => !from.Cuts.Contains(to.Address) && !to.Cuts.Contains(from.Address);
+    private static bool Connects(Node from, Node to) =>
+        !from.Cuts.Contains(to.Address) && !to.Cuts.Contains(from.Address);
 
     /// <summary>Returns whether a node gets answers from another one, or from itself.</summary>
     private static bool Converses(Node from, Node to) =>
-        to.IsRunning && !to.IsPaused && Connects(from, to) && !from.Quarantined.Contains(to.Id) && !to.Quarantined.Contains(from.Id);
+        to.IsRunning
+        && !to.IsPaused
+        && Connects(from, to)
+        && !from.Quarantined.Contains(to.Id)
+        && !to.Quarantined.Contains(from.Id);
 
     /// <summary>
     /// Tells a sender that its handshake has failed because of a quarantine. A sender that has quarantined the receiver ends the handshake
@@ -679,10 +743,10 @@ internal sealed class FormationSimulation
         _events.Enqueue(action, (_now + TimeSpan.FromSeconds(seconds), ++_sequence));
 
     private void Every(double seconds, Action action) => After(seconds, () =>
-    {
-        action();
-        Every(seconds, action);
-    });
+        {
+            action();
+            Every(seconds, action);
+        });
 
     private List<Node> Shuffled(IEnumerable<Node> nodes)
     {

@@ -36,7 +36,10 @@ public sealed class IdentityCheckTests
     /// <summary>The group was stopped before its PD had chosen a cluster id.</summary>
     [Fact]
     public void Member_of_a_group_without_a_cluster_id_is_refused_too() =>
-        Assert.Equal(IdentityVerdict.Refused, Decide(new ClusterIdentity { GroupId = 10 }, "x", ["x"], ("a", Other)).Verdict);
+        Assert.Equal(
+            IdentityVerdict.Refused,
+            Decide(new ClusterIdentity { GroupId = 10 }, "x", ["x"], ("a", Other)).Verdict
+        );
 
     [Fact]
     public void Member_of_a_group_of_its_own_waits_while_no_configured_node_answers()
@@ -83,11 +86,18 @@ public sealed class IdentityCheckTests
     public void Store_waits_for_a_meta_group_whose_PD_has_not_started()
     {
         var begun = new ClusterIdentity { GroupId = 20 };
-        Assert.Equal(IdentityVerdict.Waits, Decide(OurStore, "x", [], ("a", begun), ("b", begun), ("c", begun)).Verdict);
+        Assert.Equal(
+            IdentityVerdict.Waits,
+            Decide(OurStore, "x", [], ("a", begun), ("b", begun), ("c", begun)).Verdict
+        );
     }
 
     private static IdentityDecision Decide(
-        ClusterIdentity own, string self, string[] members, params (string Address, ClusterIdentity Identity)[] answers)
+        ClusterIdentity own,
+        string self,
+        string[] members,
+        params (string Address, ClusterIdentity Identity)[] answers
+    )
     {
         var check = new IdentityCheck(self, ["a", "b", "c"]);
         foreach (var (address, identity) in answers)

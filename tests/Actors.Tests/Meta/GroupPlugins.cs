@@ -12,12 +12,21 @@ public sealed class GroupPlugins : IAsyncLifetime
     {
         var port = TestCluster.FreePorts(1)[0];
         // The chunk size is so small that the journal splits writes, and answers to a recovering actor, after about three events.
-        Node = new TestNode(1, port, port, Path.Combine(_directory, "node-1"), $"""
+        Node = new TestNode(
+            1,
+            port,
+            port,
+            Path.Combine(_directory, "node-1"),
+            $"""
             tikv.meta.members = ["1@127.0.0.1:{port}"]
             tikv.store.tick-interval = 20ms
             tikv.meta.retry-backoff = 10ms
             akka.persistence.journal.replicated.chunk-size = 60
-            """) { RunsPd = false };
+            """
+        )
+        {
+            RunsPd = false,
+        };
     }
 
     internal TestNode Node { get; }

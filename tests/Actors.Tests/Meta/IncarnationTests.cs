@@ -21,7 +21,8 @@ public sealed class IncarnationTests : IAsyncLifetime
     /// <summary>
     /// Waits until the group is founded, which needs all members. An actor that starts earlier may stop, because its calls time out.
     /// </summary>
-    public Task InitializeAsync() => Eventually.TrueAsync(() => Counter.Start(_nodes[0].System).StartsAsync(), "the group is founded");
+    public Task InitializeAsync() =>
+        Eventually.TrueAsync(() => Counter.Start(_nodes[0].System).StartsAsync(), "the group is founded");
 
     public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
 
@@ -54,16 +55,23 @@ public sealed class IncarnationTests : IAsyncLifetime
         var old = Counter.Start(_nodes[0].System);
         for (var i = 1; i <= 5; i++)
             await old.AddAsync(i);
-        var snapshots = Akka.Persistence.Persistence.Instance.Apply(_nodes[1].System).SnapshotStoreFor(Counter.SnapshotPlugin);
+        var snapshots = Akka
+            .Persistence.Persistence.Instance.Apply(_nodes[1].System)
+            .SnapshotStoreFor(Counter.SnapshotPlugin);
         var loaded = await snapshots.Ask<LoadSnapshotResult>(
-            new LoadSnapshot(Counter.Id, SnapshotSelectionCriteria.Latest, long.MaxValue), Patience);
+            new LoadSnapshot(Counter.Id, SnapshotSelectionCriteria.Latest, long.MaxValue),
+            Patience
+        );
         Assert.Null(loaded.Snapshot);
         await old.SaveAndDeleteAsync();
         await old.AddAsync(6);
         // The recovery has found no snapshot. Its next step is to replay the events.
         var journal = Akka.Persistence.Persistence.Instance.Apply(_nodes[1].System).JournalFor(Counter.JournalPlugin);
         var failure = await journal.Ask<ReplayMessagesFailure>(
-            self => new ReplayMessages(1, long.MaxValue, long.MaxValue, Counter.Id, self), Patience, CancellationToken.None);
+            self => new ReplayMessages(1, long.MaxValue, long.MaxValue, Counter.Id, self),
+            Patience,
+            CancellationToken.None
+        );
         Assert.Contains("were deleted while it recovered", failure.Cause.GetBaseException().Message);
         Assert.Equal([1, 2, 3, 4, 5, 6], await Counter.Start(_nodes[1].System).StateAsync());
     }
@@ -105,7 +113,10 @@ public sealed class IncarnationTests : IAsyncLifetime
         await _nodes[1].StopAsync();
         await _nodes[2].StopAsync();
         counter.Actor.Tell(new Counter.Add(2));
-        Assert.Contains("whether it has stored the change is unknown", (await counter.FailureAsync()).GetBaseException().Message);
+        Assert.Contains(
+            "whether it has stored the change is unknown",
+            (await counter.FailureAsync()).GetBaseException().Message
+        );
         await counter.StoppedAsync();
         _nodes[1].Start();
         var state = await Counter.Start(_nodes[0].System).StateAsync();
@@ -150,7 +161,8 @@ public sealed class IncarnationTests : IAsyncLifetime
 
         public Task SaveAndDeleteAsync() => Actor.Ask<Done>(new SaveAndDelete(), Patience);
 
-        public async Task<IReadOnlyList<int>> StateAsync() => await Actor.Ask<IReadOnlyList<int>>(new GetState(), Patience);
+        public async Task<IReadOnlyList<int>> StateAsync() =>
+            await Actor.Ask<IReadOnlyList<int>>(new GetState(), Patience);
 
         public Task<Exception> FailureAsync() => Failures.ReadAsync().AsTask().WaitAsync(Patience);
 
@@ -168,18 +180,24 @@ public sealed class IncarnationTests : IAsyncLifetime
                 JournalPluginId = JournalPlugin;
                 SnapshotPluginId = SnapshotPlugin;
                 Recover<IdWindowExtended>(e => _numbers.Add((int)e.End));
-                Recover<SnapshotOffer>(offer => _numbers.AddRange(((PlacementSnapshot)offer.Snapshot).Regions.Select(r => (int)r.Id)));
+                Recover<SnapshotOffer>(offer =>
+                    _numbers.AddRange(((PlacementSnapshot)offer.Snapshot).Regions.Select(r => (int)r.Id))
+                );
                 Command<Add>(add => Persist(new IdWindowExtended { End = add.Number }, e =>
-                {
-                    _numbers.Add((int)e.End);
-                    Sender.Tell(new Done());
-                }));
+                    {
+                        _numbers.Add((int)e.End);
+                        Sender.Tell(new Done());
+                    }));
                 Command<GetState>(_ => Sender.Tell(_numbers.ToArray()));
                 Command<SaveAndDelete>(_ =>
                 {
                     _waiting = Sender;
                     SaveSnapshot(
-                        new PlacementSnapshot { Regions = { _numbers.Select(n => new Protocol.Metapb.Region { Id = (ulong)n }) } });
+                        new PlacementSnapshot
+                        {
+                            Regions = { _numbers.Select(n => new Protocol.Metapb.Region { Id = (ulong)n }) },
+                        }
+                    );
                 });
                 Command<SaveSnapshotSuccess>(saved => DeleteMessages(saved.Metadata.SequenceNr));
                 Command<DeleteMessagesSuccess>(_ => _waiting.Tell(new Done()));
@@ -187,9 +205,11 @@ public sealed class IncarnationTests : IAsyncLifetime
 
             public override string PersistenceId => Id;
 
-            protected override void OnRecoveryFailure(Exception reason, object? message = null) => _failures.TryWrite(reason);
+            protected override void OnRecoveryFailure(Exception reason, object? message = null) =>
+                _failures.TryWrite(reason);
 
-            protected override void OnPersistFailure(Exception cause, object @event, long sequenceNr) => _failures.TryWrite(cause);
+            protected override void OnPersistFailure(Exception cause, object @event, long sequenceNr) =>
+                _failures.TryWrite(cause);
         }
     }
 }

@@ -23,7 +23,9 @@ public sealed class MemberCacheTests
         Assert.Equal(Members("y", "c"), cache.Current.Members);
 
         void Learn(ulong revision, params string[] addresses) =>
-            Assert.True(cache.Update(new MetaMemberBook { Revision = revision, Table = MemberTable.Of(Members(addresses)) }));
+            Assert.True(
+                cache.Update(new MetaMemberBook { Revision = revision, Table = MemberTable.Of(Members(addresses)) })
+            );
     }
 
     [Fact]
@@ -33,7 +35,10 @@ public sealed class MemberCacheTests
         var book = new MetaMemberBook { Revision = 4, Table = MemberTable.Of(Members("a", "b")) };
         File.WriteAllBytes(Path.Combine(directory.FullName, "members"), book.ToByteArray());
         List<MetaMember> founder = [new() { Id = 101, Address = "x" }];
-        Assert.Equal(Members("a", "b"), new MemberCache(Members("old"), directory.FullName, NoLogger.Instance).Current.Members);
+        Assert.Equal(
+            Members("a", "b"),
+            new MemberCache(Members("old"), directory.FullName, NoLogger.Instance).Current.Members
+        );
         Assert.Equal(founder, new MemberCache(founder, directory.FullName, NoLogger.Instance).Current.Members);
         directory.Delete(recursive: true);
     }

@@ -48,7 +48,11 @@ public sealed class MemberChangeTests : IAsyncLifetime
         var four = _nodes.Add(4);
         four.Start();
         await Eventually.TrueAsync(() => four.Log.Of("TKA421").Count > 0, "the new node is told to wait");
-        Assert.Contains($"AdminApi.AddMemberAsync(4, \"{four.Tikv.Address}\")", four.Log.Of("TKA421")[0], StringComparison.Ordinal);
+        Assert.Contains(
+            $"AdminApi.AddMemberAsync(4, \"{four.Tikv.Address}\")",
+            four.Log.Of("TKA421")[0],
+            StringComparison.Ordinal
+        );
         Assert.False(four.Tikv.Engines!.MetaMembership!.Added);
 
         var add = MemberChanges.Add(4, four.Tikv.Address);
@@ -67,9 +71,12 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await AllAreEqualAsync(_nodes);
         var url = Member.PeerUrlOf(four.Tikv.Address);
         await Eventually.TrueAsync(
-            async () => (await pd.AskPdAsync<GetMembersResponse>(new GetMembersRequest { Header = new RequestHeader() }))
-                .Members.Any(m => m.PeerUrls.Contains(url)),
-            "PD names the new one to clients");
+            async () =>
+                (
+                    await pd.AskPdAsync<GetMembersResponse>(new GetMembersRequest { Header = new RequestHeader() })
+                ).Members.Any(m => m.PeerUrls.Contains(url)),
+            "PD names the new one to clients"
+        );
 
         // One of the four members stops. A majority needs the remaining three, including the new one.
         await _nodes[2].StopAsync();
@@ -88,7 +95,9 @@ public sealed class MemberChangeTests : IAsyncLifetime
         Assert.Equal(Verdict.Accepted, (await AskAsync(leader, MemberChanges.Remove(id))).Verdict);
         await BecomesAsync(id, Role.Removed, () => WriteAsync(leader, 1));
         await Eventually.TrueAsync(
-            () => State(leader) is PeerState.Tombstone && leader.Log.Of("TKA425").Count > 0, "the removed member has gone");
+            () => State(leader) is PeerState.Tombstone && leader.Log.Of("TKA425").Count > 0,
+            "the removed member has gone"
+        );
         await WriteAsync(leader, 1);
         await leader.StopAsync();
         leader.Start();
@@ -106,7 +115,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
         var last = _nodes.First(n => n != leader && n.IsRunning);
         await Eventually.TrueAsync(
             async () => (await AskAsync(last, MemberChanges.Remove((ulong)away.Number))).Verdict == Verdict.Unknown,
-            "there is no majority");
+            "there is no majority"
+        );
     }
 
     /// <summary>
@@ -123,7 +133,9 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await lost.StopAsync();
         Directory.Delete(lost.DataDirectory, true);
         await Eventually.TrueAsync(
-            async () => (await ListAsync(_nodes[0]))?.Single(m => m.Id == 3).Answers == false, "the lost member is missed");
+            async () => (await ListAsync(_nodes[0]))?.Single(m => m.Id == 3).Answers == false,
+            "the lost member is missed"
+        );
         var refused = await AskAsync(_nodes[0], MemberChanges.Remove(2));
         Assert.Equal(Verdict.Refused, refused.Verdict);
         Assert.Contains("no majority would be left", refused.Why, StringComparison.Ordinal);
@@ -194,8 +206,11 @@ public sealed class MemberChangeTests : IAsyncLifetime
 
         await WriteAsync(user, 1);
         await Eventually.TrueAsync(
-            () => File.Exists(Path.Combine(user.DataDirectory, "members")) && MetaClient.Get(user.System).Members.All(m => m.Id >= 3),
-            "the node that only uses the group knows its members");
+            () =>
+                File.Exists(Path.Combine(user.DataDirectory, "members"))
+                && MetaClient.Get(user.System).Members.All(m => m.Id >= 3),
+            "the node that only uses the group knows its members"
+        );
         await _nodes.StopAsync();
         foreach (var node in new[] { four, five, user })
         {
@@ -220,10 +235,17 @@ public sealed class MemberChangeTests : IAsyncLifetime
         _nodes = new MetaNodes(Config, members: 1);
         _nodes.Start();
         await WriteAsync(_nodes[0], 3);
-        Assert.Contains("last voter", (await AskAsync(_nodes[0], MemberChanges.Remove(1))).Why, StringComparison.Ordinal);
+        Assert.Contains(
+            "last voter",
+            (await AskAsync(_nodes[0], MemberChanges.Remove(1))).Why,
+            StringComparison.Ordinal
+        );
         var two = _nodes.Add(2);
         two.Start();
-        Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[0], MemberChanges.Replace(1, 2, two.Tikv.Address))).Verdict);
+        Assert.Equal(
+            Verdict.Accepted,
+            (await AskAsync(_nodes[0], MemberChanges.Replace(1, 2, two.Tikv.Address))).Verdict
+        );
         await BecomesAsync(1, Role.Removed, () => WriteAsync(_nodes[0], 1));
         await _nodes[0].StopAsync();
         await WriteAsync(two, 1);
@@ -247,7 +269,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
         // Node 5 is added before it starts.
         var added = await Task.WhenAll(
             AskAsync(_nodes[1], MemberChanges.Add(4, four.Tikv.Address)),
-            AskAsync(_nodes[2], MemberChanges.Add(5, $"127.0.0.1:{five.Port}")));
+            AskAsync(_nodes[2], MemberChanges.Add(5, $"127.0.0.1:{five.Port}"))
+        );
         Assert.All(added, a => Assert.Equal(Verdict.Accepted, a.Verdict));
         await BecomesAsync(4, Role.Voter, () => WriteAsync(_nodes[0], 1));
         five.Start();
@@ -263,12 +286,15 @@ public sealed class MemberChangeTests : IAsyncLifetime
 
         await AllAreEqualAsync(_nodes);
         await Eventually.TrueAsync(
-            async () => await ListAsync(four) is { } list && list.All(m => m.Answers), "the leader has heard from all of them");
+            async () => await ListAsync(four) is { } list && list.All(m => m.Answers),
+            "the leader has heard from all of them"
+        );
         // Removals work whichever member leads, and whichever member receives the request.
         var removed = await Task.WhenAll(
             AskAsync(four, MemberChanges.Remove(4)),
             AskAsync(_nodes[0], MemberChanges.Remove(5)),
-            AskAsync(five, MemberChanges.Remove(5)));
+            AskAsync(five, MemberChanges.Remove(5))
+        );
         Assert.All(removed, r => Assert.Equal((Verdict.Accepted, ""), (r.Verdict, r.Why)));
         await BecomesAsync(4, Role.Removed, () => WriteAsync(four, 1));
         await BecomesAsync(5, Role.Removed, () => WriteAsync(five, 1));
@@ -294,7 +320,10 @@ public sealed class MemberChangeTests : IAsyncLifetime
             throw new IOException("the test's");
         });
         Assert.Equal(Verdict.Accepted, (await AskAsync(_nodes[0], MemberChanges.Add(4, four.Tikv.Address))).Verdict);
-        await Eventually.TrueAsync(() => Volatile.Read(ref failures) >= 2, "it has failed with and without having failed before");
+        await Eventually.TrueAsync(
+            () => Volatile.Read(ref failures) >= 2,
+            "it has failed with and without having failed before"
+        );
         Assert.Equal(Role.Learner, (await ListAsync(_nodes[0]))!.Single(m => m.Id == 4).Role);
         four.Tikv.FailPoints.Clear(StoreFailPoints.BeforePeerCreation);
         await BecomesAsync(4, Role.Voter, () => WriteAsync(_nodes[0], 1));
@@ -316,9 +345,11 @@ public sealed class MemberChangeTests : IAsyncLifetime
         var moved = _nodes.Add(4);
         moved.Start();
         await Eventually.TrueAsync(
-            async () => (await ListAsync(_nodes[1]))?.Single(m => m.Id == 4) is { Answers: true } member
+            async () =>
+                (await ListAsync(_nodes[1]))?.Single(m => m.Id == 4) is { Answers: true } member
                 && member.Address == moved.Tikv.Address,
-            "the others find it");
+            "the others find it"
+        );
         await WriteAsync(moved, 1);
         await AllAreEqualAsync([_nodes[0], _nodes[1], _nodes[2], moved]);
     }
@@ -341,8 +372,10 @@ public sealed class MemberChangeTests : IAsyncLifetime
         moved.Start();
         await Eventually.TrueAsync(
             async () =>
-                (await ListAsync(_nodes[1]))?.Single(m => m.Id == 3) is { Answers: true } member && member.Address == moved.Tikv.Address,
-            "the other members find it");
+                (await ListAsync(_nodes[1]))?.Single(m => m.Id == 3) is { Answers: true } member
+                && member.Address == moved.Tikv.Address,
+            "the other members find it"
+        );
         await WriteAsync(moved, 1);
         await AllAreEqualAsync(_nodes);
     }
@@ -377,8 +410,12 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await WriteAsync(_nodes[0], 1);
         await Eventually.TrueAsync(
             async () =>
-                (await ListAsync(_nodes[2]))?.Take(3).Select(m => m.Address).SequenceEqual(_nodes.Select(n => n.Tikv.Address)) == true,
-            "the table names the new addresses");
+                (await ListAsync(_nodes[2]))
+                    ?.Take(3)
+                    .Select(m => m.Address)
+                    .SequenceEqual(_nodes.Select(n => n.Tikv.Address)) == true,
+            "the table names the new addresses"
+        );
         await AllAreEqualAsync(_nodes);
     }
 
@@ -387,8 +424,16 @@ public sealed class MemberChangeTests : IAsyncLifetime
     {
         for (var i = 0; i < events; i++)
         {
-            var e = new MetaEvent { SequenceNr = ++_written, Writer = "A", Payload = ByteString.CopyFrom(new byte[4 << 10]) };
-            var append = new MetaCommand { AppendEvents = new Command.AppendEvents { PersistenceId = "x", Events = { e } } };
+            var e = new MetaEvent
+            {
+                SequenceNr = ++_written,
+                Writer = "A",
+                Payload = ByteString.CopyFrom(new byte[4 << 10]),
+            };
+            var append = new MetaCommand
+            {
+                AppendEvents = new Command.AppendEvents { PersistenceId = "x", Events = { e } },
+            };
             while (true)
             {
                 try
@@ -404,23 +449,28 @@ public sealed class MemberChangeTests : IAsyncLifetime
         }
     }
 
-    private static Task<MetaMembersResponse> AskAsync(TestNode node, MetaMembersRequest request) => Eventually.NotNullAsync(
-        async () =>
-        {
-            try
+    private static Task<MetaMembersResponse> AskAsync(TestNode node, MetaMembersRequest request) =>
+        Eventually.NotNullAsync(
+            async () =>
             {
-                return await node.System.ActorSelection("/user/tikv/members").Ask<MetaMembersResponse>(request, TimeSpan.FromSeconds(20));
-            }
-            catch (AskTimeoutException)
-            {
-                return null;
-            }
-        },
-        "the node answers");
+                try
+                {
+                    return await node
+                        .System.ActorSelection("/user/tikv/members")
+                        .Ask<MetaMembersResponse>(request, TimeSpan.FromSeconds(20));
+                }
+                catch (AskTimeoutException)
+                {
+                    return null;
+                }
+            },
+            "the node answers"
+        );
 
     /// <summary>Returns the members of the group; null while it does not answer.</summary>
     private static async Task<IReadOnlyList<MetaMembersResponse.Types.Member>?> ListAsync(TestNode node) =>
-        await AskAsync(node, new MetaMembersRequest { List = new MetaMembersRequest.Types.List() }) is { Verdict: Verdict.Accepted } list
+        await AskAsync(node, new MetaMembersRequest { List = new MetaMembersRequest.Types.List() })
+            is { Verdict: Verdict.Accepted } list
             ? list.Members
             : null;
 
@@ -433,27 +483,35 @@ public sealed class MemberChangeTests : IAsyncLifetime
             {
                 await meanwhile();
                 var members = await ListAsync(_nodes.Running.First());
-                last = members is null ? "no answer" : string.Join(", ", members.Select(m => $"{m.Id} {m.Role} {m.Behind}"));
+                last = members is null
+                    ? "no answer"
+                    : string.Join(", ", members.Select(m => $"{m.Id} {m.Role} {m.Behind}"));
                 return members?.Any(m => m.Id == id && m.Role == role) == true;
             },
-            () => $"member {id} becomes {role}: {last}");
+            () => $"member {id} becomes {role}: {last}"
+        );
     }
 
-    private Task<TestNode> LeaderAsync() => Eventually.NotNullAsync(
-        async () => await ListAsync(_nodes.Running.First()) is { } list && list.FirstOrDefault(m => m.Leads) is { } leader
-            ? _nodes.First(n => (ulong)n.Number == leader.Id)
-            : null,
-        "a member leads");
+    private Task<TestNode> LeaderAsync() =>
+        Eventually.NotNullAsync(
+            async () =>
+                await ListAsync(_nodes.Running.First()) is { } list && list.FirstOrDefault(m => m.Leads) is { } leader
+                    ? _nodes.First(n => (ulong)n.Number == leader.Id)
+                    : null,
+            "a member leads"
+        );
 
     private static PeerState? State(TestNode node) => node.Tikv.Engines?.Data.ReadRegionState(MetaRegion.Id)?.State;
 
-    private static Task AllAreEqualAsync(IEnumerable<TestNode> nodes) => Eventually.TrueAsync(
-        () =>
-        {
-            var rows = nodes.Select(Rows).ToList();
-            return rows[0] is not null && rows.All(r => r == rows[0]);
-        },
-        "all members have the same rows at the same applied index");
+    private static Task AllAreEqualAsync(IEnumerable<TestNode> nodes) =>
+        Eventually.TrueAsync(
+            () =>
+            {
+                var rows = nodes.Select(Rows).ToList();
+                return rows[0] is not null && rows.All(r => r == rows[0]);
+            },
+            "all members have the same rows at the same applied index"
+        );
 
     private static string? Rows(TestNode node)
     {
@@ -465,7 +523,10 @@ public sealed class MemberChangeTests : IAsyncLifetime
         var text = new System.Text.StringBuilder($"{snapshot.ReadApplyState(MetaRegion.Id)!.AppliedIndex}");
         using var cursor = snapshot.OpenCursor(ColumnFamily.Meta, [], []);
         for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
-            text.Append(Convert.ToHexString(cursor.Key)).Append('=').Append(Convert.ToHexString(cursor.Value)).Append(' ');
+            text.Append(Convert.ToHexString(cursor.Key))
+                .Append('=')
+                .Append(Convert.ToHexString(cursor.Value))
+                .Append(' ');
         return text.ToString();
     }
 }

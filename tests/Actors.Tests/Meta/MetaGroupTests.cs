@@ -15,10 +15,12 @@ public sealed class MetaGroupTests : IAsyncLifetime
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(20);
 
-    private readonly MetaNodes _nodes = new("""
+    private readonly MetaNodes _nodes = new(
+        """
         tikv.region.log-compaction-threshold = 16 KiB
         tikv.region.log-limit = 64 KiB
-        """);
+        """
+    );
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -38,8 +40,18 @@ public sealed class MetaGroupTests : IAsyncLifetime
             Assert.Equal(RegionErrorKind.RegionNotInitialized, (await AskAsync(node, Append(1, "A"))).Error.Kind());
         three.Start();
         Assert.NotNull((await DoAsync(Append(1, "A"))).Result.Done);
-        foreach (var unknown in new[] { new MetaRequest { Command = new MetaCommand() }, new MetaRequest { Query = new MetaQuery() } })
-            Assert.Contains("does not support", (await AskAsync(await LeaderAsync(), unknown)).Error.Message, StringComparison.Ordinal);
+        foreach (
+            var unknown in new[]
+            {
+                new MetaRequest { Command = new MetaCommand() },
+                new MetaRequest { Query = new MetaQuery() },
+            }
+        )
+            Assert.Contains(
+                "does not support",
+                (await AskAsync(await LeaderAsync(), unknown)).Error.Message,
+                StringComparison.Ordinal
+            );
 
         for (var n = 2; n <= 4; n++)
         {
@@ -75,7 +87,8 @@ public sealed class MetaGroupTests : IAsyncLifetime
                 await DoAsync(Append(++written, "A", 8 << 10));
                 return (await StatusAsync(leader))!.TruncatedIndex > last;
             },
-            "the log is compacted past what the lagging member has");
+            "the log is compacted past what the lagging member has"
+        );
         lagging.Start();
         await AllAreEqualAsync();
         Assert.Equal(written, (await DoAsync(ReadAll())).Answer.HighestSequenceNr);
@@ -117,8 +130,13 @@ public sealed class MetaGroupTests : IAsyncLifetime
         // Member 3 still belongs to the old group. It expects the other old members at these addresses, and its log is longer than theirs.
         three.Start();
         await Eventually.TrueAsync(
-            () => one.Log.Of("TKA301").Concat(two.Log.Of("TKA301")).Any(l => l.Contains("another meta group", StringComparison.Ordinal)),
-            "the new members refuse what the old one sends");
+            () =>
+                one
+                    .Log.Of("TKA301")
+                    .Concat(two.Log.Of("TKA301"))
+                    .Any(l => l.Contains("another meta group", StringComparison.Ordinal)),
+            "the new members refuse what the old one sends"
+        );
         Assert.Equal(["new"], (await DoAsync(ReadAll())).Answer.Events.Select(e => e.Writer));
         Assert.Null((await StatusAsync(three))!.Leader);
     }
@@ -136,7 +154,10 @@ public sealed class MetaGroupTests : IAsyncLifetime
         original.TakeImage();
         var directory = original.DataDirectory + ".copy";
         Directory.Move(original.DataDirectory + ".image", directory);
-        await using var copy = new TestNode(2, TestCluster.FreePorts(1)[0], _nodes[0].Port, directory, _nodes.Config) { RunsPd = false };
+        await using var copy = new TestNode(2, TestCluster.FreePorts(1)[0], _nodes[0].Port, directory, _nodes.Config)
+        {
+            RunsPd = false,
+        };
         foreach (var node in copyIsFirst ? [copy, original] : new[] { original, copy })
         {
             node.Start();
@@ -155,14 +176,25 @@ public sealed class MetaGroupTests : IAsyncLifetime
 
     private static MetaRequest Append(long sequenceNr, string writer, int bytes = 1)
     {
-        var e = new MetaEvent { SequenceNr = sequenceNr, Writer = writer, Payload = ByteString.CopyFrom(new byte[bytes]) };
+        var e = new MetaEvent
+        {
+            SequenceNr = sequenceNr,
+            Writer = writer,
+            Payload = ByteString.CopyFrom(new byte[bytes]),
+        };
         var append = new Command.AppendEvents { PersistenceId = "pd", Events = { e } };
         return new MetaRequest { Command = new MetaCommand { AppendEvents = append } };
     }
 
     private static MetaRequest ReadAll()
     {
-        var read = new Query.ReadEvents { PersistenceId = "pd", ToSequenceNr = long.MaxValue, MaxEvents = 1000, MaxBytes = 1 << 20 };
+        var read = new Query.ReadEvents
+        {
+            PersistenceId = "pd",
+            ToSequenceNr = long.MaxValue,
+            MaxEvents = 1000,
+            MaxBytes = 1 << 20,
+        };
         return new MetaRequest { Query = new MetaQuery { ReadEvents = read } };
     }
 
@@ -173,27 +205,35 @@ public sealed class MetaGroupTests : IAsyncLifetime
     }
 
     /// <summary>Asks the running members in turn until one answers.</summary>
-    private Task<MetaResponse> DoAsync(MetaRequest request) => Eventually.NotNullAsync(async () =>
-    {
-        foreach (var node in _nodes.Where(n => n.IsRunning && n.Tikv.Engines is not null))
-        {
-            if (await AskAsync(node, request) is { Error: null } response)
-                return response;
-        }
+    private Task<MetaResponse> DoAsync(MetaRequest request) =>
+        Eventually.NotNullAsync(
+            async () =>
+            {
+                foreach (var node in _nodes.Where(n => n.IsRunning && n.Tikv.Engines is not null))
+                {
+                    if (await AskAsync(node, request) is { Error: null } response)
+                        return response;
+                }
 
-        return null;
-    }, "a member answers");
+                return null;
+            },
+            "a member answers"
+        );
 
-    private Task<TestNode> LeaderAsync() => Eventually.NotNullAsync(async () =>
-    {
-        foreach (var node in _nodes.Where(n => n.IsRunning))
-        {
-            if (await StatusAsync(node) is { } status && status.Leader?.Id == status.Self.Id)
-                return node;
-        }
+    private Task<TestNode> LeaderAsync() =>
+        Eventually.NotNullAsync(
+            async () =>
+            {
+                foreach (var node in _nodes.Where(n => n.IsRunning))
+                {
+                    if (await StatusAsync(node) is { } status && status.Leader?.Id == status.Self.Id)
+                        return node;
+                }
 
-        return null;
-    }, "a member leads");
+                return null;
+            },
+            "a member leads"
+        );
 
     /// <summary>Returns the status of the node's member of the group; null while it does not run.</summary>
     private static async Task<PeerStatus?> StatusAsync(TestNode node)
@@ -210,13 +250,15 @@ public sealed class MetaGroupTests : IAsyncLifetime
         }
     }
 
-    private Task AllAreEqualAsync() => Eventually.TrueAsync(
-        () =>
-        {
-            var rows = _nodes.Select(Rows).ToList();
-            return rows[0] is not null && rows.All(r => r == rows[0]);
-        },
-        "all members have the same rows at the same applied index");
+    private Task AllAreEqualAsync() =>
+        Eventually.TrueAsync(
+            () =>
+            {
+                var rows = _nodes.Select(Rows).ToList();
+                return rows[0] is not null && rows.All(r => r == rows[0]);
+            },
+            "all members have the same rows at the same applied index"
+        );
 
     private static string? Rows(TestNode node)
     {
@@ -228,7 +270,10 @@ public sealed class MetaGroupTests : IAsyncLifetime
         var text = new System.Text.StringBuilder($"{snapshot.ReadApplyState(MetaRegion.Id)!.AppliedIndex}");
         using var cursor = snapshot.OpenCursor(ColumnFamily.Meta, [], []);
         for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
-            text.Append(Convert.ToHexString(cursor.Key)).Append('=').Append(Convert.ToHexString(cursor.Value)).Append(' ');
+            text.Append(Convert.ToHexString(cursor.Key))
+                .Append('=')
+                .Append(Convert.ToHexString(cursor.Value))
+                .Append(' ');
         return text.ToString();
     }
 }

@@ -24,8 +24,13 @@ internal sealed class MetaNodes : IReadOnlyList<TestNode>, IAsyncDisposable
         Config = $"{List(_members)}\n{config}";
         _nodes =
         [
-            .. ports.Select((port, i) =>
-                new TestNode(i + 1, port, ports[0], Path.Combine(_directory, $"node-{i + 1}"), Config) { RunsPd = false }),
+            .. ports.Select(
+                (port, i) =>
+                    new TestNode(i + 1, port, ports[0], Path.Combine(_directory, $"node-{i + 1}"), Config)
+                    {
+                        RunsPd = false,
+                    }
+            ),
         ];
     }
 
@@ -38,8 +43,13 @@ internal sealed class MetaNodes : IReadOnlyList<TestNode>, IAsyncDisposable
     public TestNode Add(int number, bool isMember = true, int? port = null)
     {
         var at = port ?? TestCluster.FreePorts(1)[0];
-        var config = isMember ? $"{List(_members.Where(m => !IsAt(m, at)).Append($"{number}@127.0.0.1:{at}"))}\n{_config}" : Config;
-        var node = new TestNode(number, at, _nodes[0].Port, Path.Combine(_directory, $"node-{number}"), config) { RunsPd = false };
+        var config = isMember
+            ? $"{List(_members.Where(m => !IsAt(m, at)).Append($"{number}@127.0.0.1:{at}"))}\n{_config}"
+            : Config;
+        var node = new TestNode(number, at, _nodes[0].Port, Path.Combine(_directory, $"node-{number}"), config)
+        {
+            RunsPd = false,
+        };
         _nodes.Add(node);
         return node;
     }

@@ -24,7 +24,10 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
         await HoldsAlsoAfterReopening(async () =>
         {
             foreach (var max in new[] { 1, 2, 3, 4, 6, 7, 19, 20, 21 })
-                Assert.Equal(Enumerable.Range(2, Math.Min(max, 19)).Select(n => (long)n), (await Replay(Id, 2, All, max)).Numbers);
+                Assert.Equal(
+                    Enumerable.Range(2, Math.Min(max, 19)).Select(n => (long)n),
+                    (await Replay(Id, 2, All, max)).Numbers
+                );
             Assert.Equal([5, 6, 7, 8, 9, 10], (await Replay(Id, 5, 10, All)).Numbers);
         });
     }
@@ -65,7 +68,9 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
     {
         await Write(Id, 1, 5);
         var metadata = new SnapshotMetadata(Id, 4, DateTime.UtcNow);
-        var snapshots = Akka.Persistence.Persistence.Instance.Apply(System).SnapshotStoreFor("akka.persistence.snapshot-store.replicated");
+        var snapshots = Akka
+            .Persistence.Persistence.Instance.Apply(System)
+            .SnapshotStoreFor("akka.persistence.snapshot-store.replicated");
         await snapshots.Ask<SaveSnapshotSuccess>(new SaveSnapshot(metadata, Event("4")), Patience);
         Assert.Equal([1, 2, 3, 4, 5], (await Replay(Id)).Numbers);
         await Delete(Id, 4);
@@ -73,7 +78,9 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
         {
             foreach (var from in new[] { 0, 1, 4 })
                 Assert.Contains(
-                    "were deleted while it recovered", (await Assert.ThrowsAsync<MetaGroupException>(() => Replay(Id, from))).Message);
+                    "were deleted while it recovered",
+                    (await Assert.ThrowsAsync<MetaGroupException>(() => Replay(Id, from))).Message
+                );
             Assert.Equal([5], (await Replay(Id, 5)).Numbers);
         });
     }
@@ -84,11 +91,21 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
         var append = new MetaCommand.Types.AppendEvents
         {
             PersistenceId = Id,
-            Events = { new MetaEvent { SequenceNr = 1, SerializerId = 1000, SerializerManifest = "xXX", Payload = ByteString.Empty } },
+            Events =
+            {
+                new MetaEvent
+                {
+                    SequenceNr = 1,
+                    SerializerId = 1000,
+                    SerializerManifest = "xXX",
+                    Payload = ByteString.Empty,
+                },
+            },
         };
         await MetaClient.Get(System).ExecuteAsync(Id, new MetaCommand { AppendEvents = append });
-        await HoldsAlsoAfterReopening(
-            async () => Assert.Contains("xXX", (await Assert.ThrowsAnyAsync<Exception>(() => Replay(Id))).ToString()));
+        await HoldsAlsoAfterReopening(async () =>
+            Assert.Contains("xXX", (await Assert.ThrowsAnyAsync<Exception>(() => Replay(Id))).ToString())
+        );
     }
 
     public override Task InitializeAsync() => Task.CompletedTask;

@@ -7,7 +7,9 @@ using TiKvActors.Tests.Shared.Persistence;
 namespace TiKvActors.Actors.Tests.Meta;
 
 /// <summary>Tests the replicated snapshot store beyond <see cref="SnapshotStorePluginTests"/>.</summary>
-public sealed class ReplicatedSnapshotStoreTests(GroupPlugins plugins) : SnapshotStorePluginTests, IClassFixture<GroupPlugins>
+public sealed class ReplicatedSnapshotStoreTests(GroupPlugins plugins)
+    : SnapshotStorePluginTests,
+        IClassFixture<GroupPlugins>
 {
     protected override ActorSystem System => plugins.System;
 
@@ -18,14 +20,20 @@ public sealed class ReplicatedSnapshotStoreTests(GroupPlugins plugins) : Snapsho
     {
         var large = Event(new string('x', 9 << 20));
         foreach (var number in new[] { 10, 20 })
-            await Succeeds<SaveSnapshotSuccess>(new SaveSnapshot(new SnapshotMetadata(Id, number, DateTime.UtcNow), large));
+            await Succeeds<SaveSnapshotSuccess>(
+                new SaveSnapshot(new SnapshotMetadata(Id, number, DateTime.UtcNow), large)
+            );
         await Succeeds<DeleteSnapshotsSuccess>(new DeleteSnapshots(Id, new SnapshotSelectionCriteria(10)));
         await ReopenAsync();
-        var loaded = await Succeeds<LoadSnapshotResult>(new LoadSnapshot(Id, SnapshotSelectionCriteria.Latest, long.MaxValue));
+        var loaded = await Succeeds<LoadSnapshotResult>(
+            new LoadSnapshot(Id, SnapshotSelectionCriteria.Latest, long.MaxValue)
+        );
         Assert.Equal((20, large), (loaded.Snapshot.Metadata.SequenceNr, loaded.Snapshot.Snapshot));
         using (var snapshot = plugins.Node.Tikv.Engines!.Data.NewSnapshot())
         {
-            var parts = MetaSnapshotTable.Parser.ParseFrom(snapshot.Get(ColumnFamily.Meta, MetaRegion.SnapshotTable($"{Id}/parts")));
+            var parts = MetaSnapshotTable.Parser.ParseFrom(
+                snapshot.Get(ColumnFamily.Meta, MetaRegion.SnapshotTable($"{Id}/parts"))
+            );
             Assert.Equal([(20 << 16) + 1, (20 << 16) + 2], parts.Entries.Select(e => e.SequenceNr));
         }
 

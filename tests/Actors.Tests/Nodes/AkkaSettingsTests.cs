@@ -13,16 +13,21 @@ public sealed class AkkaSettingsTests
     [Trait("Tier", "Full")]
     public async Task Node_keeps_its_data_whichever_plugins_the_application_makes_its_defaults()
     {
-        await using var cluster = await TestCluster.StartAsync(1, """
+        await using var cluster = await TestCluster.StartAsync(
+            1,
+            """
             akka.persistence.journal.plugin = akka.persistence.journal.inmem
             akka.persistence.snapshot-store.plugin = akka.persistence.snapshot-store.inmem
             tikv.region.log-compaction-threshold = 1 KiB
-            """);
+            """
+        );
         await using var load = new WriteLoad(cluster.Client, valueBytes: 1000);
         await load.ProgressAsync(20);
         var first = (await cluster.LeaderOfAsync("a")).Status.TruncatedIndex;
         await Eventually.TrueAsync(
-            async () => (await cluster.LeaderOfAsync("a")).Status.TruncatedIndex > first, "the journal has saved a snapshot");
+            async () => (await cluster.LeaderOfAsync("a")).Status.TruncatedIndex > first,
+            "the journal has saved a snapshot"
+        );
         await load.StopAsync();
 
         await cluster.Node(1).StopAsync();
@@ -46,28 +51,43 @@ public sealed class AkkaSettingsTests
         Assert.Equal(value, TikvSettings.Reference().GetString($"akka.persistence.{key}"));
 
     [Theory]
-    [InlineData("akka.actor.serialization-bindings", """
-        akka.actor.serializers.own = "TiKvActors.Actors.Tests.Nodes.AkkaSettingsTests+OwnSerializer, Actors.Tests"
-        akka.actor.serialization-bindings { "Google.Protobuf.IMessage, Google.Protobuf" = own }
-        """)]
-    [InlineData("event-adapter-bindings", """
-        akka.persistence.journal-plugin-fallback.event-adapter-bindings { "System.Object" = tags }
-        """)]
+    [InlineData(
+        "akka.actor.serialization-bindings",
+        """
+            akka.actor.serializers.own = "TiKvActors.Actors.Tests.Nodes.AkkaSettingsTests+OwnSerializer, Actors.Tests"
+            akka.actor.serialization-bindings { "Google.Protobuf.IMessage, Google.Protobuf" = own }
+            """
+    )]
+    [InlineData(
+        "event-adapter-bindings",
+        """
+            akka.persistence.journal-plugin-fallback.event-adapter-bindings { "System.Object" = tags }
+            """
+    )]
     [InlineData("maximum-frame-size", "akka.remote.dot-netty.tcp.maximum-frame-size = 256 KiB")]
     [InlineData("the lease needs PD", "akka.cluster.singleton.use-lease = akka.coordination.lease.tikv")]
-    [InlineData("the lease needs PD", """
-        akka.cluster.split-brain-resolver.lease-majority.lease-implementation = akka.own
-        akka.own.lease-class = "TiKvActors.Coordination.TikvLease, TiKvActors.Akka"
-        """)]
+    [InlineData(
+        "the lease needs PD",
+        """
+            akka.cluster.split-brain-resolver.lease-majority.lease-implementation = akka.own
+            akka.own.lease-class = "TiKvActors.Coordination.TikvLease, TiKvActors.Akka"
+            """
+    )]
     public async Task Setting_that_endangers_the_data_is_refused_by_name(string named, string hocon)
     {
         var system = ActorSystem.Create(
             "tikv",
-            ConfigurationFactory.ParseString($"{hocon}\nakka.loglevel = OFF\ntikv.store.enabled = off")
-                .WithFallback(TikvSettings.Reference()));
+            ConfigurationFactory
+                .ParseString($"{hocon}\nakka.loglevel = OFF\ntikv.store.enabled = off")
+                .WithFallback(TikvSettings.Reference())
+        );
         try
         {
-            Assert.Contains(named, Assert.Throws<ConfigurationException>(() => Tikv.Get(system)).Message, StringComparison.Ordinal);
+            Assert.Contains(
+                named,
+                Assert.Throws<ConfigurationException>(() => Tikv.Get(system)).Message,
+                StringComparison.Ordinal
+            );
         }
         finally
         {

@@ -12,7 +12,9 @@ public sealed class NodeConnectionsTests : IAsyncLifetime
     private static readonly Address _there = Address.Parse("akka.tcp://tikv@127.0.0.1:2");
 
     private readonly ActorSystem _system = ActorSystem.Create(
-        "connections", "akka { stdout-loglevel = OFF, loggers = [], remote.retry-gate-closed-for = 1h }");
+        "connections",
+        "akka { stdout-loglevel = OFF, loggers = [], remote.retry-gate-closed-for = 1h }"
+    );
     private readonly NodeLog _log = new();
 
     public Task InitializeAsync()
@@ -33,17 +35,27 @@ public sealed class NodeConnectionsTests : IAsyncLifetime
         Fail(Address.Parse("akka.tcp://tikv@127.0.0.1:4"), "Connection refused", times: 1);
         // An error of an inbound connection is not logged: the other node opened it.
         for (var i = 0; i < 2; i++)
-            Publish(new AssociationErrorEvent(new InvalidOperationException("reset"), _here, _here, inbound: true, LogLevel.WarningLevel));
+            Publish(
+                new AssociationErrorEvent(
+                    new InvalidOperationException("reset"),
+                    _here,
+                    _here,
+                    inbound: true,
+                    LogLevel.WarningLevel
+                )
+            );
         Publish(new AssociatedEvent(_here, _there, inbound: false));
         Fail(_there, "Connection reset");
         await IsSubscribedAsync();
         await Eventually.TrueAsync(() => _log.Lines.Count == 3, () => string.Join('\n', _log.Lines));
         Assert.Equal(
             [
-                "TKA306 Cannot connect to 127.0.0.1:2: Connection refused", "TKA306 Cannot connect to 127.0.0.1:3: No route to host",
+                "TKA306 Cannot connect to 127.0.0.1:2: Connection refused",
+                "TKA306 Cannot connect to 127.0.0.1:3: No route to host",
                 "TKA306 Cannot connect to 127.0.0.1:2: Connection reset",
             ],
-            _log.Lines.Select(line => line[..line.IndexOf(" [", StringComparison.Ordinal)]));
+            _log.Lines.Select(line => line[..line.IndexOf(" [", StringComparison.Ordinal)])
+        );
     }
 
     [Fact]
@@ -68,7 +80,13 @@ public sealed class NodeConnectionsTests : IAsyncLifetime
     {
         await IsSubscribedAsync();
         var connections = NodeConnections.Get(_system);
-        foreach (var end in new RemotingLifecycleEvent[] { new DisassociatedEvent(_here, _there, inbound: true), Error(_there, "refused") })
+        foreach (
+            var end in new RemotingLifecycleEvent[]
+            {
+                new DisassociatedEvent(_here, _there, inbound: true),
+                Error(_there, "refused"),
+            }
+        )
         {
             var (loss, other) = (connections.LossOf("127.0.0.1:2")!.Value, connections.LossOf("127.0.0.1:3")!.Value);
             Assert.False(loss.IsCancellationRequested);
@@ -97,6 +115,8 @@ public sealed class NodeConnectionsTests : IAsyncLifetime
     private async Task IsSubscribedAsync()
     {
         NodeConnections.Get(_system);
-        await _system.ActorSelection("/system/tikv-connections").Ask<ActorIdentity>(new Identify(null), TimeSpan.FromSeconds(20));
+        await _system
+            .ActorSelection("/system/tikv-connections")
+            .Ask<ActorIdentity>(new Identify(null), TimeSpan.FromSeconds(20));
     }
 }

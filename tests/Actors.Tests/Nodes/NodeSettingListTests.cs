@@ -12,7 +12,8 @@ public sealed class NodeSettingListTests
         var settings = List(
             computed: "tikv.data-directory = here, tikv.pd.endpoint = \"a:2\"",
             flags: "tikv.store.appliers = 5",
-            file: "tikv.store { appliers = 4, scan-readers = 3, point-readers = 2 }\ntikv.pd.endpoint = \"a:1\"");
+            file: "tikv.store { appliers = 4, scan-readers = 3, point-readers = 2 }\ntikv.pd.endpoint = \"a:1\""
+        );
         Assert.Equal(("5", "command line", false), Of("tikv.store.appliers"));
         Assert.Equal(("3", "my.conf", false), Of("tikv.store.scan-readers"));
         Assert.Equal(("2", "my.conf", false), Of("tikv.store.point-readers"));
@@ -20,7 +21,8 @@ public sealed class NodeSettingListTests
         Assert.Equal(("here", "application", true), Of("tikv.data-directory"));
         Assert.Equal(("a:2", "application", true), Of("tikv.pd.endpoint"));
 
-        (string, string, bool) Of(string name) => (settings[name].Value, settings[name].Origin, settings[name].IsPerNode);
+        (string, string, bool) Of(string name) =>
+            (settings[name].Value, settings[name].Origin, settings[name].IsPerNode);
     }
 
     [Fact]
@@ -55,9 +57,16 @@ public sealed class NodeSettingListTests
     private static Dictionary<string, NodeSetting> List(string computed = "", string flags = "", string file = "")
     {
         var (given, read) = (ConfigurationFactory.ParseString(flags), ConfigurationFactory.ParseString(file));
-        var config = ConfigurationFactory.ParseString(computed).WithFallback(given).WithFallback(read)
-            .WithFallback(TikvSettings.Reference()).WithFallback(ConfigurationFactory.Default());
-        var origins = new SettingOrigins([new(SettingOrigins.CommandLine, given), new("my.conf", read)], SettingOrigins.Application);
+        var config = ConfigurationFactory
+            .ParseString(computed)
+            .WithFallback(given)
+            .WithFallback(read)
+            .WithFallback(TikvSettings.Reference())
+            .WithFallback(ConfigurationFactory.Default());
+        var origins = new SettingOrigins(
+            [new(SettingOrigins.CommandLine, given), new("my.conf", read)],
+            SettingOrigins.Application
+        );
         return NodeSettingList.Of(config, origins).ToDictionary(setting => setting.Name);
     }
 }

@@ -18,7 +18,9 @@ public sealed class ResolveCachesTests
             resolved.SetResult(ResolveAndTerminate());
             end.Task.Wait();
         })
-        { IsBackground = true }.Start();
+        {
+            IsBackground = true,
+        }.Start();
         var system = await resolved.Task;
 
         await Eventually.TrueAsync(IsCollected, "the actor system is collected");
@@ -34,8 +36,11 @@ public sealed class ResolveCachesTests
     [MethodImpl(MethodImplOptions.NoInlining)]
     private static WeakReference ResolveAndTerminate()
     {
-        var system = (ExtendedActorSystem)ActorSystem.Create(
-            "short", "akka { loglevel = WARNING, actor.provider = remote, remote.dot-netty.tcp { hostname = 127.0.0.1, port = 0 } }");
+        var system = (ExtendedActorSystem)
+            ActorSystem.Create(
+                "short",
+                "akka { loglevel = WARNING, actor.provider = remote, remote.dot-netty.tcp { hostname = 127.0.0.1, port = 0 } }"
+            );
         system.Provider.ResolveActorRef($"{system.Provider.DefaultAddress}/user");
         system.Terminate().Wait();
         ResolveCaches.Release(system);

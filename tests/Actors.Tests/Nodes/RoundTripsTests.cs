@@ -11,11 +11,12 @@ public sealed class RoundTripsTests
     private readonly ConcurrentQueue<string> _pinged = new();
     private readonly RoundTrips _trips;
 
-    public RoundTripsTests() => _trips = new RoundTrips(address =>
-    {
-        _pinged.Enqueue(address);
-        return address == "silent" ? _silence.Task : Task.CompletedTask;
-    });
+    public RoundTripsTests() =>
+        _trips = new RoundTrips(address =>
+        {
+            _pinged.Enqueue(address);
+            return address == "silent" ? _silence.Task : Task.CompletedTask;
+        });
 
     [Fact]
     public async Task Silent_member_delays_no_other_result_and_gets_one_message_at_a_time()
@@ -44,6 +45,9 @@ public sealed class RoundTripsTests
     private static ClusterMember Member(string address, bool isUnreachable = false) =>
         new() { Address = address, Unreachable = isUnreachable };
 
-    private Task ShowsAsync(params (string Address, bool Answers)[] expected) => Eventually.TrueAsync(
-        () => _trips.Read().Select(trip => (trip.Address, trip.HasMicros)).SequenceEqual(expected), () => string.Join(", ", _trips.Read()));
+    private Task ShowsAsync(params (string Address, bool Answers)[] expected) =>
+        Eventually.TrueAsync(
+            () => _trips.Read().Select(trip => (trip.Address, trip.HasMicros)).SequenceEqual(expected),
+            () => string.Join(", ", _trips.Read())
+        );
 }

@@ -6,8 +6,12 @@ namespace TiKvActors.Actors.Tests.Nodes;
 
 public sealed partial class TikvSettingsTests
 {
-    private static TikvSettings Parse(string hocon) => TikvSettings.From(
-        ConfigurationFactory.ParseString("tikv.data-directory = /tmp/x\n" + hocon).WithFallback(TikvSettings.Reference()));
+    private static TikvSettings Parse(string hocon) =>
+        TikvSettings.From(
+            ConfigurationFactory
+                .ParseString("tikv.data-directory = /tmp/x\n" + hocon)
+                .WithFallback(TikvSettings.Reference())
+        );
 
     [Fact]
     public void Reference_configuration_needs_only_a_data_directory()
@@ -37,9 +41,11 @@ public sealed partial class TikvSettingsTests
         Assert.Contains(named, Assert.Throws<ArgumentException>(() => Parse(hocon)).Message);
 
     [Fact]
-    public void Store_labels_are_parsed_as_keys_and_values() => Assert.Equal(
-        [("zone", "z-1"), ("host", "10.0.0.1")],
-        Parse("tikv.store.labels = [\"zone=z-1\", \"host=10.0.0.1\"]").Store.Labels.Select(l => (l.Key, l.Value)));
+    public void Store_labels_are_parsed_as_keys_and_values() =>
+        Assert.Equal(
+            [("zone", "z-1"), ("host", "10.0.0.1")],
+            Parse("tikv.store.labels = [\"zone=z-1\", \"host=10.0.0.1\"]").Store.Labels.Select(l => (l.Key, l.Value))
+        );
 
     /// <summary>
     /// A key that the code reads and reference.conf lacks would silently be 0. A key that the code does not read would have no effect.
@@ -47,15 +53,22 @@ public sealed partial class TikvSettingsTests
     [Fact]
     public void Code_reads_exactly_the_keys_of_the_reference_configuration()
     {
-        var source = File.ReadAllText(Path.Combine(Path.GetDirectoryName(Here())!, "../../../src/Actors/TikvSettings.cs"));
-        var read = Read().Matches(source)
-            .Select(m => (m.Groups["section"].Value == "config" ? "" : m.Groups["section"].Value + ".") + m.Groups["key"].Value)
+        var source = File.ReadAllText(
+            Path.Combine(Path.GetDirectoryName(Here())!, "../../../src/Actors/TikvSettings.cs")
+        );
+        var read = Read()
+            .Matches(source)
+            .Select(m =>
+                (m.Groups["section"].Value == "config" ? "" : m.Groups["section"].Value + ".") + m.Groups["key"].Value
+            )
             .ToHashSet();
         Assert.True(read.Count > 30);
 
         var config = TikvSettings.Reference().GetConfig("tikv");
         Assert.All(read, key => Assert.True(config.HasPath(key), $"tikv.{key} is not in reference.conf"));
-        var own = ConfigurationFactory.FromResource("TiKvActors.Actors.reference.conf", typeof(TikvSettings).Assembly).GetConfig("tikv")
+        var own = ConfigurationFactory
+            .FromResource("TiKvActors.Actors.reference.conf", typeof(TikvSettings).Assembly)
+            .GetConfig("tikv")
             .AsEnumerable()
             .SelectMany(section => Leaves(section.Key, section.Value))
             .Where(key => !key.StartsWith("dispatchers."));
@@ -70,6 +83,7 @@ public sealed partial class TikvSettingsTests
     [GeneratedRegex(
         """(?:Count|Bytes|SizeOrAuto|Positive|NotNegative|Ticks|Ratio|ReadBoolean|GetString|GetDouble)"""
             + """\((?<section>\w+), "(?<key>[a-z.-]+)"|"""
-            + """(?<section>pd|raft|config)\.(?:ReadBoolean|ReadInt|GetStringList|GetString|GetDouble)\("(?<key>[a-z.-]+)"\)""")]
+            + """(?<section>pd|raft|config)\.(?:ReadBoolean|ReadInt|GetStringList|GetString|GetDouble)\("(?<key>[a-z.-]+)"\)"""
+    )]
     private static partial Regex Read();
 }

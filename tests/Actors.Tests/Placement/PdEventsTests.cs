@@ -14,33 +14,55 @@ public sealed class PdEventsTests
     [Fact]
     public void Only_changes_of_the_stores_are_events()
     {
-        var (pd, one, two) = (new PdEvents(_log), new Store { Id = 1, Address = "a:1" }, new Store { Id = 2, Address = "b:1" });
+        var (pd, one, two) = (
+            new PdEvents(_log),
+            new Store { Id = 1, Address = "a:1" },
+            new Store { Id = 2, Address = "b:1" }
+        );
         pd.Started("a:1", [(one, StoreCondition.Up)]);
-        foreach (var condition in new[] { StoreCondition.Up, StoreCondition.Disconnected, StoreCondition.Disconnected, StoreCondition.Up })
+        foreach (
+            var condition in new[]
+            {
+                StoreCondition.Up,
+                StoreCondition.Disconnected,
+                StoreCondition.Disconnected,
+                StoreCondition.Up,
+            }
+        )
             pd.NoteStores([(one, condition), (two, StoreCondition.Up)]);
         Assert.Equal(
             [
-                "PD started on a:1", "Store 2 at b:1 was registered", "Store 1 at a:1 is disconnected: it sends no heartbeats",
+                "PD started on a:1",
+                "Store 2 at b:1 was registered",
+                "Store 1 at a:1 is disconnected: it sends no heartbeats",
                 "Store 1 at a:1 is up again",
             ],
-            _log.Read().Reverse().Select(e => e.Text));
+            _log.Read().Reverse().Select(e => e.Text)
+        );
     }
 
     [Fact]
     public void Ended_operator_names_its_kind_stores_reason_and_outcome()
     {
-        var goal = new RegionGoal(7, "balance-region", "store 1 is fuller", OperatorLimit.Region) { Stores = [2, 3, 4], Leader = 4 };
-        new PdEvents(_log).OperatorEnded(new RegionOperator(goal, TimeSpan.Zero)
+        var goal = new RegionGoal(7, "balance-region", "store 1 is fuller", OperatorLimit.Region)
         {
-            Status = OperatorStatus.Cancel,
-            EndedAt = TimeSpan.FromSeconds(1.5),
-            Detail = "why",
-        });
+            Stores = [2, 3, 4],
+            Leader = 4,
+        };
+        new PdEvents(_log).OperatorEnded(
+            new RegionOperator(goal, TimeSpan.Zero)
+            {
+                Status = OperatorStatus.Cancel,
+                EndedAt = TimeSpan.FromSeconds(1.5),
+                Detail = "why",
+            }
+        );
         var ended = Assert.Single(_log.Read());
         Assert.Equal((NodeEvent.Types.Kind.Move, 7ul), (ended.Kind, ended.RegionId));
         Assert.Equal(
             "Operator balance-region of region 7 (voters on stores 2, 3, 4; leader on store 4; store 1 is fuller) "
                 + "was cancelled after 1.5 s: why",
-            ended.Text);
+            ended.Text
+        );
     }
 }

@@ -11,12 +11,14 @@ namespace TiKvActors.Actors.Tests.Placement;
 public sealed class PdIncarnationTests : IAsyncLifetime
 {
     // PD persists an event for every id that it allocates, because it reserves only one id at a time.
-    private readonly MetaNodes _nodes = new("""
+    private readonly MetaNodes _nodes = new(
+        """
         tikv.pd.id-window = 1
         tikv.pd.snapshot-interval = 10
         tikv.pd.restart-backoff = 50ms
         akka.persistence.journal.replicated.class = "TiKvActors.Actors.Tests.Placement.RefusingJournal, Actors.Tests"
-        """);
+        """
+    );
 
     public PdIncarnationTests() => _nodes.Start();
 
@@ -60,8 +62,16 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         // Set more barriers than there are events between two snapshots, so that a snapshot contains some of them.
         for (var ts = 1ul; ts <= 15; ts++)
         {
-            await first.AskPdAsync<AdvanceTxnSafePointResponse>(new AdvanceTxnSafePointRequest { Header = header, Target = ts });
-            var barrier = new SetGCBarrierRequest { Header = header, BarrierId = $"b{ts}", BarrierTs = 100 + ts, TtlSeconds = 1_000_000 };
+            await first.AskPdAsync<AdvanceTxnSafePointResponse>(
+                new AdvanceTxnSafePointRequest { Header = header, Target = ts }
+            );
+            var barrier = new SetGCBarrierRequest
+            {
+                Header = header,
+                BarrierId = $"b{ts}",
+                BarrierTs = 100 + ts,
+                TtlSeconds = 1_000_000,
+            };
             Assert.Null((await first.AskPdAsync<SetGCBarrierResponse>(barrier)).Header.Error);
             before = await StateAsync(first);
         }
@@ -69,7 +79,10 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         await _nodes[0].StopAsync();
         var after = await StateAsync(_nodes[1].StartPd());
         Assert.Equal((15ul, 0ul), (after.TxnSafePoint, after.GcSafePoint));
-        Assert.Equal(before.GcBarriers.Select(b => (b.BarrierId, b.BarrierTs)), after.GcBarriers.Select(b => (b.BarrierId, b.BarrierTs)));
+        Assert.Equal(
+            before.GcBarriers.Select(b => (b.BarrierId, b.BarrierTs)),
+            after.GcBarriers.Select(b => (b.BarrierId, b.BarrierTs))
+        );
         Assert.All(after.GcBarriers, b => Assert.InRange(b.TtlSeconds, 900_000, 1_000_000));
 
         async Task<GCState> StateAsync(IActorRef pd) =>
@@ -85,7 +98,9 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         var header = new RequestHeader { ClusterId = await pd.ClusterIdAsync() };
         for (var store = 1ul; store <= 3; store++)
             await pd.RegisterAsync(header.ClusterId, store);
-        var first = (await pd.AskPdAsync<IsBootstrappedResponse>(new IsBootstrappedRequest { Header = header })).FirstRegion;
+        var first = (
+            await pd.AskPdAsync<IsBootstrappedResponse>(new IsBootstrappedRequest { Header = header })
+        ).FirstRegion;
         var split = new ReportBatchSplitRequest { Header = header };
         for (var i = 0; i < Regions; i++)
         {
@@ -115,14 +130,19 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         Assert.Equal(cluster, await younger.ClusterIdAsync());
 
         var ended = incarnation.WatchAsync();
-        var refused = incarnation.Ask<PutStoreResponse>(new PutStoreRequest
-        {
-            Header = new RequestHeader { ClusterId = cluster },
-            Store = new Protocol.Metapb.Store { Id = 2, Address = "host:2" },
-        });
+        var refused = incarnation.Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Header = new RequestHeader { ClusterId = cluster },
+                Store = new Protocol.Metapb.Store { Id = 2, Address = "host:2" },
+            }
+        );
         await ended;
         Assert.False(refused.IsCompleted);
-        await Eventually.TrueAsync(() => _nodes[0].Log.Of("TKA405").Count == 1, "the older one says that it is superseded");
+        await Eventually.TrueAsync(
+            () => _nodes[0].Log.Of("TKA405").Count == 1,
+            "the older one says that it is superseded"
+        );
         Assert.Equal([1ul], await younger.StoresAsync(cluster));
     }
 
@@ -134,13 +154,15 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         var pds = new[] { _nodes[0].StartPd(), _nodes[1].StartPd() };
         var cluster = await pds[0].ClusterIdAsync();
         Assert.Equal(cluster, await pds[1].ClusterIdAsync());
-        var ids = await Task.WhenAll(pds.Select(async pd =>
-        {
-            var mine = new List<ulong>();
-            while (mine.Count < 15)
-                mine.Add(await pd.AllocateIdAsync(cluster));
-            return mine;
-        }));
+        var ids = await Task.WhenAll(
+            pds.Select(async pd =>
+            {
+                var mine = new List<ulong>();
+                while (mine.Count < 15)
+                    mine.Add(await pd.AllocateIdAsync(cluster));
+                return mine;
+            })
+        );
         Assert.All(ids, mine => Assert.Equal(mine.Order(), mine));
         Assert.Equal(30, ids.SelectMany(mine => mine).Distinct().Count());
         await Eventually.TrueAsync(() => _nodes.Any(n => n.Log.Of("TKA405").Count > 0), "one was overtaken");
@@ -156,7 +178,11 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         var pds = new[] { _nodes[0].StartPd(), _nodes[1].StartPd() };
         var cluster = await pds[0].ClusterIdAsync();
         Assert.Equal(cluster, await pds[1].ClusterIdAsync());
-        var request = new AllocIDRequest { Header = new RequestHeader { ClusterId = cluster }, Count = 1 };
+        var request = new AllocIDRequest
+        {
+            Header = new RequestHeader { ClusterId = cluster },
+            Count = 1,
+        };
         var answered = new HashSet<IActorRef>();
         using var turns = new PeriodicTimer(TimeSpan.FromSeconds(1));
         for (var turn = 0; answered.Count < 2; turn++)
@@ -184,8 +210,14 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         var events = await _nodes[1].PdEventsAsync();
         var starts = events.OfType<IncarnationStarted>().ToList();
         Assert.Equal(
-            [typeof(ClusterIdentityDecided), typeof(IncarnationStarted), typeof(IncarnationReleased), typeof(IncarnationStarted)],
-            events.Select(e => e.GetType()));
+            [
+                typeof(ClusterIdentityDecided),
+                typeof(IncarnationStarted),
+                typeof(IncarnationReleased),
+                typeof(IncarnationStarted),
+            ],
+            events.Select(e => e.GetType())
+        );
         Assert.Equal(starts[0].Id, ((IncarnationReleased)events[2]).Id);
         Assert.NotEqual(starts[0].Id, starts[1].Id);
         Assert.All(starts, s => Assert.Equal(16, s.Id.Length));
@@ -215,16 +247,20 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         await pd.RegisterAsync(cluster, 1);
         var ended = (await pd.IncarnationAsync()).WatchAsync();
         RefusingJournal.RefuseNext(_nodes[0].System, rejects);
-        var refused = pd.Ask<PutStoreResponse>(new PutStoreRequest
-        {
-            Header = new RequestHeader { ClusterId = cluster },
-            Store = new Protocol.Metapb.Store { Id = 2, Address = "host:2" },
-        });
+        var refused = pd.Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Header = new RequestHeader { ClusterId = cluster },
+                Store = new Protocol.Metapb.Store { Id = 2, Address = "host:2" },
+            }
+        );
         Assert.True(await ended);
         Assert.False(refused.IsCompleted);
         await Eventually.TrueAsync(
-            () => _nodes[0].Log.Of("TKA402") is [var line] && line.Contains("the test refuses", StringComparison.Ordinal),
-            "it says why it ends");
+            () =>
+                _nodes[0].Log.Of("TKA402") is [var line] && line.Contains("the test refuses", StringComparison.Ordinal),
+            "it says why it ends"
+        );
         Assert.Equal([1ul], await pd.StoresAsync(cluster));
         await pd.RegisterAsync(cluster, 2);
         Assert.Equal([1ul, 2ul], await pd.StoresAsync(cluster));
@@ -241,11 +277,13 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         var ended = (await pd.IncarnationAsync()).WatchAsync();
         await _nodes[1].StopAsync();
         await _nodes[2].StopAsync();
-        var unknown = pd.Ask<PutStoreResponse>(new PutStoreRequest
-        {
-            Header = new RequestHeader { ClusterId = cluster },
-            Store = new Protocol.Metapb.Store { Id = 1, Address = "host:1" },
-        });
+        var unknown = pd.Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Header = new RequestHeader { ClusterId = cluster },
+                Store = new Protocol.Metapb.Store { Id = 1, Address = "host:1" },
+            }
+        );
         Assert.True(await ended);
         Assert.False(unknown.IsCompleted);
         _nodes.Start();

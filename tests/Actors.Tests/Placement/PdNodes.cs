@@ -26,28 +26,41 @@ internal static class PdNodes
     /// <summary>
     /// Sends a request until PD serves and answers it. PD may execute the request more than once, so a repetition must do no harm.
     /// </summary>
-    public static Task<T> AskPdAsync<T>(this ICanTell pd, IPdRequest request) where T : class, IPdResponse => Eventually.NotNullAsync(
-        async () =>
-        {
-            try
+    public static Task<T> AskPdAsync<T>(this ICanTell pd, IPdRequest request)
+        where T : class, IPdResponse =>
+        Eventually.NotNullAsync(
+            async () =>
             {
-                var response = await pd.Ask<T>(request, _attempt);
-                return response.Header.Error?.Type == ErrorType.NotBootstrapped ? null : response;
-            }
-            catch (AskTimeoutException)
-            {
-                return null;
-            }
-        },
-        $"PD answers {request.Descriptor.Name}");
+                try
+                {
+                    var response = await pd.Ask<T>(request, _attempt);
+                    return response.Header.Error?.Type == ErrorType.NotBootstrapped ? null : response;
+                }
+                catch (AskTimeoutException)
+                {
+                    return null;
+                }
+            },
+            $"PD answers {request.Descriptor.Name}"
+        );
 
     /// <summary>Returns the cluster id as soon as PD serves.</summary>
     public static async Task<ulong> ClusterIdAsync(this ICanTell pd) =>
-        (await pd.AskPdAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest { Header = new RequestHeader() })).Header.ClusterId;
+        (
+            await pd.AskPdAsync<GetClusterIdentityResponse>(
+                new GetClusterIdentityRequest { Header = new RequestHeader() }
+            )
+        )
+            .Header
+            .ClusterId;
 
     public static async Task<ulong> AllocateIdAsync(this ICanTell pd, ulong cluster)
     {
-        var request = new AllocIDRequest { Header = new RequestHeader { ClusterId = cluster }, Count = 1 };
+        var request = new AllocIDRequest
+        {
+            Header = new RequestHeader { ClusterId = cluster },
+            Count = 1,
+        };
         var response = await pd.AskPdAsync<AllocIDResponse>(request);
         Assert.Null(response.Header.Error);
         return response.Id;
@@ -70,13 +83,18 @@ internal static class PdNodes
     }
 
     /// <summary>Returns the PD actor that a supervisor has started, as soon as there is one.</summary>
-    public static Task<IActorRef> IncarnationAsync(this IActorRef supervisor) => Eventually.NotNullAsync(
-        async () =>
-        {
-            var child = await supervisor.Ask<BackoffSupervisor.CurrentChild>(BackoffSupervisor.GetCurrentChild.Instance, _attempt);
-            return child.Ref.IsNobody() ? null : child.Ref;
-        },
-        "PD begins");
+    public static Task<IActorRef> IncarnationAsync(this IActorRef supervisor) =>
+        Eventually.NotNullAsync(
+            async () =>
+            {
+                var child = await supervisor.Ask<BackoffSupervisor.CurrentChild>(
+                    BackoffSupervisor.GetCurrentChild.Instance,
+                    _attempt
+                );
+                return child.Ref.IsNobody() ? null : child.Ref;
+            },
+            "PD begins"
+        );
 
     /// <summary>Reads from a member the events that PD has persisted in the meta group.</summary>
     public static async Task<List<IMessage>> PdEventsAsync(this TestNode node)
@@ -89,9 +107,16 @@ internal static class PdNodes
             MaxEvents = long.MaxValue,
             MaxBytes = 1 << 20,
         };
-        var answer = await MetaClient.Get(node.System).QueryAsync(PdSettings.PersistenceId, new MetaQuery { ReadEvents = read });
+        var answer = await MetaClient
+            .Get(node.System)
+            .QueryAsync(PdSettings.PersistenceId, new MetaQuery { ReadEvents = read });
         Assert.False(answer.More);
         var codec = new PayloadCodec((ExtendedActorSystem)node.System);
-        return [.. answer.Events.Select(e => (IMessage)codec.Decode(e.Payload.Memory, e.SerializerId, e.SerializerManifest))];
+        return
+        [
+            .. answer.Events.Select(e =>
+                (IMessage)codec.Decode(e.Payload.Memory, e.SerializerId, e.SerializerManifest)
+            ),
+        ];
     }
 }

@@ -17,7 +17,8 @@ namespace TiKvActors.Actors.Tests.Placement;
 /// </summary>
 public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
 {
-    private readonly MetaNodes _nodes = new($$"""
+    private readonly MetaNodes _nodes = new(
+        $$"""
         {{TestCluster.NoFailureDetector}}
         tikv.pd.initial-stores = 3
         tikv.pd.restart-backoff = 50ms
@@ -29,7 +30,8 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
           gossip-interval = 100ms
           leader-actions-interval = 100ms
         }
-        """);
+        """
+    );
 
     public async Task InitializeAsync()
     {
@@ -37,8 +39,12 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
             node.PdPort = node.Port;
         _nodes.Start();
         await Eventually.TrueAsync(
-            () => _nodes.All(n => AkkaCluster.Get(n.System).State.Members.Count(m => m.Status == MemberStatus.Up) == _nodes.Count),
-            "all nodes are members of one cluster");
+            () =>
+                _nodes.All(n =>
+                    AkkaCluster.Get(n.System).State.Members.Count(m => m.Status == MemberStatus.Up) == _nodes.Count
+                ),
+            "all nodes are members of one cluster"
+        );
     }
 
     public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
@@ -98,12 +104,15 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
     {
         var address = $"127.0.0.1:{before.Port}";
         return await Eventually.NotNullAsync(
-            async () => await AddressAsync(asked) is var now && now != address ? now : null, $"PD moves from {address}");
+            async () => await AddressAsync(asked) is var now && now != address ? now : null,
+            $"PD moves from {address}"
+        );
     }
 
     private static async Task<string> AddressAsync(TestNode asked)
     {
-        var members = await Proxy(asked).AskPdAsync<GetMembersResponse>(new GetMembersRequest { Header = new RequestHeader() });
+        var members = await Proxy(asked)
+            .AskPdAsync<GetMembersResponse>(new GetMembersRequest { Header = new RequestHeader() });
         return members.Leader.PeerUrls[0]["tcp://".Length..];
     }
 }

@@ -13,11 +13,13 @@ namespace TiKvActors.Actors.Tests.Placement;
 /// <summary>Tests that timestamps stay in order when PD moves from one incarnation to the next, on the replicated journal.</summary>
 public sealed class PdTimestampTests : IAsyncLifetime
 {
-    private readonly MetaNodes _nodes = new("""
+    private readonly MetaNodes _nodes = new(
+        """
         tikv.pd.restart-backoff = 50ms
         tikv.pd.tso.lease = 1s
         tikv.pd.snapshot-interval = 3
-        """);
+        """
+    );
 
     public PdTimestampTests() => _nodes.Start();
 
@@ -58,7 +60,10 @@ public sealed class PdTimestampTests : IAsyncLifetime
         await pd.TimestampAsync(await pd.ClusterIdAsync());
         var read = new MetaQuery
         {
-            ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = PdSettings.PersistenceId },
+            ReadHighestSequenceNr = new MetaQuery.Types.ReadHighestSequenceNr
+            {
+                PersistenceId = PdSettings.PersistenceId,
+            },
         };
         foreach (var node in _nodes)
         {
@@ -70,7 +75,8 @@ public sealed class PdTimestampTests : IAsyncLifetime
                     var now = group.Clock.Now;
                     return group.PdJournal.StoredBy(last) < now;
                 },
-                $"node {node.Number} knows the last event");
+                $"node {node.Number} knows the last event"
+            );
         }
     }
 
@@ -80,11 +86,15 @@ public sealed class PdTimestampTests : IAsyncLifetime
         var pd = _nodes[0].StartPd();
         var cluster = await pd.ClusterIdAsync();
         var before = await pd.TimestampAsync(cluster);
-        var answer = await pd.AskPdAsync<GetMinTSResponse>(new GetMinTSRequest { Header = new RequestHeader { ClusterId = cluster } });
+        var answer = await pd.AskPdAsync<GetMinTSResponse>(
+            new GetMinTSRequest { Header = new RequestHeader { ClusterId = cluster } }
+        );
         Assert.Equal(new ResponseHeader { ClusterId = cluster }, answer.Header);
         var minimum = TimestampLayout.Compose(answer.Timestamp.Physical, answer.Timestamp.Logical);
         Assert.True(before < minimum && minimum < await pd.TimestampAsync(cluster));
-        var refused = await pd.AskPdAsync<GetMinTSResponse>(new GetMinTSRequest { Header = new RequestHeader { ClusterId = 7 } });
+        var refused = await pd.AskPdAsync<GetMinTSResponse>(
+            new GetMinTSRequest { Header = new RequestHeader { ClusterId = 7 } }
+        );
         Assert.Equal($"mismatch cluster id, need {cluster} but got 7", refused.Header.Error.Message);
         Assert.Null(refused.Timestamp);
     }
@@ -139,7 +149,10 @@ public sealed class PdTimestampTests : IAsyncLifetime
         Assert.True(await ended);
         var ahead = TimestampLayout.Compose(DateTimeOffset.UtcNow.AddHours(1).ToUnixTimeMilliseconds(), 0);
         var journal = _nodes[0].System.ActorOf(Props.Create(() => new PdJournal()));
-        await journal.Ask<SafePointsChanged>(new SafePointsChanged { TxnSafePoint = (ulong)ahead }, TimeSpan.FromSeconds(10));
+        await journal.Ask<SafePointsChanged>(
+            new SafePointsChanged { TxnSafePoint = (ulong)ahead },
+            TimeSpan.FromSeconds(10)
+        );
 
         pd = _nodes[1].StartPd();
         var last = await pd.TimestampAsync(cluster);
@@ -149,7 +162,11 @@ public sealed class PdTimestampTests : IAsyncLifetime
             await pd.RegisterAsync(cluster, store);
         // The target is ahead of all issued timestamps, but within PD's timestamp window. PD refuses a target beyond the window.
         var target = last + TimestampLayout.Compose(50, 0);
-        var advance = new AdvanceTxnSafePointRequest { Header = new RequestHeader { ClusterId = cluster }, Target = (ulong)target };
+        var advance = new AdvanceTxnSafePointRequest
+        {
+            Header = new RequestHeader { ClusterId = cluster },
+            Target = (ulong)target,
+        };
         Assert.Null((await pd.AskPdAsync<AdvanceTxnSafePointResponse>(advance)).Header.Error);
         Assert.True(await pd.TimestampAsync(cluster) > target);
     }
@@ -181,12 +198,22 @@ public sealed class PdTimestampTests : IAsyncLifetime
         var cluster = await pd.ClusterIdAsync();
         foreach (var count in new[] { 0u, 262_145u })
         {
-            var request = new TsoRequest { Header = new RequestHeader { ClusterId = cluster }, Count = count };
+            var request = new TsoRequest
+            {
+                Header = new RequestHeader { ClusterId = cluster },
+                Count = count,
+            };
             var refused = await pd.AskPdAsync<TsoResponse>(request);
             Assert.Equal(ErrorType.InvalidValue, refused.Header.Error.Type);
         }
 
-        var other = await pd.AskPdAsync<TsoResponse>(new TsoRequest { Header = new RequestHeader { ClusterId = cluster + 1 }, Count = 1 });
+        var other = await pd.AskPdAsync<TsoResponse>(
+            new TsoRequest
+            {
+                Header = new RequestHeader { ClusterId = cluster + 1 },
+                Count = 1,
+            }
+        );
         Assert.Contains("mismatch cluster id", other.Header.Error.Message);
     }
 
@@ -201,9 +228,7 @@ public sealed class PdTimestampTests : IAsyncLifetime
 
         public override string PersistenceId => PdSettings.PersistenceId;
 
-        protected override void OnRecover(object message)
-        {
-        }
+        protected override void OnRecover(object message) { }
 
         protected override void OnCommand(object message) => Persist(message, e => Sender.Tell(e));
     }
@@ -224,13 +249,19 @@ public sealed class LocalPdTimestampTests
             await using (var tikv = await ActorClient.ConnectAsync($"127.0.0.1:{node.Port}"))
             {
                 var admin = tikv.Admin;
-                var taken = await Task.WhenAll(Enumerable.Range(0, 16).Select(_ => Task.Run(async () =>
-                {
-                    var mine = new List<ulong>();
-                    while (mine.Count < 100)
-                        mine.Add(await admin.GetTimestampAsync());
-                    return mine;
-                })));
+                var taken = await Task.WhenAll(
+                    Enumerable
+                        .Range(0, 16)
+                        .Select(_ =>
+                            Task.Run(async () =>
+                            {
+                                var mine = new List<ulong>();
+                                while (mine.Count < 100)
+                                    mine.Add(await admin.GetTimestampAsync());
+                                return mine;
+                            })
+                        )
+                );
                 Assert.All(taken, mine => Assert.Equal(mine.Order(), mine));
                 var all = taken.SelectMany(mine => mine).ToList();
                 Assert.Equal(all.Count, all.Distinct().Count());
@@ -258,11 +289,14 @@ public sealed class LocalPdTimestampTests
     [Trait("Tier", "Full")]
     public async Task Ids_stay_unique_over_restarts_while_timestamp_windows_are_persisted()
     {
-        await using var cluster = await TestCluster.StartAsync(1, """
+        await using var cluster = await TestCluster.StartAsync(
+            1,
+            """
             tikv.pd.id-window = 1
             tikv.pd.snapshot-interval = 1
             tikv.pd.tso.window = 4ms
-            """);
+            """
+        );
         var node = cluster.Node(1);
         var highest = 0UL;
         for (var life = 0; life < 5; life++)
@@ -296,13 +330,21 @@ internal static class TimestampQuestions
     /// <returns>The highest of the timestamps.</returns>
     public static async Task<long> TimestampAsync(this ICanTell pd, ulong cluster, uint count = 1)
     {
-        var request = new TsoRequest { Header = new RequestHeader { ClusterId = cluster }, Count = count };
+        var request = new TsoRequest
+        {
+            Header = new RequestHeader { ClusterId = cluster },
+            Count = count,
+        };
         return ValueOf(await pd.AskPdAsync<TsoResponse>(request), count);
     }
 
     public static async Task<long?> TryTimestampAsync(this ICanTell pd, ulong cluster)
     {
-        var request = new TsoRequest { Header = new RequestHeader { ClusterId = cluster }, Count = 1 };
+        var request = new TsoRequest
+        {
+            Header = new RequestHeader { ClusterId = cluster },
+            Count = 1,
+        };
         try
         {
             var response = await pd.Ask<TsoResponse>(request, TimeSpan.FromMilliseconds(100));

@@ -15,10 +15,13 @@ internal sealed class RefusingJournal(Config config) : ReplicatedJournal(config)
     private readonly ActorSystem _system = Context.System;
 
     /// <param name="rejects">True if the journal rejects the write; false if the write fails.</param>
-    public static void RefuseNext(ActorSystem system, bool rejects) => _refusals.Add(system, new StrongBox<bool>(rejects));
+    public static void RefuseNext(ActorSystem system, bool rejects) =>
+        _refusals.Add(system, new StrongBox<bool>(rejects));
 
     protected override Task<IImmutableList<Exception>?> WriteMessagesAsync(
-        IEnumerable<AtomicWrite> messages, CancellationToken cancellationToken)
+        IEnumerable<AtomicWrite> messages,
+        CancellationToken cancellationToken
+    )
     {
         if (!_refusals.TryGetValue(_system, out var rejects))
             return base.WriteMessagesAsync(messages, cancellationToken);

@@ -6,10 +6,12 @@ namespace TiKvActors.Actors.Tests.Placement;
 public sealed class TimestampWindowTests : IAsyncLifetime
 {
     // PD must not take a snapshot during the test, because it would delete the events.
-    private readonly MetaNodes _nodes = new("""
+    private readonly MetaNodes _nodes = new(
+        """
         tikv.pd.tso.lease = 1s
         tikv.pd.snapshot-interval = 1000
-        """);
+        """
+    );
 
     public TimestampWindowTests() => _nodes.Start();
 

@@ -10,8 +10,11 @@ public sealed class RegionLogTests
     public void Decisions_of_the_Raft_node_are_logged_at_debug_level_only(LogLevel level, bool isLogged)
     {
         var log = new LinesLog(level);
-        new RegionLog(log)
-            .RaftDecided(1, 11, new RaftEvent(RaftEventKind.CampaignRefused, "reason", new SoftState(0, RaftRole.Follower, 6), 0, null));
+        new RegionLog(log).RaftDecided(
+            1,
+            11,
+            new RaftEvent(RaftEventKind.CampaignRefused, "reason", new SoftState(0, RaftRole.Follower, 6), 0, null)
+        );
         Assert.Equal(isLogged, log.Lines.Count > 0);
     }
 
@@ -19,9 +22,19 @@ public sealed class RegionLogTests
     public void Log_has_a_message_for_every_kind_of_decision()
     {
         var log = new LinesLog(LogLevel.DebugLevel);
-        var message = new Message { MsgType = MessageType.MsgAppend, Term = 5, Index = 8, LogTerm = 4 };
+        var message = new Message
+        {
+            MsgType = MessageType.MsgAppend,
+            Term = 5,
+            Index = 8,
+            LogTerm = 4,
+        };
         foreach (var kind in Enum.GetValues<RaftEventKind>())
-            new RegionLog(log).RaftDecided(1, 11, new RaftEvent(kind, "reason", new SoftState(0, RaftRole.Candidate, 6), 12, message));
+            new RegionLog(log).RaftDecided(
+                1,
+                11,
+                new RaftEvent(kind, "reason", new SoftState(0, RaftRole.Candidate, 6), 12, message)
+            );
         Assert.Equal(
             [
                 "TKA214 Region 1: peer 11 refused MsgAppend of term 5 from peer 12: reason",
@@ -30,7 +43,9 @@ public sealed class RegionLogTests
                 "TKA217 Region 1: peer 11 rejected entries from peer 12 that follow entry 8 of term 4: reason",
                 "TKA218 Region 1: peer 11 stepped down as Candidate of term 6 after a message from peer 12: reason",
                 "TKA219 Region 1: peer 11 gave up the leader transfer to peer 12 in term 6: reason",
-            ], log.Lines);
+            ],
+            log.Lines
+        );
     }
 
     /// <summary>Keeps what is logged at a level or above.</summary>
@@ -46,6 +61,7 @@ public sealed class RegionLogTests
 
         public override bool IsErrorEnabled => level <= LogLevel.ErrorLevel;
 
-        protected override void NotifyLog(LogLevel logLevel, object message, Exception? cause = null) => Lines.Add($"{message}");
+        protected override void NotifyLog(LogLevel logLevel, object message, Exception? cause = null) =>
+            Lines.Add($"{message}");
     }
 }

@@ -15,12 +15,23 @@ namespace TiKvActors.Actors.Tests.Serialization;
 public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<HyperionTests.Node>
 {
     private static readonly Setup _allowed = TikvHyperion.Allow(
-        typeof(Values), typeof(Collections), typeof(Link), typeof(Drawing), typeof(Circle), typeof(Box<Item>), typeof(Box<IActorRef>),
-        typeof(Box<ImmutableArray<int>>));
+        typeof(Values),
+        typeof(Collections),
+        typeof(Link),
+        typeof(Drawing),
+        typeof(Circle),
+        typeof(Box<Item>),
+        typeof(Box<IActorRef>),
+        typeof(Box<ImmutableArray<int>>)
+    );
 
     private readonly ActorSystem _system = node.System;
 
-    public enum Color { Red, Green }
+    public enum Color
+    {
+        Red,
+        Green,
+    }
 
     public interface IShape;
 
@@ -30,10 +41,26 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
         object[] messages =
         [
             new Values(
-                1, "é", 2.5m, Guid.NewGuid(), DateTimeOffset.UnixEpoch, TimeSpan.FromDays(1), new DateOnly(2026, 1, 2), Color.Green,
-                DayOfWeek.Friday, 3, null, new Point(4, 5), (6, "six"), new Item("pear")),
-            new Drawing(new Circle(7)), new Box<Item>(new("plum")), Chain(64),
-            new Box<IActorRef>(_system.ActorOf(Props.Empty)), new Box<IActorRef>(ActorRefs.Nobody),
+                1,
+                "é",
+                2.5m,
+                Guid.NewGuid(),
+                DateTimeOffset.UnixEpoch,
+                TimeSpan.FromDays(1),
+                new DateOnly(2026, 1, 2),
+                Color.Green,
+                DayOfWeek.Friday,
+                3,
+                null,
+                new Point(4, 5),
+                (6, "six"),
+                new Item("pear")
+            ),
+            new Drawing(new Circle(7)),
+            new Box<Item>(new("plum")),
+            Chain(64),
+            new Box<IActorRef>(_system.ActorOf(Props.Empty)),
+            new Box<IActorRef>(ActorRefs.Nobody),
         ];
         Assert.All(messages, message => Assert.Equal(message, Read(Write(message))));
     }
@@ -41,10 +68,21 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
     [Fact]
     public void Collections_arrive()
     {
-        Item pear = new("pear"), plum = new("plum");
+        Item pear = new("pear"),
+            plum = new("plum");
         var sent = new Collections(
-            [1, 2], [3, 4], [pear, plum], [pear], ["a"], new() { ["k"] = [pear] }, [plum], [5], [pear, plum],
-            new[] { 1, 2 }.Select(n => -n), ImmutableDictionary<int, Item>.Empty.Add(8, pear));
+            [1, 2],
+            [3, 4],
+            [pear, plum],
+            [pear],
+            ["a"],
+            new() { ["k"] = [pear] },
+            [plum],
+            [5],
+            [pear, plum],
+            new[] { 1, 2 }.Select(n => -n),
+            ImmutableDictionary<int, Item>.Empty.Add(8, pear)
+        );
         Assert.Equivalent(sent, Read(Write(sent)), strict: true);
     }
 
@@ -70,8 +108,17 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
         Action action = Console.WriteLine;
         object[] messages =
         [
-            new Square(), new Drawing(new Square()), new Box<Square>(new()), new List<Square>(), new Square[1], new Item("pear"), "text",
-            action, action.Method, new InvalidOperationException(), PoisonPill.Instance,
+            new Square(),
+            new Drawing(new Square()),
+            new Box<Square>(new()),
+            new List<Square>(),
+            new Square[1],
+            new Item("pear"),
+            "text",
+            action,
+            action.Method,
+            new InvalidOperationException(),
+            PoisonPill.Instance,
         ];
         Assert.All(messages, message => Assert.Contains("doesn't list", Refusal(() => Read(Unguarded(message)))));
     }
@@ -106,7 +153,9 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
         byte[][] payloads =
         [
             .. Enumerable.Range(0, valid.Length).Select(length => valid[..length]),
-            [.. valid, 0], [0], [200],
+            [.. valid, 0],
+            [0],
+            [200],
             [255, .. BitConverter.GetBytes(deepName.Length), .. deepName],
             // A reference to the object itself, and a compact array of objects.
             [.. Manifest(typeof(Link)), 253, 0, 0, 0, 0],
@@ -140,9 +189,12 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
     [InlineData("enable-ssl = on, ssl.require-mutual-authentication = off")]
     public void System_does_not_start_with_a_port_that_strangers_can_use(string tls)
     {
-        var config = Remote($"tikv.allow-plaintext = on\nakka.remote.dot-netty.tcp {{ hostname = \"0.0.0.0\"\n{tls} }}");
-        var refusal = Assert.Throws<ConfigurationException>(
-            () => ActorSystem.Create("open", BootstrapSetup.Create().WithConfig(config).And(_allowed)));
+        var config = Remote(
+            $"tikv.allow-plaintext = on\nakka.remote.dot-netty.tcp {{ hostname = \"0.0.0.0\"\n{tls} }}"
+        );
+        var refusal = Assert.Throws<ConfigurationException>(() =>
+            ActorSystem.Create("open", BootstrapSetup.Create().WithConfig(config).And(_allowed))
+        );
         Assert.Contains("TikvHyperion.Allow", refusal.Message);
     }
 
@@ -162,9 +214,13 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
         Assert.Contains("without TLS", Assert.IsType<ConfigurationException>(refusal).Message);
     }
 
-    private static Config Remote(string more) => ConfigurationFactory.ParseString(more)
-        .WithFallback("""akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }""")
-        .WithFallback(ProtocolHocon.Reference);
+    private static Config Remote(string more) =>
+        ConfigurationFactory
+            .ParseString(more)
+            .WithFallback(
+                """akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }"""
+            )
+            .WithFallback(ProtocolHocon.Reference);
 
     private static Link Chain(int length) => new() { Next = length > 1 ? Chain(length - 1) : null };
 
@@ -193,7 +249,8 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
 
     public sealed class Node : IAsyncLifetime
     {
-        public ActorSystem System { get; } = ActorSystem.Create("hyperion", BootstrapSetup.Create().WithConfig(Remote("")).And(_allowed));
+        public ActorSystem System { get; } =
+            ActorSystem.Create("hyperion", BootstrapSetup.Create().WithConfig(Remote("")).And(_allowed));
 
         public Task InitializeAsync() => Task.CompletedTask;
 
@@ -209,13 +266,35 @@ public sealed class HyperionTests(HyperionTests.Node node) : IClassFixture<Hyper
     public readonly record struct Point(int X, int Y);
 
     public sealed record Values(
-        int Number, string Text, decimal Price, Guid Id, DateTimeOffset Time, TimeSpan Duration, DateOnly Day, Color Color,
-        DayOfWeek Weekday, long? Some, Point? None, Point Point, (int, string) Pair, Item Item);
+        int Number,
+        string Text,
+        decimal Price,
+        Guid Id,
+        DateTimeOffset Time,
+        TimeSpan Duration,
+        DateOnly Day,
+        Color Color,
+        DayOfWeek Weekday,
+        long? Some,
+        Point? None,
+        Point Point,
+        (int, string) Pair,
+        Item Item
+    );
 
     public sealed record Collections(
-        byte[] Bytes, int[] Numbers, Item[] Array, List<Item> List, HashSet<string> Set, Dictionary<string, List<Item>> Map,
-        ImmutableList<Item> ImmutableList, ImmutableArray<int> ImmutableArray, IReadOnlyList<Item> Expression, IEnumerable<int> Query,
-        IReadOnlyDictionary<int, Item> ImmutableMap);
+        byte[] Bytes,
+        int[] Numbers,
+        Item[] Array,
+        List<Item> List,
+        HashSet<string> Set,
+        Dictionary<string, List<Item>> Map,
+        ImmutableList<Item> ImmutableList,
+        ImmutableArray<int> ImmutableArray,
+        IReadOnlyList<Item> Expression,
+        IEnumerable<int> Query,
+        IReadOnlyDictionary<int, Item> ImmutableMap
+    );
 
     public record Link
     {

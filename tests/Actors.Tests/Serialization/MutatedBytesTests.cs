@@ -20,7 +20,10 @@ public sealed class MutatedBytesTests : IAsyncLifetime
     // The worst case is a message that consists of empty messages: a few bytes are enough for each object.
     private const int AllocatedPerByte = 512;
 
-    private readonly ActorSystem _system = ActorSystem.Create("mutations", ConfigurationFactory.ParseString(ProtocolHocon.Reference));
+    private readonly ActorSystem _system = ActorSystem.Create(
+        "mutations",
+        ConfigurationFactory.ParseString(ProtocolHocon.Reference)
+    );
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -29,40 +32,58 @@ public sealed class MutatedBytesTests : IAsyncLifetime
     [Fact]
     public void Mutated_messages_are_parsed_or_refused()
     {
-        var serializer = (SerializerWithStringManifest)_system.Serialization.FindSerializerFor(new Protocol.Kvrpcpb.RawGetRequest());
+        var serializer = (SerializerWithStringManifest)
+            _system.Serialization.FindSerializerFor(new Protocol.Kvrpcpb.RawGetRequest());
         var random = new Random(Fuzz.Seed);
         var corpus = Manifests.All.Select(row => Filled.Message(row.Message, random).ToByteArray()).ToList();
-        Fuzz.Run(random, corpus, bytes =>
-        {
-            var manifest = random.Next(50) == 0 ? "?" + random.Next(9) : Manifests.All[random.Next(Manifests.All.Count)].Manifest;
-            try
+        Fuzz.Run(
+            random,
+            corpus,
+            bytes =>
             {
-                serializer.FromBinary(bytes, manifest);
-            }
-            catch (SerializationException)
-            {
-                // Remoting and the journal expect this exception for invalid bytes.
-            }
-        }, perByte: AllocatedPerByte);
+                var manifest =
+                    random.Next(50) == 0
+                        ? "?" + random.Next(9)
+                        : Manifests.All[random.Next(Manifests.All.Count)].Manifest;
+                try
+                {
+                    serializer.FromBinary(bytes, manifest);
+                }
+                catch (SerializationException)
+                {
+                    // Remoting and the journal expect this exception for invalid bytes.
+                }
+            },
+            perByte: AllocatedPerByte
+        );
     }
 
     [Fact]
     public void Mutated_Raft_commands_are_parsed_or_refused()
     {
         var random = new Random(Fuzz.Seed);
-        var corpus = Enumerable.Range(0, 20)
-            .Select(_ => RaftCommandCodec.Encode((RaftCmdRequest)Filled.Message(RaftCmdRequest.Descriptor, random)).ToByteArray()).ToList();
-        Fuzz.Run(random, corpus, bytes =>
-        {
-            try
+        var corpus = Enumerable
+            .Range(0, 20)
+            .Select(_ =>
+                RaftCommandCodec.Encode((RaftCmdRequest)Filled.Message(RaftCmdRequest.Descriptor, random)).ToByteArray()
+            )
+            .ToList();
+        Fuzz.Run(
+            random,
+            corpus,
+            bytes =>
             {
-                RaftCommandCodec.Decode(bytes);
-            }
-            catch (Exception e) when (e is InvalidDataException or UnknownRaftCommandVersionException)
-            {
-                // A peer stops when it gets one of these exceptions.
-            }
-        }, perByte: AllocatedPerByte);
+                try
+                {
+                    RaftCommandCodec.Decode(bytes);
+                }
+                catch (Exception e) when (e is InvalidDataException or UnknownRaftCommandVersionException)
+                {
+                    // A peer stops when it gets one of these exceptions.
+                }
+            },
+            perByte: AllocatedPerByte
+        );
     }
 
     [Fact]
@@ -71,7 +92,8 @@ public sealed class MutatedBytesTests : IAsyncLifetime
         // Each byte starts a group in an unknown field. The parser has to follow unknown groups, too, and each one is nested in the
         // previous one.
         byte[] startGroups = [.. Enumerable.Repeat((byte)0x7B, 100_000)];
-        var serializer = (SerializerWithStringManifest)_system.Serialization.FindSerializerFor(new Protocol.Kvrpcpb.RawGetRequest());
+        var serializer = (SerializerWithStringManifest)
+            _system.Serialization.FindSerializerFor(new Protocol.Kvrpcpb.RawGetRequest());
         foreach (var (manifest, _) in Manifests.All)
             Assert.Throws<SerializationException>(() => serializer.FromBinary(startGroups, manifest));
         Assert.Throws<InvalidDataException>(() => RaftCommandCodec.Decode([1, .. startGroups]));

@@ -12,7 +12,10 @@ namespace TiKvActors.Actors.Tests.Serialization;
 
 public sealed class ProtocolSerializerTests : IAsyncLifetime
 {
-    private readonly ActorSystem _system = ActorSystem.Create("serialization", ConfigurationFactory.ParseString(ProtocolHocon.Reference));
+    private readonly ActorSystem _system = ActorSystem.Create(
+        "serialization",
+        ConfigurationFactory.ParseString(ProtocolHocon.Reference)
+    );
 
     public Task InitializeAsync() => Task.CompletedTask;
 
@@ -42,7 +45,13 @@ public sealed class ProtocolSerializerTests : IAsyncLifetime
     public void Invalid_bytes_and_unknown_manifests_are_named()
     {
         var serializer = (SerializerWithStringManifest)_system.Serialization.FindSerializerFor(new RawGetRequest());
-        Assert.Contains("\"nope\"", Assert.Throws<SerializationException>(() => serializer.FromBinary([], "nope")).Message);
-        Assert.Contains("\"RG\"", Assert.Throws<SerializationException>(() => serializer.FromBinary([0x0A, 0x7F], "RG")).Message);
+        Assert.Contains(
+            "\"nope\"",
+            Assert.Throws<SerializationException>(() => serializer.FromBinary([], "nope")).Message
+        );
+        Assert.Contains(
+            "\"RG\"",
+            Assert.Throws<SerializationException>(() => serializer.FromBinary([0x0A, 0x7F], "RG")).Message
+        );
     }
 }

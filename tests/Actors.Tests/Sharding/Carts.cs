@@ -21,8 +21,10 @@ public sealed class Carts : ExtensionIdProvider<Carts.Entities>
 
     public sealed class Entities(ActorSystem system) : IExtension
     {
-        public Task<IActorRef> Region { get; } = TikvSharding.Get(system).StartAsync(
-            "cart", id => Props.Create(() => new Cart(id)), new PlacementExtractor(_shards));
+        public Task<IActorRef> Region { get; } =
+            TikvSharding
+                .Get(system)
+                .StartAsync("cart", id => Props.Create(() => new Cart(id)), new PlacementExtractor(_shards));
     }
 
     private sealed class Cart(string id) : UntypedActor

@@ -17,6 +17,7 @@ public sealed class HyperionEntityTests
     public sealed record CartState(IReadOnlyList<CartLine> Lines);
 
     public sealed record CartLine(string Name, int Count);
+
     // end
 
     [Fact]
@@ -28,31 +29,49 @@ public sealed class HyperionEntityTests
         // end
         var config = "akka { actor.provider = cluster, cluster.roles = [pd, store] }\n" + TestCluster.NoFailureDetector;
         await using var cluster = await TestCluster.StartAsync(
-            nodes: 2, config, allAreMembers: true, prepare: prepared =>
+            nodes: 2,
+            config,
+            allAreMembers: true,
+            prepare: prepared =>
             {
                 foreach (var node in prepared.Nodes)
                     (node.PdPort, node.Setups) = (node.Port, [setup]);
-            });
+            }
+        );
         await Eventually.TrueAsync(
-            () => cluster.Nodes.All(node => AkkaCluster.Get(node.System).State.Members.Count(m => m.Status == MemberStatus.Up) == 2),
-            "both nodes are members");
+            () =>
+                cluster.Nodes.All(node =>
+                    AkkaCluster.Get(node.System).State.Members.Count(m => m.Status == MemberStatus.Up) == 2
+                ),
+            "both nodes are members"
+        );
         var shards = new PlacementShards(prefixBytes: 8);
-        var regions = await Task.WhenAll(cluster.Nodes.Select(node =>
-            TikvSharding.Get(node.System).StartAsync("cart", _ => Props.Create<Cart>(), new PlacementExtractor(shards))));
+        var regions = await Task.WhenAll(
+            cluster.Nodes.Select(node =>
+                TikvSharding
+                    .Get(node.System)
+                    .StartAsync("cart", _ => Props.Create<Cart>(), new PlacementExtractor(shards))
+            )
+        );
         var cart = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8, name: "ada");
 
         // The cart lives on one of the nodes, so one of these requests and its answer cross the network.
         Assert.Equal([new("pear", 2)], (await AddAsync(regions[0], "pear", 2)).Lines);
         Assert.Equal([new("pear", 2), new("plum", 3)], (await AddAsync(regions[1], "plum", 3)).Lines);
 
-        Task<CartState> AddAsync(IActorRef region, string name, int count) => region.Ask<CartState>(
-            replyTo => new ShardingEnvelope(cart, new AddItem(name, count, replyTo)), TimeSpan.FromSeconds(60), CancellationToken.None);
+        Task<CartState> AddAsync(IActorRef region, string name, int count) =>
+            region.Ask<CartState>(
+                replyTo => new ShardingEnvelope(cart, new AddItem(name, count, replyTo)),
+                TimeSpan.FromSeconds(60),
+                CancellationToken.None
+            );
     }
 
     private sealed class Cart : ReceiveActor
     {
         private CartState _state = new([]);
 
-        public Cart() => Receive<AddItem>(add => add.ReplyTo.Tell(_state = new([.. _state.Lines, new(add.Name, add.Count)])));
+        public Cart() =>
+            Receive<AddItem>(add => add.ReplyTo.Tell(_state = new([.. _state.Lines, new(add.Name, add.Count)])));
     }
 }

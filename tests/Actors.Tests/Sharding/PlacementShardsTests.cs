@@ -14,8 +14,8 @@ public sealed class PlacementShardsTests
     /// Keys of a few different bytes, with lengths around that of the prefix, so that many pairs of keys are in the same shard or only just
     /// in different ones.
     /// </summary>
-    private static readonly Gen<byte[]> _keys =
-        Gen.Choose(0, 7).SelectMany(length => Gen.Elements<byte>(0, 1, (byte)'a', 0x7F, 0x80, 0xFE, 0xFF).ArrayOf(length));
+    private static readonly Gen<byte[]> _keys = Gen.Choose(0, 7)
+        .SelectMany(length => Gen.Elements<byte>(0, 1, (byte)'a', 0x7F, 0x80, 0xFE, 0xFF).ArrayOf(length));
 
     private static readonly Gen<Place> _places =
         from mode in Gen.Elements(KeyMode.Raw, KeyMode.Txn)
@@ -34,49 +34,58 @@ public sealed class PlacementShardsTests
     [InlineData(KeyMode.Raw, 1u, "ab", "r00000161620000")]
     [InlineData(KeyMode.Raw, 0u, "", "r00000000000000")]
     [InlineData(KeyMode.Txn, 0xFFFFFFu, "abcdef", "xffffff61626364")]
-    public void Shard_id_consists_of_mode_keyspace_and_key_prefix(KeyMode mode, uint keyspace, string key, string expected) =>
-        Assert.Equal(expected, _four.ShardId(mode, new KeyspaceId(keyspace), System.Text.Encoding.UTF8.GetBytes(key)));
+    public void Shard_id_consists_of_mode_keyspace_and_key_prefix(
+        KeyMode mode,
+        uint keyspace,
+        string key,
+        string expected
+    ) => Assert.Equal(expected, _four.ShardId(mode, new KeyspaceId(keyspace), System.Text.Encoding.UTF8.GetBytes(key)));
 
     [Fact]
     public void Shard_ids_have_one_length_and_the_order_of_the_region_keys() => Holds(_places.Two(), pair =>
-    {
-        var (a, b) = pair;
-        var ids = Math.Sign(string.CompareOrdinal(a.Shard, b.Shard));
-        return a.Shard.Length == _four.IdLength && b.Shard.Length == _four.IdLength
-            // Keys of the same shard have the same id, whatever their order.
-            && (ids == 0 || ids == Math.Sign(RegionKey(a).SequenceCompareTo(RegionKey(b))));
-    });
+        {
+            var (a, b) = pair;
+            var ids = Math.Sign(string.CompareOrdinal(a.Shard, b.Shard));
+            return a.Shard.Length == _four.IdLength
+                && b.Shard.Length == _four.IdLength
+                // Keys of the same shard have the same id, whatever their order.
+                && (ids == 0 || ids == Math.Sign(RegionKey(a).SequenceCompareTo(RegionKey(b))));
+        });
 
     /// <summary>Together with the order of the shard ids, this shows that a shard is a contiguous range of keys.</summary>
     [Fact]
     public void Shard_begins_with_its_smallest_key() => Holds(_places.Two(), pair =>
-    {
-        var (place, other) = pair;
-        var start = PlacementShards.StartOf(place.Shard).Span;
-        var first = place with { Key = start.ToArray() };
-        var isBefore = other.Key.AsSpan().SequenceCompareTo(start) < 0;
-        return first.Shard == place.Shard
-            && start.SequenceCompareTo(place.Key) <= 0
-            && !(isBefore && (place with { Key = other.Key }).Shard == place.Shard);
-    });
+        {
+            var (place, other) = pair;
+            var start = PlacementShards.StartOf(place.Shard).Span;
+            var first = place with { Key = start.ToArray() };
+            var isBefore = other.Key.AsSpan().SequenceCompareTo(start) < 0;
+            return first.Shard == place.Shard
+                && start.SequenceCompareTo(place.Key) <= 0
+                && !(isBefore && (place with { Key = other.Key }).Shard == place.Shard);
+        });
 
     [Fact]
     public void Region_key_of_a_shard_is_that_of_its_smallest_key() => Holds(_places, place =>
-    {
-        var start = PlacementShards.StartOf(place.Shard).Span;
-        var v1 = PlacementShards.RegionKeyOf(place.Shard, APIVersion.V1).Span;
-        return PlacementShards.RegionKeyOf(place.Shard, APIVersion.V2).Span.SequenceEqual(RegionKey(place with { Key = start.ToArray() }))
-            && v1.SequenceEqual(place.Mode == KeyMode.Raw ? start : Memcomparable.Encode(start));
-    });
+        {
+            var start = PlacementShards.StartOf(place.Shard).Span;
+            var v1 = PlacementShards.RegionKeyOf(place.Shard, APIVersion.V1).Span;
+            return PlacementShards
+                    .RegionKeyOf(place.Shard, APIVersion.V2)
+                    .Span.SequenceEqual(RegionKey(place with { Key = start.ToArray() }))
+                && v1.SequenceEqual(place.Mode == KeyMode.Raw ? start : Memcomparable.Encode(start));
+        });
 
     [Fact]
-    public void Entity_id_begins_with_its_shard_id() => Holds(_places.Zip(Gen.Elements("", "1", "a-b", "r00000061")), pair =>
-    {
-        var (place, name) = pair;
-        var id = _four.EntityId(place.Mode, place.Keyspace, place.Key, name);
-        return id.StartsWith(place.Shard, StringComparison.Ordinal) && id.EndsWith(name, StringComparison.Ordinal)
-            && _four.ShardIdOf(id) == place.Shard;
-    });
+    public void Entity_id_begins_with_its_shard_id() =>
+        Holds(_places.Zip(Gen.Elements("", "1", "a-b", "r00000061")), pair =>
+        {
+            var (place, name) = pair;
+            var id = _four.EntityId(place.Mode, place.Keyspace, place.Key, name);
+            return id.StartsWith(place.Shard, StringComparison.Ordinal)
+                && id.EndsWith(name, StringComparison.Ordinal)
+                && _four.ShardIdOf(id) == place.Shard;
+        });
 
     [Theory]
     [InlineData("")]
@@ -91,18 +100,26 @@ public sealed class PlacementShardsTests
 
     [Fact]
     public void Malformed_shard_id_is_refused() =>
-        Assert.Contains("\"42\"", Assert.Throws<FormatException>(() => PlacementShards.RegionKeyOf("42", APIVersion.V2)).Message);
+        Assert.Contains(
+            "\"42\"",
+            Assert.Throws<FormatException>(() => PlacementShards.RegionKeyOf("42", APIVersion.V2)).Message
+        );
 
     [Theory]
     [InlineData(0)]
     [InlineData(PlacementShards.MaxPrefixBytes + 1)]
-    public void Invalid_prefix_length_is_refused(int bytes) => Assert.Throws<ArgumentOutOfRangeException>(() => new PlacementShards(bytes));
+    public void Invalid_prefix_length_is_refused(int bytes) =>
+        Assert.Throws<ArgumentOutOfRangeException>(() => new PlacementShards(bytes));
 
     [Fact]
     public void Extractor_finds_entity_and_shard_by_the_entity_id()
     {
         var id = _four.EntityId(KeyMode.Raw, KeyspaceId.Default, "ab"u8, "1");
-        var extractor = new PlacementExtractor(_four, m => (m as string)?.Split(' ')[0], m => ((string)m).Split(' ')[1]);
+        var extractor = new PlacementExtractor(
+            _four,
+            m => (m as string)?.Split(' ')[0],
+            m => ((string)m).Split(' ')[1]
+        );
         Assert.Equal((id, "hello"), (extractor.EntityId($"{id} hello"), extractor.EntityMessage($"{id} hello")));
         Assert.Equal("r00000061620000", extractor.ShardId(id));
         Assert.Empty(extractor.ShardId("elsewhere"));
@@ -114,7 +131,13 @@ public sealed class PlacementShardsTests
     private static byte[] RegionKey(Place place)
     {
         var keyspace = place.Keyspace.Value;
-        return Memcomparable.Encode([(byte)place.Mode, (byte)(keyspace >> 16), (byte)(keyspace >> 8), (byte)keyspace, .. place.Key]);
+        return Memcomparable.Encode([
+            (byte)place.Mode,
+            (byte)(keyspace >> 16),
+            (byte)(keyspace >> 8),
+            (byte)keyspace,
+            .. place.Key,
+        ]);
     }
 
     private static void Holds<T>(Gen<T> inputs, Func<T, bool> property) =>

@@ -16,10 +16,17 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
 {
     private static readonly PlacementShards _shards = new(4);
     private static readonly ShardingSettings _settings = new(
-        LeaderTimeout: TimeSpan.FromSeconds(20), RetryInterval: TimeSpan.FromMilliseconds(1), MoveTimeout: TimeSpan.FromMinutes(10),
-        MaxMoving: 2, PassivateIdleAfter: TimeSpan.Zero);
+        LeaderTimeout: TimeSpan.FromSeconds(20),
+        RetryInterval: TimeSpan.FromMilliseconds(1),
+        MoveTimeout: TimeSpan.FromMinutes(10),
+        MaxMoving: 2,
+        PassivateIdleAfter: TimeSpan.Zero
+    );
 
-    private readonly ActorSystem _system = ActorSystem.Create("strategy", "akka { loglevel = OFF, stdout-loglevel = OFF }");
+    private readonly ActorSystem _system = ActorSystem.Create(
+        "strategy",
+        "akka { loglevel = OFF, stdout-loglevel = OFF }"
+    );
     private readonly PdPicture _pd = new();
     private readonly RegionLeaderAllocationStrategy _strategy = new("test");
     private IReadOnlyList<ShardMember> _members = [Member(1), Member(2), Member(3)];
@@ -109,11 +116,23 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
         var quiet = _members = [.. _members, Member(4)];
         Assert.Empty(await RebalanceAsync(regions));
         regions = regions.Add(Region(4), ImmutableList<string>.Empty);
-        foreach (var member in new[]
-        {
-            Member(5) with { Status = MemberStatus.Joining }, Member(5) with { Status = MemberStatus.Leaving },
-            Member(5) with { IsReachable = false },
-        })
+        foreach (
+            var member in new[]
+            {
+                Member(5) with
+                {
+                    Status = MemberStatus.Joining,
+                },
+                Member(5) with
+                {
+                    Status = MemberStatus.Leaving,
+                },
+                Member(5) with
+                {
+                    IsReachable = false,
+                },
+            }
+        )
         {
             _members = [.. quiet, member];
             Assert.Empty(await RebalanceAsync(regions));
@@ -133,15 +152,24 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
         Assert.Empty(await RebalanceAsync(Regions([Id("a")], [], [])));
     }
 
-    private void Start(ShardingSettings settings) => _strategy.Start(
-        _system, Address(3), () => _members, _system.ActorOf(Props.Create(() => new PdOf(_pd))), settings);
+    private void Start(ShardingSettings settings) =>
+        _strategy.Start(
+            _system,
+            Address(3),
+            () => _members,
+            _system.ActorOf(Props.Create(() => new PdOf(_pd))),
+            settings
+        );
 
-    private Task<IActorRef> AllocateAsync(string key, IImmutableDictionary<IActorRef, IImmutableList<string>> regions) =>
-        _strategy.AllocateShard(ActorRefs.Nobody, Id(key), regions);
+    private Task<IActorRef> AllocateAsync(
+        string key,
+        IImmutableDictionary<IActorRef, IImmutableList<string>> regions
+    ) => _strategy.AllocateShard(ActorRefs.Nobody, Id(key), regions);
 
     private async Task<IEnumerable<string>> RebalanceAsync(
-        IImmutableDictionary<IActorRef, IImmutableList<string>> regions, params string[] moving) =>
-        (await _strategy.Rebalance(regions, moving.Select(Id).ToImmutableHashSet())).Order(StringComparer.Ordinal);
+        IImmutableDictionary<IActorRef, IImmutableList<string>> regions,
+        params string[] moving
+    ) => (await _strategy.Rebalance(regions, moving.Select(Id).ToImmutableHashSet())).Order(StringComparer.Ordinal);
 
     private static string Id(string key) =>
         _shards.ShardId(KeyMode.Raw, KeyspaceId.Default, System.Text.Encoding.UTF8.GetBytes(key));
@@ -151,12 +179,15 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     private static string Address(int node) => $"127.0.0.1:{node}";
 
     private static ImmutableDictionary<IActorRef, IImmutableList<string>> Regions(params string[][] shards) =>
-        shards.Select((s, i) => KeyValuePair.Create(Region(i + 1), (IImmutableList<string>)s.ToImmutableList())).ToImmutableDictionary();
+        shards
+            .Select((s, i) => KeyValuePair.Create(Region(i + 1), (IImmutableList<string>)s.ToImmutableList()))
+            .ToImmutableDictionary();
 
     private static IActorRef Region(int node) => new RegionAt(Path(node));
 
     private static ActorPath Path(int? node) =>
-        new RootActorPath(node is { } n ? new Address("akka.tcp", "tikv", "127.0.0.1", n) : new Address("akka", "tikv")) / "region";
+        new RootActorPath(node is { } n ? new Address("akka.tcp", "tikv", "127.0.0.1", n) : new Address("akka", "tikv"))
+        / "region";
 
     private sealed class RegionAt(ActorPath path) : MinimalActorRef
     {
@@ -204,19 +235,23 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
                     var requestKey = RegionKeys.ToRawRequestKey(APIVersion.V2, request.RegionKey);
                     var key = new RawKeySpace(APIVersion.V2, KeyspaceId.Default).ToUserKey(requestKey);
                     var leader = picture[System.Text.Encoding.UTF8.GetString(key.Span)];
-                    Sender.Tell(new GetRegionResponse
-                    {
-                        Header = header,
-                        Region = new Protocol.Metapb.Region(),
-                        Leader = leader == 0 ? null : new Peer { StoreId = leader },
-                    });
+                    Sender.Tell(
+                        new GetRegionResponse
+                        {
+                            Header = header,
+                            Region = new Protocol.Metapb.Region(),
+                            Leader = leader == 0 ? null : new Peer { StoreId = leader },
+                        }
+                    );
                     break;
                 case GetStoreRequest { Header.ClusterId: 7 } request:
-                    Sender.Tell(new GetStoreResponse
-                    {
-                        Header = header,
-                        Store = new Store { Id = request.StoreId, Address = Address((int)request.StoreId) },
-                    });
+                    Sender.Tell(
+                        new GetStoreResponse
+                        {
+                            Header = header,
+                            Store = new Store { Id = request.StoreId, Address = Address((int)request.StoreId) },
+                        }
+                    );
                     break;
                 default:
                     Unhandled(message);

@@ -8,7 +8,12 @@ public sealed class ShardPlacementTests
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
-    private static readonly ShardHost<string>[] _hosts = [new("one", "h:1", 2), new("two", "h:2", 1), new("three", "h:3", 1)];
+    private static readonly ShardHost<string>[] _hosts =
+    [
+        new("one", "h:1", 2),
+        new("two", "h:2", 1),
+        new("three", "h:3", 1),
+    ];
 
     [Fact]
     public void Node_of_the_leader_is_chosen() => Assert.Equal("one", Choose("h:1", Up(1, 2, 3)));
@@ -47,8 +52,11 @@ public sealed class ShardPlacementTests
     [InlineData(MemberStatus.Leaving, true, false)]
     [InlineData(MemberStatus.Exiting, true, false)]
     [InlineData(MemberStatus.Down, true, false)]
-    public void Shards_move_only_while_all_members_are_up_and_reachable(MemberStatus status, bool isReachable, bool may) =>
-        Assert.Equal(may, ShardPlacement.MayMove([.. Up(1, 2), new("client:3", status, isReachable)]));
+    public void Shards_move_only_while_all_members_are_up_and_reachable(
+        MemberStatus status,
+        bool isReachable,
+        bool may
+    ) => Assert.Equal(may, ShardPlacement.MayMove([.. Up(1, 2), new("client:3", status, isReachable)]));
 
     [Fact]
     public void Only_requested_shards_that_are_running_are_due_to_move()
@@ -84,9 +92,11 @@ public sealed class ShardPlacementTests
         Assert.Empty(Due(moves, 120, "a", "b"));
     }
 
-    private static string Choose(string? leader, params ShardMember[] members) => ShardPlacement.Choose(_hosts, members, leader).Region;
+    private static string Choose(string? leader, params ShardMember[] members) =>
+        ShardPlacement.Choose(_hosts, members, leader).Region;
 
-    private static ShardMember[] Up(params int[] nodes) => [.. nodes.Select(n => new ShardMember($"h:{n}", MemberStatus.Up, true))];
+    private static ShardMember[] Up(params int[] nodes) =>
+        [.. nodes.Select(n => new ShardMember($"h:{n}", MemberStatus.Up, true))];
 
     private static IReadOnlyList<string> Due(ShardMoves moves, int seconds, params string[] living) =>
         moves.Due(living, new HashSet<string>(), TimeSpan.FromSeconds(seconds));

@@ -58,11 +58,19 @@ public sealed partial class ShardingTests : IAsyncLifetime
             foreach (var node in cluster.Nodes)
                 node.PdPort = node.Port;
         });
-        _client = ActorSystem.Create("tikv", ConfigurationFactory.ParseString("""
-            akka.loglevel = WARNING
-            akka.cluster.roles = [client]
-            akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
-            """).WithFallback(ConfigurationFactory.ParseString(_cluster.Node(1).Config)).WithFallback(TikvSettings.Reference()));
+        _client = ActorSystem.Create(
+            "tikv",
+            ConfigurationFactory
+                .ParseString(
+                    """
+                    akka.loglevel = WARNING
+                    akka.cluster.roles = [client]
+                    akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 }
+                    """
+                )
+                .WithFallback(ConfigurationFactory.ParseString(_cluster.Node(1).Config))
+                .WithFallback(TikvSettings.Reference())
+        );
         _ = TikvMembership.Get(_client);
         await AreMembersAsync(4);
     }
@@ -76,10 +84,15 @@ public sealed partial class ShardingTests : IAsyncLifetime
     [Fact]
     public async Task Entities_run_on_the_nodes_that_lead_their_keys()
     {
-        var oldest = AkkaCluster.Get(_client).State.Members.Where(m => m.HasRole(TikvSharding.Role)).Order(Member.AgeOrdering).First();
+        var oldest = AkkaCluster
+            .Get(_client)
+            .State.Members.Where(m => m.HasRole(TikvSharding.Role))
+            .Order(Member.AgeOrdering)
+            .First();
         var first = _cluster.Nodes.Single(n => n.Port == oldest.Address.Port);
         var (second, third) = _cluster.Nodes.Where(n => n != first).ToList() is [var one, var other]
-            ? (one, other) : throw new InvalidOperationException("three nodes");
+            ? (one, other)
+            : throw new InvalidOperationException("three nodes");
         await _cluster.Client.SplitAsync("h");
         await _cluster.Client.SplitAsync("p");
         await LeadsAsync("ann", first);
@@ -96,7 +109,9 @@ public sealed partial class ShardingTests : IAsyncLifetime
 
         // A report leaves out the shards that are slow to answer.
         var reported = await Eventually.NotNullAsync(
-            async () => (await _cluster.ReportAsync(second, new() { WithShards = true })).Shards.SingleOrDefault(), "shards are reported");
+            async () => (await _cluster.ReportAsync(second, new() { WithShards = true })).Shards.SingleOrDefault(),
+            "shards are reported"
+        );
         Assert.Equal(("cart", 2u, 2u), (reported.TypeName, reported.Shards, reported.Entities));
 
         // The region gets another leader. New entities start on its node, and existing ones stay until a move is requested.
@@ -126,7 +141,8 @@ public sealed partial class ShardingTests : IAsyncLifetime
         await LeadsAsync("hen", second);
         await Eventually.TrueAsync(
             async () => await TikvSharding.Get(_client).MoveToLeadersAsync("cart", [ShardOf("hal")], _attempt) is null,
-            "the coordinator takes a request");
+            "the coordinator takes a request"
+        );
         await MovesAsync("hal", second);
         foreach (var customer in new[] { "ann", "hen", "hub", "pat" })
             await StaysAsync(customer);
@@ -145,10 +161,18 @@ public sealed partial class ShardingTests : IAsyncLifetime
     {
         var clusters = _cluster.Nodes.Select(n => n.System).Append(_client).Select(AkkaCluster.Get).ToList();
         return Eventually.TrueAsync(
-            () => clusters.Select(c => c.State).All(
-                state => state.Unreachable.IsEmpty && state.Members.Count == count && state.Members.All(m => m.Status == MemberStatus.Up)),
-            () => $"all are members of one cluster\n{string.Join('\n', clusters.Select(ClusterAdministration.State))}\n"
-                + string.Join('\n', _cluster.Nodes.SelectMany(n => n.Log.Lines)));
+            () =>
+                clusters
+                    .Select(c => c.State)
+                    .All(state =>
+                        state.Unreachable.IsEmpty
+                        && state.Members.Count == count
+                        && state.Members.All(m => m.Status == MemberStatus.Up)
+                    ),
+            () =>
+                $"all are members of one cluster\n{string.Join('\n', clusters.Select(ClusterAdministration.State))}\n"
+                + string.Join('\n', _cluster.Nodes.SelectMany(n => n.Log.Lines))
+        );
     }
 
     /// <summary>Moves the leadership of a customer's region to a node, and waits until PD knows the new leader.</summary>
@@ -156,10 +180,15 @@ public sealed partial class ShardingTests : IAsyncLifetime
     {
         await _cluster.MoveLeadershipAsync(customer, node);
         var clock = new MonotonicClock(TimeProvider.System);
-        var leaders = new RegionLeaders(node.System.ActorSelection("/user/tikv/pd"), clock, TimeSpan.FromMilliseconds(10));
+        var leaders = new RegionLeaders(
+            node.System.ActorSelection("/user/tikv/pd"),
+            clock,
+            TimeSpan.FromMilliseconds(10)
+        );
         await Eventually.TrueAsync(
             async () => await leaders.TryFindAsync(ShardOf(customer), clock.Now + _attempt) == node.Tikv.Address,
-            $"PD knows that node {node.Number} leads the region of \"{customer}\"");
+            $"PD knows that node {node.Number} leads the region of \"{customer}\""
+        );
     }
 
     private static string ShardOf(string customer) => Carts.Of(customer)[..^(customer.Length + 1)];
@@ -190,7 +219,8 @@ public sealed partial class ShardingTests : IAsyncLifetime
                 Assert.Equal(now.Node == before.Node ? before.Items + 1 : 1, now.Items);
                 return now.Node == to.Tikv.Address;
             },
-            () => $"the cart of {customer} moves to {to.Tikv.Address}, it is at {_last[customer].Node}");
+            () => $"the cart of {customer} moves to {to.Tikv.Address}, it is at {_last[customer].Node}"
+        );
     }
 
     /// <summary>
@@ -213,17 +243,22 @@ public sealed partial class ShardingTests : IAsyncLifetime
                     return null;
                 }
             },
-            $"the cart of {customer} answers");
+            $"the cart of {customer} answers"
+        );
         var parts = Answer().Match(answer);
         Assert.Equal(Carts.Of(customer), parts.Groups["id"].Value);
-        return _last[customer] = (parts.Groups["node"].Value, int.Parse(parts.Groups["items"].Value, CultureInfo.InvariantCulture));
+        return _last[customer] = (
+            parts.Groups["node"].Value,
+            int.Parse(parts.Groups["items"].Value, CultureInfo.InvariantCulture)
+        );
     }
 
     private static async Task<long> HighestEventAsync(TestNode node)
     {
         var read = new MetaQuery.Types.ReadHighestSequenceNr { PersistenceId = CoordinatorId };
-        return (await MetaClient.Get(node.System).QueryAsync(CoordinatorId, new MetaQuery { ReadHighestSequenceNr = read }))
-            .HighestSequenceNr;
+        return (
+            await MetaClient.Get(node.System).QueryAsync(CoordinatorId, new MetaQuery { ReadHighestSequenceNr = read })
+        ).HighestSequenceNr;
     }
 
     [GeneratedRegex(@"^(?<id>\S+) on akka\.tcp://tikv@(?<node>\S+) has (?<items>\d+)$")]

@@ -33,8 +33,10 @@ public sealed class OldLocksTests
     public async Task Locks_of_a_live_transaction_stay_when_its_abandoned_locks_are_rolled_back()
     {
         var transaction = new LiveTransaction();
-        await new OldLocks(transaction, APIVersion.V1)
-            .ResolveAsync([LockOn(_gaveUp, _gaveUp), LockOn(_primary, _primary)], now: ulong.MaxValue);
+        await new OldLocks(transaction, APIVersion.V1).ResolveAsync(
+            [LockOn(_gaveUp, _gaveUp), LockOn(_primary, _primary)],
+            now: ulong.MaxValue
+        );
         Assert.Equal([_gaveUp], transaction.RolledBack);
     }
 
@@ -68,10 +70,24 @@ public sealed class OldLocksTests
     [Fact]
     public async Task Locks_of_several_live_transactions_do_not_count_as_resolved()
     {
-        LockInfo[] locks = [LockOn(_gaveUp, _gaveUp), LockOn(_primary, _primary), new(LockOn(_gaveUp, _primary)) { LockVersion = 2 }];
-        Assert.Equal(1, await new OldLocks(new LiveTransaction(), APIVersion.V1).ResolveAsync(locks, now: ulong.MaxValue));
+        LockInfo[] locks =
+        [
+            LockOn(_gaveUp, _gaveUp),
+            LockOn(_primary, _primary),
+            new(LockOn(_gaveUp, _primary)) { LockVersion = 2 },
+        ];
+        Assert.Equal(
+            1,
+            await new OldLocks(new LiveTransaction(), APIVersion.V1).ResolveAsync(locks, now: ulong.MaxValue)
+        );
     }
 
     private static LockInfo LockOn(ByteString key, ByteString primary) =>
-        new() { Key = key, PrimaryLock = primary, LockVersion = 1, LockType = Op.PessimisticLock };
+        new()
+        {
+            Key = key,
+            PrimaryLock = primary,
+            LockVersion = 1,
+            LockType = Op.PessimisticLock,
+        };
 }

@@ -36,5 +36,8 @@ public class BackoffTests
 
     [Fact]
     public void Server_can_ask_for_a_longer_pause() =>
-        Assert.Equal(TimeSpan.FromSeconds(3), new Backoff(() => 1).Next(BackoffKind.ServerIsBusy, TimeSpan.FromSeconds(3)));
+        Assert.Equal(
+            TimeSpan.FromSeconds(3),
+            new Backoff(() => 1).Next(BackoffKind.ServerIsBusy, TimeSpan.FromSeconds(3))
+        );
 }

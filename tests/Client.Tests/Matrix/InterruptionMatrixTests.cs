@@ -14,8 +14,10 @@ public class InterruptionMatrixTests
     private static readonly Dictionary<string, Scene.Spoiler> _troubles = new()
     {
         ["none"] = (_, _, _, _, _, _) => Pass,
-        ["cut before the request left"] = (_, _, address, _, _, _) => throw new NodeUnreachableException(address, "refused"),
-        ["too much waits here"] = (_, _, address, _, _, _) => throw new NodeUnreachableException(address, "busy", isBusy: true),
+        ["cut before the request left"] = (_, _, address, _, _, _) =>
+            throw new NodeUnreachableException(address, "refused"),
+        ["too much waits here"] = (_, _, address, _, _, _) =>
+            throw new NodeUnreachableException(address, "busy", isBusy: true),
         ["never sent"] = async (_, _, _, _, _, attempt) => await Never(attempt).ConfigureAwait(false),
         ["cut after the request left"] = (scene, _, address, request, delivery, _) =>
         {
@@ -49,13 +51,17 @@ public class InterruptionMatrixTests
         ["not leader"] = (scene, _, _, request, delivery, _) =>
         {
             scene.Leave(request, delivery);
-            return Task.FromResult<IRegionResponse?>(FakeCluster.Failed(request, RegionErrors.NotLeader(request.Context.RegionId, null)));
+            return Task.FromResult<IRegionResponse?>(
+                FakeCluster.Failed(request, RegionErrors.NotLeader(request.Context.RegionId, null))
+            );
         },
         ["answer of another kind"] = (scene, _, address, request, delivery, _) =>
         {
             scene.Leave(request, delivery);
             scene.Execute(address, request);
-            return Task.FromResult<IRegionResponse?>(request is RawGetKeyTTLRequest ? new RawGetResponse() : new RawGetKeyTTLResponse());
+            return Task.FromResult<IRegionResponse?>(
+                request is RawGetKeyTTLRequest ? new RawGetResponse() : new RawGetKeyTTLResponse()
+            );
         },
     };
 
@@ -94,17 +100,23 @@ public class InterruptionMatrixTests
     {
         var cases = new TheoryData<string, string, string>();
         foreach (var operation in Operation.All.Append(Operation.PessimisticCommit).Where(o => o.Regions > 0))
-            foreach (var trouble in _troubles.Keys.Concat(
-                operation is { IsWrite: true, Transaction: not null } ? _troublesOfCommits.Keys : []))
-                foreach (var time in trouble == "none" ? ["always"] : _times.Keys.ToArray())
-                    cases.Add(operation.Name, trouble, time);
+        foreach (
+            var trouble in _troubles.Keys.Concat(
+                operation is { IsWrite: true, Transaction: not null } ? _troublesOfCommits.Keys : []
+            )
+        )
+        foreach (var time in trouble == "none" ? ["always"] : _times.Keys.ToArray())
+            cases.Add(operation.Name, trouble, time);
         return cases;
     }
 
     [Theory]
     [MemberData(nameof(Cases))]
     public void Call_gives_a_correct_result_when_a_fault_coincides_with_cancellation_or_the_deadline(
-        string name, string trouble, string time)
+        string name,
+        string trouble,
+        string time
+    )
     {
         var operation = Operation.Of(name);
         var points = Scene.Run(operation, Troubled(trouble, time)).Points;
@@ -135,15 +147,24 @@ public class InterruptionMatrixTests
                 int Run(int cancelAt, int expireAt)
                 {
                     var left = losses;
-                    return Scene.Run(operation, Troubled("none", "always"), cancelAt, expireAt, async (address, _, attempt) =>
-                    {
-                        if (left-- <= 0)
-                            return null;
-                        if (!silent)
-                            throw new NodeUnreachableException(address, "gone");
-                        await Scene.NeverAsync(attempt).ConfigureAwait(false);
-                        return null;
-                    }, cold: true).Points;
+                    return Scene
+                        .Run(
+                            operation,
+                            Troubled("none", "always"),
+                            cancelAt,
+                            expireAt,
+                            async (address, _, attempt) =>
+                            {
+                                if (left-- <= 0)
+                                    return null;
+                                if (!silent)
+                                    throw new NodeUnreachableException(address, "gone");
+                                await Scene.NeverAsync(attempt).ConfigureAwait(false);
+                                return null;
+                            },
+                            cold: true
+                        )
+                        .Points;
                 }
             }
         }
@@ -173,7 +194,9 @@ public class InterruptionMatrixTests
         {
             s.Leave(request, delivery);
             s.Execute(address, request);
-            return Task.FromResult<IRegionResponse?>(new RawCASResponse { Succeed = true, Error = "the response of 9 bytes does not fit" });
+            return Task.FromResult<IRegionResponse?>(
+                new RawCASResponse { Succeed = true, Error = "the response of 9 bytes does not fit" }
+            );
         });
         Assert.Null(scene.Failure);
     }
@@ -183,15 +206,15 @@ public class InterruptionMatrixTests
     /// deadline. The default tier takes every fifth of them, from a start that differs between the scenes.
     /// </summary>
     private static IEnumerable<int> Choose(int points) =>
-        Enumerable.Range(1, Math.Min(points, 100))
+        Enumerable
+            .Range(1, Math.Min(points, 100))
             .Concat(Enumerable.Range(1, 30).Select(i => 100 + (points - 100) * i / 30).Where(p => p > 100).Distinct())
             .Where((_, index) => Tier.IsFull || (index + points) % 5 == 0);
 
     private static Scene.Spoiler Troubled(string trouble, string time)
     {
         var (spoil, applies) = (_troubles.GetValueOrDefault(trouble) ?? _troublesOfCommits[trouble], _times[time]);
-        return (scene, number, address, request, delivery, attempt) => applies(number)
-            ? spoil(scene, number, address, request, delivery, attempt)
-            : Pass;
+        return (scene, number, address, request, delivery, attempt) =>
+            applies(number) ? spoil(scene, number, address, request, delivery, attempt) : Pass;
     }
 }

@@ -7,8 +7,13 @@ namespace TiKvActors.Client.Tests.Matrix;
 /// <param name="Regions">The number of regions that must answer; 0 if the operation only sends requests to PD.</param>
 /// <param name="IsConditional">True if the operation is not tried again after a lost response.</param>
 internal sealed record Operation(
-    string Name, int Regions, bool IsWrite, bool IsConditional, Func<ClusterConnection, CancellationToken, Task> Invoke,
-    Action<FakeCluster> Check)
+    string Name,
+    int Regions,
+    bool IsWrite,
+    bool IsConditional,
+    Func<ClusterConnection, CancellationToken, Task> Invoke,
+    Action<FakeCluster> Check
+)
 {
     /// <summary>
     /// The keys that the transaction writes, either all or none; empty for a snapshot. Null for operations without a transaction.
@@ -20,56 +25,114 @@ internal sealed record Operation(
 
     public static IReadOnlyList<Operation> All { get; } =
     [
-        Read("get", 1, async (client, c) => Assert.Equal("old-a", (await client.GetAsync("a".B(), c).ConfigureAwait(false)).S())),
+        Read("get", 1, async (client, c) =>
+            Assert.Equal("old-a", (await client.GetAsync("a".B(), c).ConfigureAwait(false)).S())
+        ),
         Read("ttl", 1, async (client, c) => Assert.NotNull(await client.GetTtlAsync("a".B(), c).ConfigureAwait(false))),
-        Read("batch get", 2, async (client, c) => Assert.Equal(
-            ["old-a", null, "old-x"],
-            (await client.BatchGetAsync(["a".B(), "c".B(), "x".B()], c).ConfigureAwait(false)).Select(v => v.S()))),
-        Read("scan", 2, async (client, c) => Assert.Equal("abxy", await KeysAsync(client, false, c).ConfigureAwait(false))),
-        Read("reverse scan", 2, async (client, c) => Assert.Equal("yxba", await KeysAsync(client, true, c).ConfigureAwait(false))),
-        Read(
-            "checksum", 2,
-            async (client, c) => Assert.Equal(4ul, (await client.ChecksumAsync(default, default, c).ConfigureAwait(false)).TotalKeys)),
-        Write("put", 1, (client, c) => client.PutAsync("a".B(), "new".B(), null, c), cluster => Assert.Equal("new", cluster.Value("a"))),
+        Read("batch get", 2, async (client, c) =>
+            Assert.Equal(
+                ["old-a", null, "old-x"],
+                (await client.BatchGetAsync(["a".B(), "c".B(), "x".B()], c).ConfigureAwait(false)).Select(v => v.S())
+            )
+        ),
+        Read("scan", 2, async (client, c) =>
+            Assert.Equal("abxy", await KeysAsync(client, false, c).ConfigureAwait(false))
+        ),
+        Read("reverse scan", 2, async (client, c) =>
+            Assert.Equal("yxba", await KeysAsync(client, true, c).ConfigureAwait(false))
+        ),
+        Read("checksum", 2, async (client, c) =>
+            Assert.Equal(4ul, (await client.ChecksumAsync(default, default, c).ConfigureAwait(false)).TotalKeys)
+        ),
+        Write(
+            "put",
+            1,
+            (client, c) => client.PutAsync("a".B(), "new".B(), null, c),
+            cluster => Assert.Equal("new", cluster.Value("a"))
+        ),
         Write("delete", 1, (client, c) => client.DeleteAsync("a".B(), c), cluster => Assert.Null(cluster.Value("a"))),
-        Write("batch put", 2, (client, c) => client.BatchPutAsync([new("a".B(), "1".B()), new("x".B(), "2".B())], null, c),
-            cluster => Assert.Equal(("1", "2"), (cluster.Value("a"), cluster.Value("x")))),
         Write(
-            "batch delete", 2, (client, c) => client.BatchDeleteAsync(["a".B(), "x".B()], c),
-            cluster => Assert.Equal((null, null), (cluster.Value("a"), cluster.Value("x")))),
+            "batch put",
+            2,
+            (client, c) => client.BatchPutAsync([new("a".B(), "1".B()), new("x".B(), "2".B())], null, c),
+            cluster => Assert.Equal(("1", "2"), (cluster.Value("a"), cluster.Value("x")))
+        ),
         Write(
-            "delete range", 2, (client, c) => client.DeleteRangeAsync(default, default, c),
-            cluster => Assert.Equal((null, null), (cluster.Value("a"), cluster.Value("x")))),
-        new("compare-and-swap", 1, true, true, async (connection, c) =>
-        {
-            var client = new RawClient(connection);
-            var result = await client.CompareAndSwapAsync("a".B(), "old-a".B(), "new".B(), null, c).ConfigureAwait(false);
-            Assert.Equal((true, "old-a"), (result.Swapped, result.Previous.S()));
-        }, cluster => Assert.Equal("new", cluster.Value("a"))),
+            "batch delete",
+            2,
+            (client, c) => client.BatchDeleteAsync(["a".B(), "x".B()], c),
+            cluster => Assert.Equal((null, null), (cluster.Value("a"), cluster.Value("x")))
+        ),
+        Write(
+            "delete range",
+            2,
+            (client, c) => client.DeleteRangeAsync(default, default, c),
+            cluster => Assert.Equal((null, null), (cluster.Value("a"), cluster.Value("x")))
+        ),
+        new(
+            "compare-and-swap",
+            1,
+            true,
+            true,
+            async (connection, c) =>
+            {
+                var client = new RawClient(connection);
+                var result = await client
+                    .CompareAndSwapAsync("a".B(), "old-a".B(), "new".B(), null, c)
+                    .ConfigureAwait(false);
+                Assert.Equal((true, "old-a"), (result.Swapped, result.Previous.S()));
+            },
+            cluster => Assert.Equal("new", cluster.Value("a"))
+        ),
         new("split", 1, true, true, (connection, c) => new AdminApi(connection).SplitRegionAsync("c".B(), c), _ => { }),
         new(
-            "list of stores", 0, false, false,
-            async (connection, c) => Assert.Equal(3, (await new AdminApi(connection).ListStoresAsync(c).ConfigureAwait(false)).Count),
-            _ => { }),
-        new(
-            "list of regions", 0, false, false,
-            async (connection, c) => Assert.Equal(2, (await new AdminApi(connection).ListRegionsAsync(c).ConfigureAwait(false)).Count),
-            _ => { }),
-        new(
-            "region of a key", 0, false, false,
+            "list of stores",
+            0,
+            false,
+            false,
             async (connection, c) =>
-                Assert.Equal(1ul, (await new AdminApi(connection).GetRegionOfKeyAsync("a".B(), c).ConfigureAwait(false))!.Region.Id),
-            _ => { }),
+                Assert.Equal(3, (await new AdminApi(connection).ListStoresAsync(c).ConfigureAwait(false)).Count),
+            _ => { }
+        ),
+        new(
+            "list of regions",
+            0,
+            false,
+            false,
+            async (connection, c) =>
+                Assert.Equal(2, (await new AdminApi(connection).ListRegionsAsync(c).ConfigureAwait(false)).Count),
+            _ => { }
+        ),
+        new(
+            "region of a key",
+            0,
+            false,
+            false,
+            async (connection, c) =>
+                Assert.Equal(
+                    1ul,
+                    (await new AdminApi(connection).GetRegionOfKeyAsync("a".B(), c).ConfigureAwait(false))!.Region.Id
+                ),
+            _ => { }
+        ),
         Snapshot("snapshot get", 1, async (snapshot, c) =>
-            Assert.Equal("old-a", (await snapshot.GetAsync("a".B(), c).ConfigureAwait(false)).S())),
-        Snapshot("snapshot batch get", 2, async (snapshot, c) => Assert.Equal(
-            ["old-a", null, "old-x"],
-            (await snapshot.BatchGetAsync(["a".B(), "c".B(), "x".B()], c).ConfigureAwait(false)).Select(v => v.S()))),
+            Assert.Equal("old-a", (await snapshot.GetAsync("a".B(), c).ConfigureAwait(false)).S())
+        ),
+        Snapshot("snapshot batch get", 2, async (snapshot, c) =>
+            Assert.Equal(
+                ["old-a", null, "old-x"],
+                (await snapshot.BatchGetAsync(["a".B(), "c".B(), "x".B()], c).ConfigureAwait(false)).Select(v => v.S())
+            )
+        ),
         Snapshot("snapshot scan", 2, async (snapshot, c) =>
-            Assert.Equal("abxy", await KeysAsync(snapshot.ScanAsync(default, default, null, c)).ConfigureAwait(false))),
+            Assert.Equal("abxy", await KeysAsync(snapshot.ScanAsync(default, default, null, c)).ConfigureAwait(false))
+        ),
         Commit("commit in one phase", 1, ["a", "b"]),
         Commit("async commit", 2, ["a", "x"]),
-        Commit("commit in two phases", 2, ["a", "x"]) with { TwoPhasesOnly = true },
+        Commit("commit in two phases", 2, ["a", "x"]) with
+        {
+            TwoPhasesOnly = true,
+        },
     ];
 
     /// <summary>
@@ -91,27 +154,53 @@ internal sealed record Operation(
     private static Operation Read(string name, int regions, Func<IRawClient, CancellationToken, Task> invoke) =>
         new(name, regions, false, false, (connection, c) => invoke(new RawClient(connection), c), _ => { });
 
-    private static Operation Write(string name, int regions, Func<IRawClient, CancellationToken, Task> invoke, Action<FakeCluster> check) =>
-        new(name, regions, true, false, (connection, c) => invoke(new RawClient(connection), c), check);
+    private static Operation Write(
+        string name,
+        int regions,
+        Func<IRawClient, CancellationToken, Task> invoke,
+        Action<FakeCluster> check
+    ) => new(name, regions, true, false, (connection, c) => invoke(new RawClient(connection), c), check);
 
     private static Operation Snapshot(string name, int regions, Func<ISnapshot, CancellationToken, Task> invoke) =>
-        new(name, regions, false, false, async (connection, c) =>
+        new(
+            name,
+            regions,
+            false,
+            false,
+            async (connection, c) =>
+            {
+                var snapshot = await new TransactionClient(new TxnCluster(connection))
+                    .SnapshotAsync(c)
+                    .ConfigureAwait(false);
+                await invoke(snapshot, c).ConfigureAwait(false);
+            },
+            _ => { }
+        )
         {
-            var snapshot = await new TransactionClient(new TxnCluster(connection)).SnapshotAsync(c).ConfigureAwait(false);
-            await invoke(snapshot, c).ConfigureAwait(false);
-        }, _ => { })
-        { Transaction = [] };
+            Transaction = [],
+        };
 
     private static Operation Commit(string name, int regions, string[] keys, TransactionOptions? options = null) =>
-        new(name, regions, true, false, async (connection, c) =>
+        new(
+            name,
+            regions,
+            true,
+            false,
+            async (connection, c) =>
+            {
+                var transaction = await new TransactionClient(new TxnCluster(connection))
+                    .BeginAsync(options, c)
+                    .ConfigureAwait(false);
+                await using var _ = transaction.ConfigureAwait(false);
+                foreach (var key in keys)
+                    await transaction.PutAsync(key.B(), "new".B(), c).ConfigureAwait(false);
+                await transaction.CommitAsync(c).ConfigureAwait(false);
+            },
+            _ => { }
+        )
         {
-            var transaction = await new TransactionClient(new TxnCluster(connection)).BeginAsync(options, c).ConfigureAwait(false);
-            await using var _ = transaction.ConfigureAwait(false);
-            foreach (var key in keys)
-                await transaction.PutAsync(key.B(), "new".B(), c).ConfigureAwait(false);
-            await transaction.CommitAsync(c).ConfigureAwait(false);
-        }, _ => { })
-        { Transaction = keys };
+            Transaction = keys,
+        };
 
     private static Task<string> KeysAsync(IRawClient client, bool reverse, CancellationToken cancellation) =>
         KeysAsync(client.ScanAsync(default, default, new ScanOptions { Reverse = reverse }, cancellation));

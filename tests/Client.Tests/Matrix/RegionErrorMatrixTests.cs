@@ -23,34 +23,39 @@ public class RegionErrorMatrixTests
                 var error = new Error { Message = $"test of {field.Name}" };
                 field.Accessor.SetValue(error, Activator.CreateInstance(field.MessageType.ClrType));
                 return error;
-            }
-            );
+            });
         }
         yield return ("an error of a newer program", (_, _) => new Error { Message = "what is that?" });
-        yield return ("not_leader, another leads",
-            (cluster, r) => RegionErrors.NotLeader(r.Context.RegionId, RegionOf(cluster, r).Peers.First(p => p.Id != r.Context.Peer.Id)));
+        yield return ("not_leader, another leads", (cluster, r) =>
+            RegionErrors.NotLeader(r.Context.RegionId, RegionOf(cluster, r).Peers.First(p => p.Id != r.Context.Peer.Id))
+        );
         yield return ("not_leader, itself leads", (_, r) => RegionErrors.NotLeader(r.Context.RegionId, r.Context.Peer));
-        yield return ("not_leader, a stranger leads",
-            (_, r) => RegionErrors.NotLeader(r.Context.RegionId, new() { Id = 999, StoreId = 9 }));
-        yield return ("epoch_not_match with regions",
-            (cluster, r) => RegionErrors.EpochNotMatch(r.Context.RegionEpoch, [RegionOf(cluster, r)]));
+        yield return ("not_leader, a stranger leads", (_, r) =>
+            RegionErrors.NotLeader(r.Context.RegionId, new() { Id = 999, StoreId = 9 })
+        );
+        yield return ("epoch_not_match with regions", (cluster, r) =>
+            RegionErrors.EpochNotMatch(r.Context.RegionEpoch, [RegionOf(cluster, r)])
+        );
         yield return ("epoch_not_match with older regions", (cluster, r) =>
         {
             var older = RegionOf(cluster, r).Clone();
             older.RegionEpoch.Version--;
             return RegionErrors.EpochNotMatch(r.Context.RegionEpoch, [older]);
-        }
+        });
+        yield return ("server_is_busy with a back-off", (_, _) =>
+            RegionErrors.ServerIsBusy("full", TimeSpan.FromMilliseconds(700))
         );
-        yield return ("server_is_busy with a back-off", (_, _) => RegionErrors.ServerIsBusy("full", TimeSpan.FromMilliseconds(700)));
-        yield return ("server_is_busy with an enormous back-off", (_, _) => RegionErrors.ServerIsBusy("full", TimeSpan.FromDays(40)));
+        yield return ("server_is_busy with an enormous back-off", (_, _) =>
+            RegionErrors.ServerIsBusy("full", TimeSpan.FromDays(40))
+        );
     }
 
     public static TheoryData<string, string> Cases()
     {
         var cases = new TheoryData<string, string>();
         foreach (var operation in Operation.All.Where(o => o.Regions > 0))
-            foreach (var (name, _) in Errors())
-                cases.Add(operation.Name, name);
+        foreach (var (name, _) in Errors())
+            cases.Add(operation.Name, name);
         return cases;
     }
 
@@ -83,7 +88,10 @@ public class RegionErrorMatrixTests
         if (error == "undetermined_result" && operation.IsWrite)
             Assert.IsAssignableFrom<UndeterminedException>(scene.Failure);
         else if (_lasting.Contains(error))
-            Assert.IsType(error == "raft_entry_too_large" ? typeof(InvalidRequestException) : typeof(ServerErrorException), scene.Failure);
+            Assert.IsType(
+                error == "raft_entry_too_large" ? typeof(InvalidRequestException) : typeof(ServerErrorException),
+                scene.Failure
+            );
         else
             Assert.IsAssignableFrom<DeadlineExceededException>(scene.Failure);
         // The pauses between attempts must grow, so that clients do not overload a server in trouble.
@@ -111,7 +119,10 @@ public class RegionErrorMatrixTests
     private static void Expect(Operation operation, string error, Scene scene)
     {
         if (_lasting.Contains(error))
-            Assert.IsType(error == "raft_entry_too_large" ? typeof(InvalidRequestException) : typeof(ServerErrorException), scene.Failure);
+            Assert.IsType(
+                error == "raft_entry_too_large" ? typeof(InvalidRequestException) : typeof(ServerErrorException),
+                scene.Failure
+            );
         else if (error == "undetermined_result" && operation.IsConditional)
             Assert.IsAssignableFrom<UndeterminedException>(scene.Failure);
         else if (error == "server_is_busy with an enormous back-off")

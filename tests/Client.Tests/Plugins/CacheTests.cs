@@ -43,7 +43,11 @@ public sealed class CacheTests
     [Fact]
     public void Sliding_expiry_stops_at_the_absolute_one()
     {
-        var options = new DistributedCacheEntryOptions { SlidingExpiration = _window, AbsoluteExpiration = _time.GetUtcNow() + _window };
+        var options = new DistributedCacheEntryOptions
+        {
+            SlidingExpiration = _window,
+            AbsoluteExpiration = _time.GetUtcNow() + _window,
+        };
         _cache.Set("key", [], options);
         _time.Pass(_window - _tick);
         Assert.Empty(_cache.Get("key")!);
@@ -55,7 +59,11 @@ public sealed class CacheTests
     [Fact]
     public void Longest_expiry_does_not_overflow()
     {
-        _cache.SetString("key", "value", new() { SlidingExpiration = TimeSpan.MaxValue, AbsoluteExpiration = DateTimeOffset.MaxValue });
+        _cache.SetString(
+            "key",
+            "value",
+            new() { SlidingExpiration = TimeSpan.MaxValue, AbsoluteExpiration = DateTimeOffset.MaxValue }
+        );
         _time.Pass(TimeSpan.FromDays(10_000));
         Assert.Equal("value", _cache.GetString("key"));
     }
@@ -64,18 +72,22 @@ public sealed class CacheTests
     [InlineData("newer", false)]
     [InlineData("newer", true)]
     [InlineData(null, false)]
-    public void Refresh_undoes_no_write_that_overtakes_it(string? value, bool losesAnswer) => _time.Run(async () =>
-    {
-        await _cache.SetStringAsync("key", "older", _sliding);
-        _time.Pass(_tick);
-        (_link.Pause, _link.LosesAnswer) = (r => r is RawGetRequest ? TimeSpan.Zero : _window / 10, r => losesAnswer && r is RawCASRequest);
-        var refresh = _cache.RefreshAsync("key");
-        Assert.False(refresh.IsCompleted);
-        _link.Pause = _ => TimeSpan.Zero;
-        await (value is null ? _cache.RemoveAsync("key") : _cache.SetStringAsync("key", value));
-        await refresh;
-        Assert.Equal(value, await _cache.GetStringAsync("key"));
-    });
+    public void Refresh_undoes_no_write_that_overtakes_it(string? value, bool losesAnswer) =>
+        _time.Run(async () =>
+        {
+            await _cache.SetStringAsync("key", "older", _sliding);
+            _time.Pass(_tick);
+            (_link.Pause, _link.LosesAnswer) = (
+                r => r is RawGetRequest ? TimeSpan.Zero : _window / 10,
+                r => losesAnswer && r is RawCASRequest
+            );
+            var refresh = _cache.RefreshAsync("key");
+            Assert.False(refresh.IsCompleted);
+            _link.Pause = _ => TimeSpan.Zero;
+            await (value is null ? _cache.RemoveAsync("key") : _cache.SetStringAsync("key", value));
+            await refresh;
+            Assert.Equal(value, await _cache.GetStringAsync("key"));
+        });
 
     [Theory]
     [InlineData(true, "API mode is v1")]
@@ -87,6 +99,9 @@ public sealed class CacheTests
             builder.Services.AddSingleton<ITikvClient>(await new FakeCluster(APIVersion.V1).ConnectAsync());
         builder.Services.AddTikvCache();
         using IHost host = builder.Build();
-        Assert.Contains(message, (await Assert.ThrowsAsync<InvalidOperationException>(() => host.StartAsync())).Message);
+        Assert.Contains(
+            message,
+            (await Assert.ThrowsAsync<InvalidOperationException>(() => host.StartAsync())).Message
+        );
     }
 }

@@ -12,8 +12,16 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
 
     public FeedConnections Feeds => throw new ServerErrorException("this transport has no streams");
 
-    public TikvClient Client => field ??= new TikvClient(
-        new TikvClientOptions { Endpoints = "n1:1", TimeProvider = cluster.Time!, Random = new Random(1) }, _ => this);
+    public TikvClient Client =>
+        field ??= new TikvClient(
+            new TikvClientOptions
+            {
+                Endpoints = "n1:1",
+                TimeProvider = cluster.Time!,
+                Random = new Random(1),
+            },
+            _ => this
+        );
 
     /// <summary>Returns how long the client is paused just before it sends a request to a store. It can't give up meanwhile.</summary>
     public Func<IRegionRequest, TimeSpan> Pause { get; set; } = _ => TimeSpan.Zero;
@@ -24,13 +32,22 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
     public bool IsCut { get; set; }
 
     /// <summary>Returns a link with short delays, some lost answers, and now and then a pause that outlasts every lease.</summary>
-    public static FlakyLink WithRandomFaults(FakeCluster cluster, Random random) => new(cluster)
-    {
-        Pause = request => TimeSpan.FromMilliseconds(random.Next(request is PrewriteRequest && random.Next(12) == 0 ? 50_000 : 40)),
-        LosesAnswer = _ => random.Next(20) == 0,
-    };
+    public static FlakyLink WithRandomFaults(FakeCluster cluster, Random random) =>
+        new(cluster)
+        {
+            Pause = request =>
+                TimeSpan.FromMilliseconds(
+                    random.Next(request is PrewriteRequest && random.Next(12) == 0 ? 50_000 : 40)
+                ),
+            LosesAnswer = _ => random.Next(20) == 0,
+        };
 
-    public async Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt)
+    public async Task<IRegionResponse> SendAsync(
+        string address,
+        IRegionRequest request,
+        Delivery delivery,
+        CallAttempt attempt
+    )
     {
         if (IsCut || !delivery.TryMarkSent())
             throw new NodeUnreachableException(address, "cut");

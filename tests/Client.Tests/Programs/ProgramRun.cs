@@ -28,7 +28,7 @@ internal sealed class ProgramRun
 
     public string AnyKey() => History.Keys[Random.Next(History.Keys.Length)];
 
-    public void Note(string text) => Trace.Add($"{_time.GetElapsedTime(0).TotalMilliseconds,7:0} ms  {text}");
+    public void Note(string text) => Trace.Add($"{_time.GetElapsedTime(0).TotalMilliseconds, 7:0} ms  {text}");
 
     /// <summary>Returns a token that is now and then cancelled, at once or within the given time.</summary>
     public CancellationToken AnyToken(int maxMilliseconds = 40)
@@ -40,20 +40,26 @@ internal sealed class ProgramRun
         return source.Token;
     }
 
-    public void Run() => _time.Run(async () =>
-    {
-        foreach (var key in History.Keys.Where(_ => OneIn(3)))
-            Network.Later(500, () => _cluster.SplitTxn(key));
-        TikvClient[] clients = [await ConnectAsync(), await ConnectAsync()];
-        await Task.WhenAll(Enumerable.Range(0, Random.Next(1, 5)).Select(i => RunCallerAsync(clients[i % 2].Transactions)));
-        await Task.Delay(TimeSpan.FromSeconds(1), _time);
-        _checks.ForEach(check => check());
-        Assert.True(Network.HasFaults || _cluster.LockCount == 0, "a lock is left, although all transactions have ended");
+    public void Run() =>
+        _time.Run(async () =>
+        {
+            foreach (var key in History.Keys.Where(_ => OneIn(3)))
+                Network.Later(500, () => _cluster.SplitTxn(key));
+            TikvClient[] clients = [await ConnectAsync(), await ConnectAsync()];
+            await Task.WhenAll(
+                Enumerable.Range(0, Random.Next(1, 5)).Select(i => RunCallerAsync(clients[i % 2].Transactions))
+            );
+            await Task.Delay(TimeSpan.FromSeconds(1), _time);
+            _checks.ForEach(check => check());
+            Assert.True(
+                Network.HasFaults || _cluster.LockCount == 0,
+                "a lock is left, although all transactions have ended"
+            );
 
-        Network.HasFaults = false;
-        await Task.Delay(TimeSpan.FromSeconds(40), _time);
-        await CheckStoredValuesAsync(clients[0].Transactions);
-    });
+            Network.HasFaults = false;
+            await Task.Delay(TimeSpan.FromSeconds(40), _time);
+            await CheckStoredValuesAsync(clients[0].Transactions);
+        });
 
     private Task<TikvClient> ConnectAsync() =>
         _cluster.ConnectAsync(options => options with { ScanPagePairs = 2 }, callTimeout: TimeSpan.FromSeconds(2));
@@ -116,9 +122,12 @@ internal sealed class ProgramRun
         try
         {
             var value = await client.ReadCommitted().GetStringAsync(key);
-            _checks.Add(() => Assert.True(
-                value == History.ValueAt(key, acknowledged) || History.Writes(key, acknowledged).Contains(value),
-                $"a read of committed values has returned {value ?? "nothing"} for {key}"));
+            _checks.Add(() =>
+                Assert.True(
+                    value == History.ValueAt(key, acknowledged) || History.Writes(key, acknowledged).Contains(value),
+                    $"a read of committed values has returned {value ?? "nothing"} for {key}"
+                )
+            );
         }
         catch (DeadlineExceededException e)
         {
@@ -133,7 +142,10 @@ internal sealed class ProgramRun
         {
             var stored = (await client.SnapshotAt(timestamp).BatchGetAsync(History.Keys)).Select(value => value.S());
             var expected = History.Keys.Select(key => History.ValueAt(key, timestamp));
-            Assert.True(stored.SequenceEqual(expected), $"the stores have {string.Join(',', stored)}, not {string.Join(',', expected)}");
+            Assert.True(
+                stored.SequenceEqual(expected),
+                $"the stores have {string.Join(',', stored)}, not {string.Join(',', expected)}"
+            );
         }
     }
 }

@@ -35,13 +35,19 @@ internal sealed class RandomNetwork : ICallerQueue
 
     public void AddSender(Action send) => Later(0, send);
 
-    public Task PauseAsync(int maxMilliseconds) => Task.Delay(TimeSpan.FromMilliseconds(_random.Next(maxMilliseconds)), _cluster.Time!);
+    public Task PauseAsync(int maxMilliseconds) =>
+        Task.Delay(TimeSpan.FromMilliseconds(_random.Next(maxMilliseconds)), _cluster.Time!);
 
     /// <summary>Runs an action after a random time.</summary>
     public void Later(int maxMilliseconds, Action action)
     {
         ITimer? timer = null;
-        timer = _cluster.Time!.CreateTimer(Fire, null, TimeSpan.FromMilliseconds(_random.Next(maxMilliseconds)), Timeout.InfiniteTimeSpan);
+        timer = _cluster.Time!.CreateTimer(
+            Fire,
+            null,
+            TimeSpan.FromMilliseconds(_random.Next(maxMilliseconds)),
+            Timeout.InfiniteTimeSpan
+        );
 
         void Fire(object? state)
         {
@@ -50,7 +56,12 @@ internal sealed class RandomNetwork : ICallerQueue
         }
     }
 
-    private Task<IRegionResponse?> SendAsync(string address, IRegionRequest request, Delivery delivery, CancellationToken attempt)
+    private Task<IRegionResponse?> SendAsync(
+        string address,
+        IRegionRequest request,
+        Delivery delivery,
+        CancellationToken attempt
+    )
     {
         if (HasFaults && _isCut)
             throw new NodeUnreachableException(address, "cut");

@@ -6,8 +6,17 @@ public class RandomProgramTests
     /// <summary>The outcomes that the programs must reach. A client that refused everything would break no promise.</summary>
     private static readonly string[] _outcomes =
     [
-        "commit: committed", "run: committed", "commit: OperationCanceled", "commit: InvalidOperation", "Undetermined", "WriteConflict",
-        "TxnAborted", "KeyExists", "CommitTooLate", "LockTimeout", "returns to savepoint",
+        "commit: committed",
+        "run: committed",
+        "commit: OperationCanceled",
+        "commit: InvalidOperation",
+        "Undetermined",
+        "WriteConflict",
+        "TxnAborted",
+        "KeyExists",
+        "CommitTooLate",
+        "LockTimeout",
+        "returns to savepoint",
     ];
 
     [Fact]

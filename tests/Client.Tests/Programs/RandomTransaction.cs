@@ -50,7 +50,11 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
             _deadline = transaction.StartTimestamp + ((ulong)run.Random.Next(300) << 18);
         NoteRunningCalls();
         var token = run.AnyToken();
-        NoteOutcome("commit", await Record.ExceptionAsync(() => transaction.CommitBeforeAsync(_deadline, token)), token);
+        NoteOutcome(
+            "commit",
+            await Record.ExceptionAsync(() => transaction.CommitBeforeAsync(_deadline, token)),
+            token
+        );
     }
 
     /// <summary>Must be called just before a commit.</summary>
@@ -85,7 +89,9 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
 
     private void NoteOutcome(string call, Exception? failure, CancellationToken token)
     {
-        run.Note($"{name} {call}: {failure?.GetType().Name ?? "committed"} ({transaction.StartTimestamp}, {transaction.CommitTimestamp})");
+        run.Note(
+            $"{name} {call}: {failure?.GetType().Name ?? "committed"} ({transaction.StartTimestamp}, {transaction.CommitTimestamp})"
+        );
         _isReportedCommitted |= failure is null;
         _isUndetermined |= failure is UndeterminedException;
         Assert.False(failure is null && _hasEndedWithRunningCalls, $"{name} is committed while its calls are running");
@@ -99,13 +105,14 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
         Assert.True(isDocumented, $"{name} has failed with {failure}");
     }
 
-    private bool MayEndAnyCall(Exception failure, CancellationToken token) => failure switch
-    {
-        OperationCanceledException { CancellationToken: var cause } =>
-            cause.IsCancellationRequested && (cause == token || !transaction.IsOpen),
-        TxnRetryableException or InvalidOperationException => !transaction.IsOpen,
-        _ => failure is DeadlineExceededException,
-    };
+    private bool MayEndAnyCall(Exception failure, CancellationToken token) =>
+        failure switch
+        {
+            OperationCanceledException { CancellationToken: var cause } => cause.IsCancellationRequested
+                && (cause == token || !transaction.IsOpen),
+            TxnRetryableException or InvalidOperationException => !transaction.IsOpen,
+            _ => failure is DeadlineExceededException,
+        };
 
     private async Task<ulong?> FindOutcomeAsync(ITransactionClient client)
     {
@@ -213,7 +220,12 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
     {
         var range = History.Keys.SkipWhile(key => key != start).Take(run.Random.Next(1, 8)).ToList();
         var end = range[^1] == History.Keys[^1] ? "" : $"{(char)(range[^1][0] + 1)}";
-        var options = new ScanOptions { Reverse = run.OneIn(2), KeysOnly = run.OneIn(4), Limit = run.OneIn(3) ? 2 : null };
+        var options = new ScanOptions
+        {
+            Reverse = run.OneIn(2),
+            KeysOnly = run.OneIn(4),
+            Limit = run.OneIn(3) ? 2 : null,
+        };
         var found = new OrderedDictionary<string, string>();
         await foreach (var pair in transaction.ScanAsync(start, end, options, token))
         {
@@ -236,29 +248,29 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
     }
 
     private Task<Effect?> UseSavepointAsync() => CallAsync("savepoint", _ =>
-    {
-        if (_running > 1 && transaction.IsOpen)
         {
-            Assert.Throws<InvalidOperationException>(transaction.SetSavepoint);
-            return Task.FromResult<Effect>(_ => { });
-        }
+            if (_running > 1 && transaction.IsOpen)
+            {
+                Assert.Throws<InvalidOperationException>(transaction.SetSavepoint);
+                return Task.FromResult<Effect>(_ => { });
+            }
 
-        if (_savepoints.Count == 0 || run.OneIn(3))
-        {
-            var added = transaction.SetSavepoint();
-            _savepoints.Add(added);
-            return Task.FromResult<Effect>(model => model.SetSavepoint(added));
-        }
+            if (_savepoints.Count == 0 || run.OneIn(3))
+            {
+                var added = transaction.SetSavepoint();
+                _savepoints.Add(added);
+                return Task.FromResult<Effect>(model => model.SetSavepoint(added));
+            }
 
-        if (!isPessimistic && transaction is { IsOpen: true, PrimaryKey: not null } && run.OneIn(3))
-            WriteOnSeveralThreads();
-        var index = run.Random.Next(_savepoints.Count);
-        var earlier = _savepoints[index];
-        run.Note($"{name} returns to savepoint {index}");
-        _savepoints.RemoveRange(index + 1, _savepoints.Count - index - 1);
-        transaction.RollBackTo(earlier);
-        return Task.FromResult<Effect>(model => model.RollBackTo(earlier));
-    });
+            if (!isPessimistic && transaction is { IsOpen: true, PrimaryKey: not null } && run.OneIn(3))
+                WriteOnSeveralThreads();
+            var index = run.Random.Next(_savepoints.Count);
+            var earlier = _savepoints[index];
+            run.Note($"{name} returns to savepoint {index}");
+            _savepoints.RemoveRange(index + 1, _savepoints.Count - index - 1);
+            transaction.RollBackTo(earlier);
+            return Task.FromResult<Effect>(model => model.RollBackTo(earlier));
+        });
 
     /// <summary>Writes and reads other keys. That sends nothing, so the seed stays repeatable if the caller undoes the writes.</summary>
     private void WriteOnSeveralThreads()

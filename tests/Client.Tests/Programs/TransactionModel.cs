@@ -16,19 +16,28 @@ internal sealed class TransactionModel(string name, bool isPessimistic, ulong st
     /// <summary>The values of the keys that were locked pessimistically before any read. They may be newer than the snapshot.</summary>
     private readonly Dictionary<string, string?> _latest = [];
 
-    private readonly Dictionary<Savepoint, (ImmutableDictionary<string, string?>, ImmutableHashSet<string>)> _savepoints = [];
+    private readonly Dictionary<
+        Savepoint,
+        (ImmutableDictionary<string, string?>, ImmutableHashSet<string>)
+    > _savepoints = [];
 
     /// <summary>The keys that the commit must find absent.</summary>
     private ImmutableHashSet<string> _inserted = [];
 
-    public ImmutableDictionary<string, string?> Writes { get; private set; } = ImmutableDictionary<string, string?>.Empty;
+    public ImmutableDictionary<string, string?> Writes { get; private set; } =
+        ImmutableDictionary<string, string?>.Empty;
 
     public bool HasKeys => Writes.Count + _locked.Count > 0;
 
-    public void Read(string key, string? value) => ExpectValue(key, expected => expected == value, $"has read {value ?? "nothing"}");
+    public void Read(string key, string? value) =>
+        ExpectValue(key, expected => expected == value, $"has read {value ?? "nothing"}");
 
     public void ReadExistence(string key, bool exists) =>
-        ExpectValue(key, expected => (expected is not null) == exists, exists ? "has found a value" : "has found no value");
+        ExpectValue(
+            key,
+            expected => (expected is not null) == exists,
+            exists ? "has found a value" : "has found no value"
+        );
 
     public void Write(string key, string? value)
     {
@@ -66,11 +75,17 @@ internal sealed class TransactionModel(string name, bool isPessimistic, ulong st
         foreach (var key in _inserted)
             Assert.True(history.ValueAt(key, committed - 1) is null, $"{name} has inserted {key}, which existed");
         foreach (var (key, value) in _latest)
-            Assert.True(history.ValueAt(key, committed - 1) == value, $"{name} has locked {key}, but {value} was not its latest value");
+            Assert.True(
+                history.ValueAt(key, committed - 1) == value,
+                $"{name} has locked {key}, but {value} was not its latest value"
+            );
         foreach (var key in _locked.Union(Writes.Keys).Except(_latest.Keys))
         {
             var own = Writes.ContainsKey(key) ? 1 : 0;
-            Assert.True(history.Writes(key, startTs, committed).Count() == own, $"{name} is committed, although {key} had changed");
+            Assert.True(
+                history.Writes(key, startTs, committed).Count() == own,
+                $"{name} is committed, although {key} had changed"
+            );
         }
     }
 

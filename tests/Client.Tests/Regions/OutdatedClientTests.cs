@@ -20,61 +20,71 @@ public class OutdatedClientTests
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void Client_finds_the_new_replicas_when_the_only_known_one_is_dead_or_knows_no_leader(bool isDead) => _time.Run(async () =>
-    {
-        var three = _cluster.Regions[0];
-        var one = three.Clone();
-        one.Peers.Clear();
-        one.Peers.Add(three.Peers[0]);
-        three.RegionEpoch.ConfVer++;
-        _cluster.SetRegions(one);
-        await using var client = await ConnectAndReadAsync();
-
-        _cluster.SetRegions(three);
-        _cluster.Lead(0, storeId: 2);
-        _cluster.OnKv = (address, request, _, _) => Task.FromResult(address switch
+    public void Client_finds_the_new_replicas_when_the_only_known_one_is_dead_or_knows_no_leader(bool isDead) =>
+        _time.Run(async () =>
         {
-            "n1:1" when isDead => throw new NodeUnreachableException(address, "refused"),
-            "n1:1" => FakeCluster.Failed(request, RegionErrors.NotLeader(1, null)),
-            _ => null,
+            var three = _cluster.Regions[0];
+            var one = three.Clone();
+            one.Peers.Clear();
+            one.Peers.Add(three.Peers[0]);
+            three.RegionEpoch.ConfVer++;
+            _cluster.SetRegions(one);
+            await using var client = await ConnectAndReadAsync();
+
+            _cluster.SetRegions(three);
+            _cluster.Lead(0, storeId: 2);
+            _cluster.OnKv = (address, request, _, _) =>
+                Task.FromResult(
+                    address switch
+                    {
+                        "n1:1" when isDead => throw new NodeUnreachableException(address, "refused"),
+                        "n1:1" => FakeCluster.Failed(request, RegionErrors.NotLeader(1, null)),
+                        _ => null,
+                    }
+                );
+            Assert.Equal("v", await client.Raw.GetStringAsync("k"));
         });
-        Assert.Equal("v", await client.Raw.GetStringAsync("k"));
-    });
 
     [Fact]
-    public void Client_finds_a_member_of_PD_that_has_joined_since_it_connected() => _time.Run(async () =>
-    {
-        _cluster.PdMembers = 1;
-        await using var client = await ConnectAndReadAsync();
-        _cluster.PdMembers = 3;
-        _cluster.PutTxn("k", "v");
-        await Task.Delay(TimeSpan.FromSeconds(6), _time);
+    public void Client_finds_a_member_of_PD_that_has_joined_since_it_connected() =>
+        _time.Run(async () =>
+        {
+            _cluster.PdMembers = 1;
+            await using var client = await ConnectAndReadAsync();
+            _cluster.PdMembers = 3;
+            _cluster.PutTxn("k", "v");
+            await Task.Delay(TimeSpan.FromSeconds(6), _time);
 
-        _cluster.OnPd = (address, _, _) =>
-            address == "n1:1" ? throw new NodeUnreachableException(address, "refused") : Task.FromResult<IPdResponse?>(null);
-        Assert.Equal("v", await client.Transactions.RunAsync(transaction => transaction.GetStringAsync("k")));
-    });
-
-    [Fact]
-    public void Client_finds_a_store_whose_old_address_is_silent() => _time.Run(async () =>
-    {
-        await using var client = await ConnectAndReadAsync();
-        _cluster.Addresses = ["moved:1", "n2:2", "n3:3"];
-        _cluster.OnKv = (address, _, delivery, attempt) => address == "n1:1" && delivery.TryMarkSent()
-            ? new TaskCompletionSource<IRegionResponse?>().Task.WaitAsync(attempt)
-            : Task.FromResult<IRegionResponse?>(null);
-        Assert.Equal("v", await client.Raw.GetStringAsync("k"));
-    });
+            _cluster.OnPd = (address, _, _) =>
+                address == "n1:1"
+                    ? throw new NodeUnreachableException(address, "refused")
+                    : Task.FromResult<IPdResponse?>(null);
+            Assert.Equal("v", await client.Transactions.RunAsync(transaction => transaction.GetStringAsync("k")));
+        });
 
     [Fact]
-    public void Client_finds_the_older_regions_of_a_cluster_that_was_set_back() => _time.Run(async () =>
-    {
-        var whole = _cluster.Regions[0];
-        _cluster.Split("m");
-        await using var client = await ConnectAndReadAsync();
-        _cluster.SetRegions(whole);
-        Assert.Equal("v", await client.Raw.GetStringAsync("k"));
-    });
+    public void Client_finds_a_store_whose_old_address_is_silent() =>
+        _time.Run(async () =>
+        {
+            await using var client = await ConnectAndReadAsync();
+            _cluster.Addresses = ["moved:1", "n2:2", "n3:3"];
+            _cluster.OnKv = (address, _, delivery, attempt) =>
+                address == "n1:1" && delivery.TryMarkSent()
+                    ? new TaskCompletionSource<IRegionResponse?>().Task.WaitAsync(attempt)
+                    : Task.FromResult<IRegionResponse?>(null);
+            Assert.Equal("v", await client.Raw.GetStringAsync("k"));
+        });
+
+    [Fact]
+    public void Client_finds_the_older_regions_of_a_cluster_that_was_set_back() =>
+        _time.Run(async () =>
+        {
+            var whole = _cluster.Regions[0];
+            _cluster.Split("m");
+            await using var client = await ConnectAndReadAsync();
+            _cluster.SetRegions(whole);
+            Assert.Equal("v", await client.Raw.GetStringAsync("k"));
+        });
 
     private async Task<TikvClient> ConnectAndReadAsync()
     {

@@ -85,25 +85,36 @@ public class RegionCacheTests
     {
         var ranges = Gen.Choose(0, 20).Two().Where(pair => pair.Item1 < pair.Item2).ListOf().ToArbitrary();
         Check.One(Config.QuickThrowOnFailure, Prop.ForAll(ranges, list =>
-        {
-            var cache = new RegionCache();
-            ulong version = 1;
-            foreach (var (from, to) in list)
-                Assert.True(cache.Insert(Make(version, Name(from), Name(to), version++)));
-            for (var i = 0; i < 20; i++)
             {
-                var expected = list.Select((range, n) => (range, n)).LastOrDefault(e => e.range.Item1 <= i && i < e.range.Item2);
-                var stillWhole = expected.range.Item2 > 0
-                    && !list.Skip(expected.n + 1).Any(r => r.Item1 < expected.range.Item2 && expected.range.Item1 < r.Item2);
-                Assert.Equal(stillWhole ? (ulong)expected.n + 1 : null, cache.Find(Key(Name(i)))?.Region.Id);
-            }
-        }));
+                var cache = new RegionCache();
+                ulong version = 1;
+                foreach (var (from, to) in list)
+                    Assert.True(cache.Insert(Make(version, Name(from), Name(to), version++)));
+                for (var i = 0; i < 20; i++)
+                {
+                    var expected = list.Select((range, n) => (range, n))
+                        .LastOrDefault(e => e.range.Item1 <= i && i < e.range.Item2);
+                    var stillWhole =
+                        expected.range.Item2 > 0
+                        && !list.Skip(expected.n + 1)
+                            .Any(r => r.Item1 < expected.range.Item2 && expected.range.Item1 < r.Item2);
+                    Assert.Equal(stillWhole ? (ulong)expected.n + 1 : null, cache.Find(Key(Name(i)))?.Region.Id);
+                }
+            }));
     }
 
     [Fact]
     public void Learners_are_not_asked_and_a_region_without_voters_is_not_cached()
     {
-        var region = new Region { Id = 1, RegionEpoch = new RegionEpoch(), Peers = { new Peer { Id = 1, Role = PeerRole.Learner } } };
+        var region = new Region
+        {
+            Id = 1,
+            RegionEpoch = new RegionEpoch(),
+            Peers =
+            {
+                new Peer { Id = 1, Role = PeerRole.Learner },
+            },
+        };
         Assert.Null(CachedRegion.Create(_keys, region, null));
         region.Peers.Add(new Peer { Id = 2 });
         region.Peers.Add(new Peer { Id = 3 });
@@ -111,7 +122,7 @@ public class RegionCacheTests
         Assert.Equal(2ul, cached.Target.Id);
         cached.SwitchToNextVoter(region.Peers[1]);
         Assert.Equal(3ul, cached.Target.Id);
-        cached.SwitchToNextVoter(region.Peers[1]);     // somebody else moved on already
+        cached.SwitchToNextVoter(region.Peers[1]); // somebody else moved on already
         Assert.Equal(3ul, cached.Target.Id);
         cached.SwitchToNextVoter(region.Peers[2]);
         Assert.Equal(2ul, cached.Target.Id);
@@ -121,7 +132,16 @@ public class RegionCacheTests
     public void Another_site_is_asked_after_a_silence_but_every_voter_gets_its_turn()
     {
         var peers = Enumerable.Range(1, 5).Select(id => new Peer { Id = (ulong)id, StoreId = (ulong)id });
-        var cached = CachedRegion.Create(_keys, new Region { Id = 1, RegionEpoch = new RegionEpoch(), Peers = { peers } }, null)!;
+        var cached = CachedRegion.Create(
+            _keys,
+            new Region
+            {
+                Id = 1,
+                RegionEpoch = new RegionEpoch(),
+                Peers = { peers },
+            },
+            null
+        )!;
         foreach (var expected in new ulong[] { 1, 4, 2, 5, 3, 4, 1 })
         {
             Assert.Equal(expected, cached.Target.Id);
@@ -136,17 +156,22 @@ public class RegionCacheTests
         return region;
     }
 
-    private static CachedRegion Make(ulong id, string start, string end, ulong version, ulong confVer = 1) => CachedRegion.Create(
-        _keys,
-        new Region
-        {
-            Id = id,
-            StartKey = Key(start),
-            EndKey = Key(end),
-            RegionEpoch = new RegionEpoch { Version = version, ConfVer = confVer },
-            Peers = { new Peer { Id = 10 * id, StoreId = 1 } },
-        },
-        null)!;
+    private static CachedRegion Make(ulong id, string start, string end, ulong version, ulong confVer = 1) =>
+        CachedRegion.Create(
+            _keys,
+            new Region
+            {
+                Id = id,
+                StartKey = Key(start),
+                EndKey = Key(end),
+                RegionEpoch = new RegionEpoch { Version = version, ConfVer = confVer },
+                Peers =
+                {
+                    new Peer { Id = 10 * id, StoreId = 1 },
+                },
+            },
+            null
+        )!;
 
     private static string Name(int number) => ((char)('a' + number)).ToString();
 

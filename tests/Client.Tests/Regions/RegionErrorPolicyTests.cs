@@ -16,7 +16,12 @@ public class RegionErrorPolicyTests
     {
         Id = 7,
         RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 5 },
-        Peers = { new Peer { Id = 71, StoreId = 1 }, new Peer { Id = 72, StoreId = 2 }, new Peer { Id = 73, StoreId = 3 } },
+        Peers =
+        {
+            new Peer { Id = 71, StoreId = 1 },
+            new Peer { Id = 72, StoreId = 2 },
+            new Peer { Id = 73, StoreId = 3 },
+        },
     };
 
     private readonly CachedRegion _cached;
@@ -109,7 +114,8 @@ public class RegionErrorPolicyTests
         var reaction = React(RegionErrors.ServerIsBusy("full", TimeSpan.FromMilliseconds(700)));
         Assert.Equal(
             (BackoffKind.ServerIsBusy, TimeSpan.FromMilliseconds(700), Problem.ServerIsBusy),
-            (reaction.Pause!.Value, reaction.AtLeast, reaction.Problem));
+            (reaction.Pause!.Value, reaction.AtLeast, reaction.Problem)
+        );
     }
 
     [Fact]
@@ -133,5 +139,6 @@ public class RegionErrorPolicyTests
         Assert.False(IsCached);
     }
 
-    private RegionReaction React(Error error) => RegionErrorPolicy.React(error, _cached, _region.Peers[0], _cache, _keys);
+    private RegionReaction React(Error error) =>
+        RegionErrorPolicy.React(error, _cached, _region.Peers[0], _cache, _keys);
 }

@@ -60,14 +60,17 @@ public class AtomicityTests
 
         var late = new TaskCompletionSource<IRegionResponse?>();
         var tries = 0;
-        _cluster.OnKv = (_, request, _, _) => request switch
-        {
-            PrewriteRequest r when r.StartVersion == slow.StartTimestamp =>
-                r.Mutations[0].Key == _cluster.TxnKey("b") ? _served : late.Task,
-            // The other client dies after it has resolved the locks.
-            PrewriteRequest when ++tries > 1 => Never,
-            _ => _served,
-        };
+        _cluster.OnKv = (_, request, _, _) =>
+            request switch
+            {
+                PrewriteRequest r when r.StartVersion == slow.StartTimestamp => r.Mutations[0].Key
+                == _cluster.TxnKey("b")
+                    ? _served
+                    : late.Task,
+                // The other client dies after it has resolved the locks.
+                PrewriteRequest when ++tries > 1 => Never,
+                _ => _served,
+            };
         var commit = slow.CommitAsync();
         _ = other.CommitAsync();
         late.SetResult(null);
@@ -82,7 +85,8 @@ public class AtomicityTests
         var transaction = await (await _cluster.ConnectAsync()).Transactions.BeginAsync();
         await transaction.PutAsync("a".B(), "new".B());
         await transaction.PutAsync("x".B(), "new".B());
-        _cluster.OnKv = (_, request, _, _) => request is CommitRequest { CommitRole: CommitRole.Secondary } ? Never : _served;
+        _cluster.OnKv = (_, request, _, _) =>
+            request is CommitRequest { CommitRole: CommitRole.Secondary } ? Never : _served;
         await transaction.CommitAsync();
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
@@ -98,7 +102,10 @@ public class AtomicityTests
     [Theory]
     [InlineData(false, typeof(TxnAbortedException))]
     [InlineData(true, typeof(CommitUndeterminedException))]
-    public async Task Commit_that_left_no_record_has_failed_unless_GC_may_have_removed_the_record(bool isOld, Type expected)
+    public async Task Commit_that_left_no_record_has_failed_unless_GC_may_have_removed_the_record(
+        bool isOld,
+        Type expected
+    )
     {
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
@@ -111,7 +118,9 @@ public class AtomicityTests
         }
 
         _cluster.OnKv = (address, request, delivery, _) =>
-            request is PrewriteRequest && delivery.TryMarkSent() ? throw new NodeUnreachableException(address, "cut") : _served;
+            request is PrewriteRequest && delivery.TryMarkSent()
+                ? throw new NodeUnreachableException(address, "cut")
+                : _served;
         Assert.Throws(expected, () => _time.Run(() => transaction.CommitAsync()));
     }
 
@@ -121,12 +130,16 @@ public class AtomicityTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         var runs = 0;
-        Assert.Throws<TxnAbortedException>(() => _time.Run(() => client.RunAsync(async transaction =>
-        {
-            await transaction.PutAsync("a".B(), $"{++runs}".B());
-            await transaction.CommitAsync();
-            throw new TxnAbortedException("another one");
-        })));
+        Assert.Throws<TxnAbortedException>(() =>
+            _time.Run(() =>
+                client.RunAsync(async transaction =>
+                {
+                    await transaction.PutAsync("a".B(), $"{++runs}".B());
+                    await transaction.CommitAsync();
+                    throw new TxnAbortedException("another one");
+                })
+            )
+        );
         Assert.Equal((1, "1"), (runs, _cluster.TxnValue("a")));
     }
 
@@ -146,12 +159,18 @@ public class AtomicityTests
             return Task.FromCanceled<IRegionResponse?>(attempt);
         };
         var runs = 0;
-        Assert.Throws<TxnAbortedException>(() => _time.Run(() => client.RunAsync(async transaction =>
-        {
-            await transaction.PutAsync("a".B(), $"{++runs}".B());
-            await Assert.ThrowsAsync<CommitUndeterminedException>(() => transaction.CommitAsync(cancellation.Token));
-            throw new TxnAbortedException("another one");
-        })));
+        Assert.Throws<TxnAbortedException>(() =>
+            _time.Run(() =>
+                client.RunAsync(async transaction =>
+                {
+                    await transaction.PutAsync("a".B(), $"{++runs}".B());
+                    await Assert.ThrowsAsync<CommitUndeterminedException>(() =>
+                        transaction.CommitAsync(cancellation.Token)
+                    );
+                    throw new TxnAbortedException("another one");
+                })
+            )
+        );
         Assert.Equal((1, "1"), (runs, _cluster.TxnValue("a")));
     }
 
@@ -256,7 +275,10 @@ public class AtomicityTests
     [Fact]
     public async Task Large_transaction_is_not_rolled_back_while_it_is_still_locking_its_keys()
     {
-        await using var tikv = await _cluster.ConnectAsync(o => o with { MaxParallelShares = 1 }, callTimeout: TimeSpan.FromMinutes(5));
+        await using var tikv = await _cluster.ConnectAsync(
+            o => o with { MaxParallelShares = 1 },
+            callTimeout: TimeSpan.FromMinutes(5)
+        );
         var client = tikv.Transactions;
         await using var transaction = await client.BeginAsync();
         await transaction.PutAsync("z".B(), "new".B());
@@ -264,7 +286,9 @@ public class AtomicityTests
             await transaction.PutAsync($"{i}".B(), "new".B());
         var late = new TaskCompletionSource<IRegionResponse?>();
         _cluster.OnKv = (_, request, _, _) =>
-            request is PrewriteRequest prewrite && prewrite.Mutations.Any(m => m.Key == _cluster.TxnKey("399")) ? late.Task : _served;
+            request is PrewriteRequest prewrite && prewrite.Mutations.Any(m => m.Key == _cluster.TxnKey("399"))
+                ? late.Task
+                : _served;
         var commit = transaction.CommitAsync();
         _time.RunFor(TimeSpan.FromMinutes(1));
         using var snapshot = await client.SnapshotAsync();

@@ -24,15 +24,26 @@ public class LockTests
     /// The commit of two keys in two regions sends two prewrites, and then a commit of the primary key if the stores allow only
     /// two-phase commits.
     /// </summary>
-    public static TheoryData<bool, int, string> Deaths => new()
-    {
-        { false, 0, "old" }, { false, 1, "old" }, { false, 2, "new" }, { false, 3, "new" },
-        { true, 0, "old" }, { true, 1, "old" }, { true, 2, "old" }, { true, 3, "new" },
-    };
+    public static TheoryData<bool, int, string> Deaths =>
+        new()
+        {
+            { false, 0, "old" },
+            { false, 1, "old" },
+            { false, 2, "new" },
+            { false, 3, "new" },
+            { true, 0, "old" },
+            { true, 1, "old" },
+            { true, 2, "old" },
+            { true, 3, "new" },
+        };
 
     [Theory]
     [MemberData(nameof(Deaths))]
-    public async Task Commit_of_a_client_that_died_is_seen_completely_or_not_at_all(bool twoPhases, int after, string expected)
+    public async Task Commit_of_a_client_that_died_is_seen_completely_or_not_at_all(
+        bool twoPhases,
+        int after,
+        string expected
+    )
     {
         _cluster.TwoPhasesOnly = twoPhases;
         await CommitAndDieAsync(after);
@@ -40,7 +51,10 @@ public class LockTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         var snapshot = await client.SnapshotAsync();
-        Assert.Equal([expected, expected], _time.Run(() => snapshot.BatchGetAsync(["a".B(), "x".B()])).Select(v => v.S()));
+        Assert.Equal(
+            [expected, expected],
+            _time.Run(() => snapshot.BatchGetAsync(["a".B(), "x".B()])).Select(v => v.S())
+        );
     }
 
     [Theory]
@@ -52,12 +66,14 @@ public class LockTests
         var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         var read = "";
-        _time.Run(() => client.RunAsync(async transaction =>
-        {
-            read = (await transaction.GetAsync("x".B())).S();
-            await transaction.PutAsync("a".B(), "next".B());
-            await transaction.PutAsync("x".B(), "next".B());
-        }));
+        _time.Run(() =>
+            client.RunAsync(async transaction =>
+            {
+                read = (await transaction.GetAsync("x".B())).S();
+                await transaction.PutAsync("a".B(), "next".B());
+                await transaction.PutAsync("x".B(), "next".B());
+            })
+        );
         Assert.Equal(expected, read);
         _time.Run(() => tikv.DisposeAsync().AsTask());
         Assert.Equal(("next", "next", 0), (_cluster.TxnValue("a"), _cluster.TxnValue("x"), _cluster.LockCount));
@@ -92,20 +108,31 @@ public class LockTests
             await transaction.PutAsync("x".B(), $"{transaction.StartTimestamp}".B());
         }
 
-        var (olders, youngers) = (new TaskCompletionSource<IRegionResponse?>(), new TaskCompletionSource<IRegionResponse?>());
-        _cluster.OnKv = (_, request, _, _) => request switch
-        {
-            PrewriteRequest r when r.StartVersion == older.StartTimestamp && r.Mutations[0].Key == _cluster.TxnKey("x") => olders.Task,
-            PrewriteRequest r when r.StartVersion == younger.StartTimestamp && r.Mutations[0].Key == _cluster.TxnKey("a") => youngers.Task,
-            _ => Task.FromResult<IRegionResponse?>(null),
-        };
+        var (olders, youngers) = (
+            new TaskCompletionSource<IRegionResponse?>(),
+            new TaskCompletionSource<IRegionResponse?>()
+        );
+        _cluster.OnKv = (_, request, _, _) =>
+            request switch
+            {
+                PrewriteRequest r
+                    when r.StartVersion == older.StartTimestamp && r.Mutations[0].Key == _cluster.TxnKey("x") =>
+                    olders.Task,
+                PrewriteRequest r
+                    when r.StartVersion == younger.StartTimestamp && r.Mutations[0].Key == _cluster.TxnKey("a") =>
+                    youngers.Task,
+                _ => Task.FromResult<IRegionResponse?>(null),
+            };
         var (first, second) = (older.CommitAsync(), younger.CommitAsync());
         await Eventually.TrueAsync(() => _cluster.LockCount == 2, "each has locked a key");
         olders.SetResult(null);
         await Assert.ThrowsAsync<WriteConflictException>(() => first).WaitAsync(TimeSpan.FromSeconds(60));
         youngers.SetResult(null);
         await second;
-        Assert.Equal([$"{younger.StartTimestamp}", $"{younger.StartTimestamp}"], new[] { "a", "x" }.Select(_cluster.TxnValue));
+        Assert.Equal(
+            [$"{younger.StartTimestamp}", $"{younger.StartTimestamp}"],
+            new[] { "a", "x" }.Select(_cluster.TxnValue)
+        );
     }
 
     [Fact]
@@ -156,8 +183,9 @@ public class LockTests
         await holder.LockAsync("a".B());
         await using var other = await client.BeginAsync(_pessimistic);
         var begin = _time.GetTimestamp();
-        var timeout = Assert.Throws<LockTimeoutException>(
-            () => _time.Run(() => other.LockAsync(["x".B(), "a".B()], TimeSpan.FromSeconds(seconds))));
+        var timeout = Assert.Throws<LockTimeoutException>(() =>
+            _time.Run(() => other.LockAsync(["x".B(), "a".B()], TimeSpan.FromSeconds(seconds)))
+        );
         Assert.Contains($"\"a\" is locked by transaction {holder.StartTimestamp}", timeout.Message);
         Assert.InRange(_time.GetElapsedTime(begin).TotalSeconds, seconds, seconds + 0.5);
         // The locks that the call had acquired are released.
@@ -171,7 +199,9 @@ public class LockTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         await using var transaction = await client.BeginAsync(_pessimistic);
-        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => transaction.LockAsync("a".B(), Timeout.InfiniteTimeSpan));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() =>
+            transaction.LockAsync("a".B(), Timeout.InfiniteTimeSpan)
+        );
     }
 
     /// <summary>
@@ -205,7 +235,10 @@ public class LockTests
 
         await using var client = await _cluster.ConnectAsync();
         using var next = await client.Transactions.BeginAsync(_pessimistic);
-        Assert.Equal(["old", "old"], _time.Run(() => next.LockAsync(["a", "x"], wait: TimeSpan.Zero)).Select(value => value.S()));
+        Assert.Equal(
+            ["old", "old"],
+            _time.Run(() => next.LockAsync(["a", "x"], wait: TimeSpan.Zero)).Select(value => value.S())
+        );
     }
 
     [Fact]
@@ -253,22 +286,26 @@ public class LockTests
         await using var tikv = await _cluster.ConnectAsync();
         await using var transaction = await tikv.Transactions.BeginAsync(_pessimistic);
         var tries = 0;
-        _cluster.OnKv = (_, request, delivery, _) => Task.FromResult<IRegionResponse?>(
-            request is PessimisticLockRequest && tries++ == 0 && delivery.TryMarkSent()
-                ? new PessimisticLockResponse
-                {
-                    Errors =
+        _cluster.OnKv = (_, request, delivery, _) =>
+            Task.FromResult<IRegionResponse?>(
+                request is PessimisticLockRequest && tries++ == 0 && delivery.TryMarkSent()
+                    ? new PessimisticLockResponse
                     {
-                        new KeyError
+                        Errors =
                         {
-                            Conflict = new WriteConflict
+                            new KeyError
                             {
-                                Key = _cluster.TxnKey("a"), ConflictTs = 7, Reason = WriteConflict.Types.Reason.PessimisticRetry,
+                                Conflict = new WriteConflict
+                                {
+                                    Key = _cluster.TxnKey("a"),
+                                    ConflictTs = 7,
+                                    Reason = WriteConflict.Types.Reason.PessimisticRetry,
+                                },
                             },
                         },
-                    },
-                }
-                : null);
+                    }
+                    : null
+            );
         await transaction.PutAsync("a".B(), "mine".B());
         await transaction.CommitAsync();
         Assert.Equal(("mine", 2), (_cluster.TxnValue("a"), tries));
@@ -360,7 +397,8 @@ public class LockTests
         await using var other = await client.BeginAsync(_pessimistic);
         _cluster.OnKv = (address, request, _, _) =>
             request is TxnHeartBeatRequest && _time.GetElapsedTime(begin).TotalSeconds is > 11 and < 31
-                ? throw new NodeUnreachableException(address, "cut") : Task.FromResult<IRegionResponse?>(null);
+                ? throw new NodeUnreachableException(address, "cut")
+                : Task.FromResult<IRegionResponse?>(null);
         _time.RunFor(TimeSpan.FromSeconds(35));
         await Assert.ThrowsAsync<LockTimeoutException>(() => other.LockAsync("a".B(), TimeSpan.Zero));
     }
@@ -377,11 +415,17 @@ public class LockTests
         await holder.LockAsync("x".B());
         await using var other = await client.BeginAsync(_pessimistic);
         var late = new TaskCompletionSource<IRegionResponse?>();
-        _cluster.OnKv = (_, request, _, _) => request is PessimisticRollbackRequest back
-            && back.StartVersion == other.StartTimestamp && back.Keys.Contains(_cluster.TxnKey("a"))
-                ? late.Task : Task.FromResult<IRegionResponse?>(null);
+        _cluster.OnKv = (_, request, _, _) =>
+            request is PessimisticRollbackRequest back
+            && back.StartVersion == other.StartTimestamp
+            && back.Keys.Contains(_cluster.TxnKey("a"))
+                ? late.Task
+                : Task.FromResult<IRegionResponse?>(null);
         await Assert.ThrowsAsync<LockTimeoutException>(() => other.LockAsync(["a".B(), "x".B()], TimeSpan.Zero));
-        var again = other.LockAsync([.. new[] { "a".B(), "b".B() }.Take(keys).Select(key => (TikvBytes)key)], TimeSpan.Zero);
+        var again = other.LockAsync(
+            [.. new[] { "a".B(), "b".B() }.Take(keys).Select(key => (TikvBytes)key)],
+            TimeSpan.Zero
+        );
         late.SetResult(null);
         await again;
         await Assert.ThrowsAsync<LockTimeoutException>(() => holder.LockAsync("a".B(), TimeSpan.Zero));
@@ -395,8 +439,12 @@ public class LockTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         await using var transaction = await client.BeginAsync();
-        _cluster.OnKv = (_, request, delivery, _) => Task.FromResult<IRegionResponse?>(
-            request is BatchGetRequest && delivery.TryMarkSent() ? new BatchGetResponse { Error = new KeyError { Abort = "no" } } : null);
+        _cluster.OnKv = (_, request, delivery, _) =>
+            Task.FromResult<IRegionResponse?>(
+                request is BatchGetRequest && delivery.TryMarkSent()
+                    ? new BatchGetResponse { Error = new KeyError { Abort = "no" } }
+                    : null
+            );
         await Assert.ThrowsAsync<ServerErrorException>(() => transaction.LockAsync("a".B()));
         _cluster.PutTxn("a", "theirs");
         await transaction.PutAsync("x".B(), "mine".B());
@@ -440,7 +488,8 @@ public class LockTests
                     // Like code that logs an error and continues.
                 }
             },
-            _pessimistic);
+            _pessimistic
+        );
         using var snapshot = await client.SnapshotAsync();
         Assert.Equal(("2", "all"), ((await snapshot.GetAsync("b".B())).S(), (await snapshot.GetAsync("a".B())).S()));
     }
@@ -461,34 +510,54 @@ public class LockTests
                 LockKey = _cluster.TxnKey("a"),
                 WaitChain =
                 {
-                    new WaitForEntry { Txn = 9, WaitForTxn = 7, Key = _cluster.TxnKey("a") },
-                    new WaitForEntry { Txn = 7, WaitForTxn = 9, Key = _cluster.TxnKey("b") },
+                    new WaitForEntry
+                    {
+                        Txn = 9,
+                        WaitForTxn = 7,
+                        Key = _cluster.TxnKey("a"),
+                    },
+                    new WaitForEntry
+                    {
+                        Txn = 7,
+                        WaitForTxn = 9,
+                        Key = _cluster.TxnKey("b"),
+                    },
                 },
             };
-            return Task.FromResult<IRegionResponse?>(new PessimisticLockResponse { Errors = { new KeyError { Deadlock = deadlock } } });
+            return Task.FromResult<IRegionResponse?>(
+                new PessimisticLockResponse { Errors = { new KeyError { Deadlock = deadlock } } }
+            );
         };
         await using var transaction = await client.BeginAsync(_pessimistic);
         var deadlock = await Assert.ThrowsAsync<DeadlockException>(() => transaction.LockAsync("a".B()));
-        Assert.Equal([(9ul, 7ul, "a"), (7ul, 9ul, "b")], deadlock.Cycle.Select(w => (w.Transaction, w.WaitsFor, w.Key.S()!)));
+        Assert.Equal(
+            [(9ul, 7ul, "a"), (7ul, 9ul, "b")],
+            deadlock.Cycle.Select(w => (w.Transaction, w.WaitsFor, w.Key.S()!))
+        );
     }
 
     /// <summary>Lets stores answer a lock request for a locked key only after the request's wait timeout.</summary>
-    private void LetStoresWait() => _cluster.OnKv = async (address, request, delivery, attempt) =>
-    {
-        if (request is not PessimisticLockRequest { WaitTimeout: > 0 } waits)
-            return null;
-        Assert.True(delivery.TryMarkSent());
-        var answer = (PessimisticLockResponse)_cluster.Handle(address, request);
-        if (!answer.Errors.Any(e => e.Locked is not null))
-            return answer;
-        // Don't use Task.Delay: the code after its cancellation runs on another thread.
-        var answers = new TaskCompletionSource();
-        using var wait = _time.CreateTimer(
-            _ => answers.TrySetResult(), null, TimeSpan.FromMilliseconds(waits.WaitTimeout), Timeout.InfiniteTimeSpan);
-        using var end = attempt.Register(() => answers.TrySetCanceled(attempt));
-        await answers.Task;
-        return _cluster.Handle(address, request);
-    };
+    private void LetStoresWait() =>
+        _cluster.OnKv = async (address, request, delivery, attempt) =>
+        {
+            if (request is not PessimisticLockRequest { WaitTimeout: > 0 } waits)
+                return null;
+            Assert.True(delivery.TryMarkSent());
+            var answer = (PessimisticLockResponse)_cluster.Handle(address, request);
+            if (!answer.Errors.Any(e => e.Locked is not null))
+                return answer;
+            // Don't use Task.Delay: the code after its cancellation runs on another thread.
+            var answers = new TaskCompletionSource();
+            using var wait = _time.CreateTimer(
+                _ => answers.TrySetResult(),
+                null,
+                TimeSpan.FromMilliseconds(waits.WaitTimeout),
+                Timeout.InfiniteTimeSpan
+            );
+            using var end = attempt.Register(() => answers.TrySetCanceled(attempt));
+            await answers.Task;
+            return _cluster.Handle(address, request);
+        };
 
     /// <returns>The start timestamp of the transaction. Its locks have expired.</returns>
     private async Task<ulong> LockAndDieAsync(IReadOnlyList<TikvBytes> keys)

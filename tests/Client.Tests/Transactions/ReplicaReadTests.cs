@@ -64,8 +64,13 @@ public class ReplicaReadTests
         _cluster.OnPd = (_, _, attempt) => new TaskCompletionSource<IPdResponse?>().Task.WaitAsync(attempt);
         _time.Pass(TimeSpan.FromSeconds(4));
         Assert.Equal(
-            1000ul, (last >> 18) - (_time.Run(() => tikv.Transactions.StaleSnapshotAsync(TimeSpan.FromSeconds(5))).Timestamp >> 18));
-        Assert.ThrowsAny<TikvException>(() => _time.Run(() => tikv.Transactions.StaleSnapshotAsync(TimeSpan.FromSeconds(3))));
+            1000ul,
+            (last >> 18)
+                - (_time.Run(() => tikv.Transactions.StaleSnapshotAsync(TimeSpan.FromSeconds(5))).Timestamp >> 18)
+        );
+        Assert.ThrowsAny<TikvException>(() =>
+            _time.Run(() => tikv.Transactions.StaleSnapshotAsync(TimeSpan.FromSeconds(3)))
+        );
     }
 
     [Fact]
@@ -112,7 +117,9 @@ public class ReplicaReadTests
         };
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
-        var snapshot = _time.Run(() => client.SnapshotAsync(new SnapshotOptions { ReplicaRead = ReplicaRead.Follower }));
+        var snapshot = _time.Run(() =>
+            client.SnapshotAsync(new SnapshotOptions { ReplicaRead = ReplicaRead.Follower })
+        );
         for (var i = 0; i < 20; i++)
             Assert.Equal("1", _time.Run(() => snapshot.GetAsync("a".B())).S());
         Assert.Single(_cluster.KvRequests, r => r.Address == "n2:2");

@@ -23,6 +23,8 @@ public class SafePointKeeperTests
             await kept.GetAsync("a".B());
         }
 
-        Assert.Contains(cluster.PdRequests, r => r.Request is SetGCBarrierRequest barrier && barrier.BarrierTs == kept.Timestamp);
+        Assert.Contains(cluster.PdRequests, r =>
+            r.Request is SetGCBarrierRequest barrier && barrier.BarrierTs == kept.Timestamp
+        );
     }
 }

@@ -37,7 +37,10 @@ public class TransactionTests
         Assert.Equal("1", (await transaction.GetAsync("a".B())).S());
         Assert.Null(await transaction.GetAsync("b".B()));
         Assert.Equal("3", (await transaction.GetAsync("c".B())).S());
-        Assert.Equal(["3", "1", null, null], (await transaction.BatchGetAsync(["c".B(), "a".B(), "b".B(), "e".B()])).Select(v => v.S()));
+        Assert.Equal(
+            ["3", "1", null, null],
+            (await transaction.BatchGetAsync(["c".B(), "a".B(), "b".B(), "e".B()])).Select(v => v.S())
+        );
         Assert.Null(_cluster.TxnValue("c"));
     }
 
@@ -59,7 +62,13 @@ public class TransactionTests
         await transaction.DeleteAsync("e".B());
         await transaction.DeleteAsync("z".B());
         var pairs = new List<string>();
-        await foreach (var (key, value) in transaction.ScanAsync(default, default, new ScanOptions { Reverse = reverse, Limit = limit }))
+        await foreach (
+            var (key, value) in transaction.ScanAsync(
+                default,
+                default,
+                new ScanOptions { Reverse = reverse, Limit = limit }
+            )
+        )
             pairs.Add($"{key.S()}={value.S()}");
         Assert.Equal(expected, string.Join(' ', pairs));
     }
@@ -71,11 +80,22 @@ public class TransactionTests
         const int Clients = 50;
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
-        await Task.WhenAll(Enumerable.Range(0, Clients).Select(_ => Task.Run(() => client.RunAsync(async transaction =>
-        {
-            var count = int.Parse((await transaction.GetAsync("a".B())).S() ?? "0", CultureInfo.InvariantCulture);
-            await transaction.PutAsync("a".B(), (count + 1).ToString(CultureInfo.InvariantCulture).B());
-        }))));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, Clients)
+                .Select(_ =>
+                    Task.Run(() =>
+                        client.RunAsync(async transaction =>
+                        {
+                            var count = int.Parse(
+                                (await transaction.GetAsync("a".B())).S() ?? "0",
+                                CultureInfo.InvariantCulture
+                            );
+                            await transaction.PutAsync("a".B(), (count + 1).ToString(CultureInfo.InvariantCulture).B());
+                        })
+                    )
+                )
+        );
         Assert.Equal(Clients, int.Parse(_cluster.TxnValue("a")!, CultureInfo.InvariantCulture));
         // Repeated runs take turns, so a repeated run can only conflict with the first attempt of another run.
         Assert.InRange(Sent<PrewriteRequest>().Count(), Clients, 3 * Clients);
@@ -149,7 +169,9 @@ public class TransactionTests
         Assert.Null(_cluster.TxnValue("a"));
         // Below the GC safe point, the records of a committed transaction may have been removed.
         _cluster.GcSafePoint = transaction.StartTimestamp + 1;
-        await Assert.ThrowsAsync<UndeterminedException>(() => client.FindOutcomeAsync(transaction.StartTimestamp, "a".B()));
+        await Assert.ThrowsAsync<UndeterminedException>(() =>
+            client.FindOutcomeAsync(transaction.StartTimestamp, "a".B())
+        );
     }
 
     [Theory]
@@ -176,7 +198,8 @@ public class TransactionTests
     {
         _cluster.SplitTxn("m");
         var gate = new TaskCompletionSource<IRegionResponse?>();
-        _cluster.OnKv = (_, request, _, _) => request is CommitRequest ? gate.Task : Task.FromResult<IRegionResponse?>(null);
+        _cluster.OnKv = (_, request, _, _) =>
+            request is CommitRequest ? gate.Task : Task.FromResult<IRegionResponse?>(null);
         var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         await client.RunAsync(async transaction =>
@@ -266,11 +289,14 @@ public class TransactionTests
         Assert.Equal("there", (await Assert.ThrowsAsync<KeyExistsException>(() => Insert("there"))).Key.S());
         await Insert("absent");
         Assert.Equal(("1", "new"), (_cluster.TxnValue("there"), _cluster.TxnValue("absent")));
-        await client.RunAsync(async transaction =>
-        {
-            await transaction.DeleteAsync("there".B());
-            await transaction.InsertAsync("there".B(), "again".B());
-        }, options);
+        await client.RunAsync(
+            async transaction =>
+            {
+                await transaction.DeleteAsync("there".B());
+                await transaction.InsertAsync("there".B(), "again".B());
+            },
+            options
+        );
         Assert.Equal("again", _cluster.TxnValue("there"));
     }
 
@@ -280,11 +306,12 @@ public class TransactionTests
         _cluster.PutTxn("there", "1");
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
-        Task InsertAndDelete(string key) => client.RunAsync(async transaction =>
-        {
-            await transaction.InsertAsync(key.B(), "new".B());
-            await transaction.DeleteAsync(key.B());
-        });
+        Task InsertAndDelete(string key) =>
+            client.RunAsync(async transaction =>
+            {
+                await transaction.InsertAsync(key.B(), "new".B());
+                await transaction.DeleteAsync(key.B());
+            });
         await InsertAndDelete("absent");
         await Assert.ThrowsAsync<KeyExistsException>(() => InsertAndDelete("there"));
         Assert.Equal((null, "1", 0), (_cluster.TxnValue("absent"), _cluster.TxnValue("there"), _cluster.LockCount));
@@ -328,7 +355,13 @@ public class TransactionTests
     [Fact]
     public async Task Write_beyond_the_transactions_size_limit_is_refused_at_once()
     {
-        await using var tikv = await _cluster.ConnectAsync(o => o with { MaxTransactionKeys = 2, MaxTransactionBytes = 100 });
+        await using var tikv = await _cluster.ConnectAsync(o =>
+            o with
+            {
+                MaxTransactionKeys = 2,
+                MaxTransactionBytes = 100,
+            }
+        );
         var client = tikv.Transactions;
         await using var transaction = await client.BeginAsync();
         await transaction.PutAsync("a".B(), "1".B());
@@ -345,12 +378,14 @@ public class TransactionTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         var runs = 0;
-        await Assert.ThrowsAsync<FormatException>(() => client.RunAsync(async transaction =>
-        {
-            runs++;
-            await transaction.PutAsync("a".B(), "1".B());
-            throw new FormatException();
-        }));
+        await Assert.ThrowsAsync<FormatException>(() =>
+            client.RunAsync(async transaction =>
+            {
+                runs++;
+                await transaction.PutAsync("a".B(), "1".B());
+                throw new FormatException();
+            })
+        );
         Assert.Equal((1, null), (runs, _cluster.TxnValue("a")));
     }
 
@@ -391,7 +426,9 @@ public class TransactionTests
         await using var tikv = await _cluster.ConnectAsync();
         var client = tikv.Transactions;
         Assert.Throws<ArgumentOutOfRangeException>(() => client.SnapshotAt(0));
-        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => client.BeginAsync(new TransactionOptions { StartTimestamp = 0 }));
+        await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() =>
+            client.BeginAsync(new TransactionOptions { StartTimestamp = 0 })
+        );
     }
 
     [Fact]

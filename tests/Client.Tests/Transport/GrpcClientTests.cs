@@ -31,7 +31,10 @@ public sealed class GrpcClientTests : IAsyncLifetime
         Assert.True((await client.CompareAndSwapAsync(K, "v".B(), "w".B())).Swapped);
         Assert.Equal(new RawTtl(null), await client.GetTtlAsync(K));
         await client.BatchPutAsync([new("a".B(), "1".B()), new("b".B(), "2".B())]);
-        Assert.Equal("abk", string.Concat(await client.ScanAsync(default, default).Select(p => p.Key.S()).ToListAsync()));
+        Assert.Equal(
+            "abk",
+            string.Concat(await client.ScanAsync(default, default).Select(p => p.Key.S()).ToListAsync())
+        );
         Assert.Equal(3ul, (await client.ChecksumAsync(default, default)).TotalKeys);
         var admin = tikv.Admin;
         Assert.Single(await admin.ListRegionsAsync());
@@ -53,7 +56,8 @@ public sealed class GrpcClientTests : IAsyncLifetime
     {
         await using var tikv = await TikvClient.ConnectAsync(_node.Address);
         var client = tikv.Raw;
-        await Task.WhenAll(Enumerable.Range(0, 2000).Select(i => client.PutAsync($"k{i:0000}".B(), "v".B()))).WaitAsync(Patience);
+        await Task.WhenAll(Enumerable.Range(0, 2000).Select(i => client.PutAsync($"k{i:0000}".B(), "v".B())))
+            .WaitAsync(Patience);
         Assert.Equal(2000, await client.ScanAsync(default, default).CountAsync());
     }
 
@@ -65,8 +69,9 @@ public sealed class GrpcClientTests : IAsyncLifetime
         var port = ((IPEndPoint)unused.LocalEndpoint).Port;
         unused.Stop();
         var stopwatch = Stopwatch.StartNew();
-        var e = await Assert.ThrowsAsync<ConnectionFailedException>(
-            () => TikvClient.ConnectAsync($"127.0.0.1:{port}", new TikvClientOptions { ConnectTimeout = Patience }));
+        var e = await Assert.ThrowsAsync<ConnectionFailedException>(() =>
+            TikvClient.ConnectAsync($"127.0.0.1:{port}", new TikvClientOptions { ConnectTimeout = Patience })
+        );
         Assert.Contains($"no answer from 127.0.0.1:{port}", e.Message);
         Assert.True(stopwatch.Elapsed < Patience, $"a refused connection took {stopwatch.Elapsed}");
     }
@@ -83,8 +88,9 @@ public sealed class GrpcClientTests : IAsyncLifetime
             while (true)
                 (await actors.AcceptSocketAsync()).Dispose();
         });
-        var e = await Assert.ThrowsAsync<ConnectionFailedException>(
-            () => TikvClient.ConnectAsync($"127.0.0.1:{port}", new TikvClientOptions { ConnectTimeout = Patience }));
+        var e = await Assert.ThrowsAsync<ConnectionFailedException>(() =>
+            TikvClient.ConnectAsync($"127.0.0.1:{port}", new TikvClientOptions { ConnectTimeout = Patience })
+        );
         Assert.True(e.Message.Contains($"127.0.0.1:{port} does not speak gRPC", StringComparison.Ordinal), e.Message);
         Assert.Contains("use the node's PD port (usually 2379)", e.Message);
     }
@@ -97,7 +103,7 @@ public sealed class GrpcClientTests : IAsyncLifetime
             AttemptTimeout = TimeSpan.FromSeconds(60),
             SlowAttemptTimeout = TimeSpan.FromSeconds(60),
             SilenceTimeout = TimeSpan.FromSeconds(60),
-            CallTimeout = TimeSpan.FromSeconds(3)
+            CallTimeout = TimeSpan.FromSeconds(3),
         };
         await using var tikv = await TikvClient.ConnectAsync(_node.Address, options);
         var client = tikv.Raw;
@@ -127,7 +133,7 @@ public sealed class GrpcClientTests : IAsyncLifetime
         {
             AttemptTimeout = TimeSpan.FromSeconds(60),
             SilenceTimeout = TimeSpan.FromSeconds(60),
-            CallTimeout = TimeSpan.FromSeconds(60)
+            CallTimeout = TimeSpan.FromSeconds(60),
         };
         await using var tikv = await TikvClient.ConnectAsync(_node.Address, options);
         var client = tikv.Raw;

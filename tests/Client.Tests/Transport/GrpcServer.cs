@@ -46,7 +46,9 @@ internal sealed class GrpcServer : IAsyncDisposable
         builder.Services.Configure<HostOptions>(host => host.ShutdownTimeout = TimeSpan.Zero);
         builder.Services.AddGrpc(grpc => (grpc.MaxReceiveMessageSize, grpc.MaxSendMessageSize) = (null, null));
         GrpcServer? server = null;
-        builder.Services.AddSingleton(_ => new StoreService(handler, server!.Batches)).AddSingleton(new PdService(handler))
+        builder
+            .Services.AddSingleton(_ => new StoreService(handler, server!.Batches))
+            .AddSingleton(new PdService(handler))
             .AddSingleton(new AdministrationService(handler));
         var app = builder.Build();
         app.MapGrpcService<StoreService>();
@@ -63,10 +65,12 @@ internal sealed class GrpcServer : IAsyncDisposable
     {
         GrpcServer? server = null;
         return server = await StartAsync(
-            async (request, cancellation) => request is IRegionRequest toStore
-                ? await cluster().SendAsync(server!.Address, toStore, new Delivery(), cancellation)
-                : await cluster().AskPdAsync(server!.Address, (IPdRequest)request, cancellation),
-            port);
+            async (request, cancellation) =>
+                request is IRegionRequest toStore
+                    ? await cluster().SendAsync(server!.Address, toStore, new Delivery(), cancellation)
+                    : await cluster().AskPdAsync(server!.Address, (IPdRequest)request, cancellation),
+            port
+        );
     }
 
     /// <summary>Stops the server at once and breaks its connections, even if requests are pending.</summary>
@@ -81,20 +85,25 @@ internal sealed class GrpcServer : IAsyncDisposable
     private static async Task<T> AskAsync<T>(Handler handler, IMessage request, ServerCallContext context) =>
         (T)await handler(request, context.CancellationToken);
 
-    private sealed class StoreService(Handler handler, ConcurrentQueue<BatchCommandsRequest> batches) : Protocol.Tikvpb.Tikv.TikvBase
+    private sealed class StoreService(Handler handler, ConcurrentQueue<BatchCommandsRequest> batches)
+        : Protocol.Tikvpb.Tikv.TikvBase
     {
         public override Task<RawCASResponse> RawCompareAndSwap(RawCASRequest request, ServerCallContext context) =>
             AskAsync<RawCASResponse>(handler, request, context);
 
-        public override Task<RawGetKeyTTLResponse> RawGetKeyTTL(RawGetKeyTTLRequest request, ServerCallContext context) =>
-            AskAsync<RawGetKeyTTLResponse>(handler, request, context);
+        public override Task<RawGetKeyTTLResponse> RawGetKeyTTL(
+            RawGetKeyTTLRequest request,
+            ServerCallContext context
+        ) => AskAsync<RawGetKeyTTLResponse>(handler, request, context);
 
         public override Task<RawChecksumResponse> RawChecksum(RawChecksumRequest request, ServerCallContext context) =>
             AskAsync<RawChecksumResponse>(handler, request, context);
 
         public override async Task BatchCommands(
             IAsyncStreamReader<BatchCommandsRequest> requests,
-            IServerStreamWriter<BatchCommandsResponse> responses, ServerCallContext context)
+            IServerStreamWriter<BatchCommandsResponse> responses,
+            ServerCallContext context
+        )
         {
             var writing = new SemaphoreSlim(1);
             await foreach (var batch in requests.ReadAllAsync())
@@ -110,7 +119,12 @@ internal sealed class GrpcServer : IAsyncDisposable
                 var answer = await handler(request, context.CancellationToken);
                 await writing.WaitAsync();
                 await responses.WriteAsync(
-                    new BatchCommandsResponse { RequestIds = { id }, Responses = { BatchCommandsCases.ToResponse(answer) } });
+                    new BatchCommandsResponse
+                    {
+                        RequestIds = { id },
+                        Responses = { BatchCommandsCases.ToResponse(answer) },
+                    }
+                );
                 writing.Release();
             }
         }
@@ -121,21 +135,29 @@ internal sealed class GrpcServer : IAsyncDisposable
         public override Task<GetMembersResponse> GetMembers(GetMembersRequest request, ServerCallContext context) =>
             AskAsync<GetMembersResponse>(handler, request, context);
 
-        public override Task<GetAllStoresResponse> GetAllStores(GetAllStoresRequest request, ServerCallContext context) =>
-            AskAsync<GetAllStoresResponse>(handler, request, context);
+        public override Task<GetAllStoresResponse> GetAllStores(
+            GetAllStoresRequest request,
+            ServerCallContext context
+        ) => AskAsync<GetAllStoresResponse>(handler, request, context);
 
         public override Task<GetRegionResponse> GetRegion(GetRegionRequest request, ServerCallContext context) =>
             AskAsync<GetRegionResponse>(handler, request, context);
 
         public override Task<GetRegionResponse> GetPrevRegion(GetRegionRequest request, ServerCallContext context) =>
             AskAsync<GetRegionResponse>(
-                handler, new GetPrevRegionRequest { Header = request.Header, RegionKey = request.RegionKey }, context);
+                handler,
+                new GetPrevRegionRequest { Header = request.Header, RegionKey = request.RegionKey },
+                context
+            );
 
         public override Task<ScanRegionsResponse> ScanRegions(ScanRegionsRequest request, ServerCallContext context) =>
             AskAsync<ScanRegionsResponse>(handler, request, context);
 
         public override async Task Tso(
-            IAsyncStreamReader<TsoRequest> requests, IServerStreamWriter<TsoResponse> responses, ServerCallContext context)
+            IAsyncStreamReader<TsoRequest> requests,
+            IServerStreamWriter<TsoResponse> responses,
+            ServerCallContext context
+        )
         {
             await foreach (var request in requests.ReadAllAsync())
                 await responses.WriteAsync(await AskAsync<TsoResponse>(handler, request, context));
@@ -144,7 +166,9 @@ internal sealed class GrpcServer : IAsyncDisposable
 
     private sealed class AdministrationService(Handler handler) : Administration.AdministrationBase
     {
-        public override Task<GetClusterIdentityResponse> GetClusterIdentity(GetClusterIdentityRequest request, ServerCallContext context) =>
-            AskAsync<GetClusterIdentityResponse>(handler, request, context);
+        public override Task<GetClusterIdentityResponse> GetClusterIdentity(
+            GetClusterIdentityRequest request,
+            ServerCallContext context
+        ) => AskAsync<GetClusterIdentityResponse>(handler, request, context);
     }
 }

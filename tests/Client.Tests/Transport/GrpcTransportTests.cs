@@ -73,13 +73,18 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         var held = Hold("held");
         using var unblocked = new ManualResetEventSlim();
         var isBlocked = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        var blocking = _transport.SendAsync(_server.Address, Get("held"), new Delivery(), Attempt()).ContinueWith(
-            _ =>
-            {
-                isBlocked.SetResult();
-                return unblocked.Wait(_patience);
-            },
-            default, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+        var blocking = _transport
+            .SendAsync(_server.Address, Get("held"), new Delivery(), Attempt())
+            .ContinueWith(
+                _ =>
+                {
+                    isBlocked.SetResult();
+                    return unblocked.Wait(_patience);
+                },
+                default,
+                TaskContinuationOptions.ExecuteSynchronously,
+                TaskScheduler.Default
+            );
         held.Released.SetResult();
         await isBlocked.Task.WaitAsync(_patience);
         await GetAsync("k").WaitAsync(_patience);
@@ -90,15 +95,18 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     [Fact]
     public async Task Cancelled_request_may_have_arrived_and_makes_room_for_the_next_one()
     {
-        await using var transport = new GrpcTransport(new TikvClientOptions { MaxPendingRequests = 1, SilenceTimeout = _patience });
+        await using var transport = new GrpcTransport(
+            new TikvClientOptions { MaxPendingRequests = 1, SilenceTimeout = _patience }
+        );
         var held = Hold("held");
         using var cancellation = new CancellationTokenSource();
         var delivery = new Delivery();
         var lost = transport.SendAsync(_server.Address, Get("held"), delivery, Attempt(cancellation.Token));
         await held.Arrived.Task.WaitAsync(_patience);
         var refused = new Delivery();
-        var busy = await Assert.ThrowsAsync<NodeUnreachableException>(
-            () => transport.SendAsync(_server.Address, Get("k"), refused, Attempt()));
+        var busy = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
+            transport.SendAsync(_server.Address, Get("k"), refused, Attempt())
+        );
         Assert.True(busy.IsBusy);
         Assert.False(refused.MayHaveArrived());
 
@@ -117,8 +125,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         foreach (var request in new IRegionRequest[] { Get("k"), new RawCASRequest() })
         {
             var delivery = new Delivery();
-            var e = await Assert.ThrowsAsync<NodeUnreachableException>(
-                () => _transport.SendAsync(address, request, delivery, Attempt()).WaitAsync(_patience));
+            var e = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
+                _transport.SendAsync(address, request, delivery, Attempt()).WaitAsync(_patience)
+            );
             Assert.Contains("refused", e.Message, StringComparison.OrdinalIgnoreCase);
             Assert.Null(e.Status);
             Assert.False(delivery.MayHaveArrived());
@@ -148,7 +157,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     {
         using var listener = new TcpListener(IPAddress.Loopback, 0);
         listener.Start();
-        await using var transport = new GrpcTransport(new TikvClientOptions { SilenceTimeout = TimeSpan.FromMilliseconds(200) });
+        await using var transport = new GrpcTransport(
+            new TikvClientOptions { SilenceTimeout = TimeSpan.FromMilliseconds(200) }
+        );
         var address = listener.LocalEndpoint.ToString()!;
         Task[] calls =
         [
@@ -165,7 +176,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     [Fact]
     public async Task Slow_node_that_answers_pings_is_waited_for()
     {
-        await using var transport = new GrpcTransport(new TikvClientOptions { SilenceTimeout = TimeSpan.FromMilliseconds(200) });
+        await using var transport = new GrpcTransport(
+            new TikvClientOptions { SilenceTimeout = TimeSpan.FromMilliseconds(200) }
+        );
         var held = Hold("held");
         var get = transport.SendAsync(_server.Address, Get("held"), new Delivery(), Attempt());
         await Task.WhenAny(get, Task.Delay(1000));
@@ -192,10 +205,16 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     public async Task Large_answer_does_not_hold_up_gets()
     {
         var value = ByteString.CopyFrom(new byte[64 << 20]);
-        _handler = (request, _) => Task.FromResult(
-            request is RawScanRequest ? new RawScanResponse { Kvs = { new KvPair { Value = value } } } : Echo(request));
-        var scans = Enumerable.Range(0, 4)
-            .Select(_ => _transport.SendAsync(_server.Address, new RawScanRequest(), new Delivery(), Attempt())).ToList();
+        _handler = (request, _) =>
+            Task.FromResult(
+                request is RawScanRequest
+                    ? new RawScanResponse { Kvs = { new KvPair { Value = value } } }
+                    : Echo(request)
+            );
+        var scans = Enumerable
+            .Range(0, 4)
+            .Select(_ => _transport.SendAsync(_server.Address, new RawScanRequest(), new Delivery(), Attempt()))
+            .ToList();
         for (var i = 0; i < 100; i++)
             await GetAsync("k").WaitAsync(_patience);
         foreach (var scan in scans)
@@ -206,19 +225,27 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     public async Task Timestamp_stream_is_reopened_after_a_failure()
     {
         var fails = false;
-        _handler = (request, _) => Task.FromResult<IMessage>(
-            fails
-                ? throw new RpcException(new Status(StatusCode.Unavailable, "PD does not serve"))
-                : new TsoResponse { Count = ((TsoRequest)request).Count });
+        _handler = (request, _) =>
+            Task.FromResult<IMessage>(
+                fails
+                    ? throw new RpcException(new Status(StatusCode.Unavailable, "PD does not serve"))
+                    : new TsoResponse { Count = ((TsoRequest)request).Count }
+            );
         async Task<uint> TakeAsync(uint count) =>
-            ((TsoResponse)await _transport.AskAsync(_server.Address, new TsoRequest { Count = count }, new Delivery(), Attempt())
-                .WaitAsync(_patience)).Count;
+            (
+                (TsoResponse)
+                    await _transport
+                        .AskAsync(_server.Address, new TsoRequest { Count = count }, new Delivery(), Attempt())
+                        .WaitAsync(_patience)
+            ).Count;
         Assert.Equal(1u, await TakeAsync(1));
         Assert.Equal(2u, await TakeAsync(2));
         fails = true;
         var refused = await Assert.ThrowsAsync<NodeUnreachableException>(() => TakeAsync(3));
         Assert.Equal(
-            (StatusCode.Unavailable, true), (refused.Status, refused.Message.Contains("PD does not serve", StringComparison.Ordinal)));
+            (StatusCode.Unavailable, true),
+            (refused.Status, refused.Message.Contains("PD does not serve", StringComparison.Ordinal))
+        );
         fails = false;
         Assert.Equal(4u, await TakeAsync(4));
     }
@@ -226,8 +253,11 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     [Fact]
     public async Task Unimplemented_call_is_reported_with_its_status()
     {
-        var e = await Assert.ThrowsAsync<NodeUnreachableException>(
-            () => _transport.AskAsync(_server.Address, new GetGCStateRequest(), new Delivery(), Attempt()).WaitAsync(_patience));
+        var e = await Assert.ThrowsAsync<NodeUnreachableException>(() =>
+            _transport
+                .AskAsync(_server.Address, new GetGCStateRequest(), new Delivery(), Attempt())
+                .WaitAsync(_patience)
+        );
         Assert.Equal(StatusCode.Unimplemented, e.Status);
     }
 
@@ -242,8 +272,11 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         foreach (var request in new IPdRequest[] { new GetClusterIdentityRequest(), new TsoRequest() })
         {
             using var cancellation = new CancellationTokenSource(30);
-            await Assert.ThrowsAnyAsync<OperationCanceledException>(
-                () => _transport.AskAsync(_server.Address, request, new Delivery(), Attempt(cancellation.Token)).WaitAsync(_patience));
+            await Assert.ThrowsAnyAsync<OperationCanceledException>(() =>
+                _transport
+                    .AskAsync(_server.Address, request, new Delivery(), Attempt(cancellation.Token))
+                    .WaitAsync(_patience)
+            );
         }
     }
 
@@ -258,7 +291,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         var late = _transport.SendAsync(_server.Address, Get("k"), new Delivery(), Attempt());
         foreach (var task in new[] { get, late })
             Assert.Contains(
-                "the client was closed", (await Assert.ThrowsAsync<NodeUnreachableException>(() => task.WaitAsync(_patience))).Message);
+                "the client was closed",
+                (await Assert.ThrowsAsync<NodeUnreachableException>(() => task.WaitAsync(_patience))).Message
+            );
         Assert.True(delivery.MayHaveArrived());
     }
 
@@ -287,12 +322,13 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     private static CallAttempt Attempt(CancellationToken cancellation = default) =>
         new(TimeSpan.FromMinutes(1), TimeProvider.System, cancellation);
 
-    private static IMessage Echo(IMessage request) => request switch
-    {
-        RawGetRequest get => new RawGetResponse { Value = get.Key },
-        RawCASRequest => new RawCASResponse { Succeed = true },
-        _ => throw new NotSupportedException(request.Descriptor.FullName),
-    };
+    private static IMessage Echo(IMessage request) =>
+        request switch
+        {
+            RawGetRequest get => new RawGetResponse { Value = get.Key },
+            RawCASRequest => new RawCASResponse { Succeed = true },
+            _ => throw new NotSupportedException(request.Descriptor.FullName),
+        };
 
     private static string FreeAddress()
     {

@@ -28,7 +28,13 @@ public sealed class StoreConnectionTests
         listener.Start();
         using var connector = new GrpcConnector(_options);
         var callers = new CallerQueue();
-        await using var connection = new StoreConnection(connector, $"{listener.LocalEndpoint}", _options, callers, isPipelined: false);
+        await using var connection = new StoreConnection(
+            connector,
+            $"{listener.LocalEndpoint}",
+            _options,
+            callers,
+            isPipelined: false
+        );
         var first = Send();
 
         using (var server = await listener.AcceptTcpClientAsync())
@@ -81,7 +87,13 @@ public sealed class StoreConnectionTests
 
         Task Send()
         {
-            var request = new StreamedRequest(new RawGetRequest(), new Delivery(), new PendingLimit(requests), connection, callers);
+            var request = new StreamedRequest(
+                new RawGetRequest(),
+                new Delivery(),
+                new PendingLimit(requests),
+                connection,
+                callers
+            );
             connection.Send(request);
             return request.Task;
         }

@@ -20,8 +20,12 @@ public sealed class EtcdComparisonTests(ITestOutputHelper output)
         await using var playground = await QuietPlayground.StartAsync("v1", PlaygroundProcess.FreePortOffset());
         var ports = ClusterPorts.At(PlaygroundProcess.FreePortOffset()).Pds;
         using var etcd = new EtcdProgram(
-            "etcd", $"--data-dir={directory.File("etcd")}", $"--listen-client-urls=http://{ports[0]}",
-            $"--advertise-client-urls=http://{ports[0]}", $"--listen-peer-urls=http://{ports[1]}");
+            "etcd",
+            $"--data-dir={directory.File("etcd")}",
+            $"--listen-client-urls=http://{ports[0]}",
+            $"--advertise-client-urls=http://{ports[0]}",
+            $"--listen-peer-urls=http://{ports[1]}"
+        );
         await etcd.PrintsAsync("ready to serve client requests");
         using var theirs = new EtcdConnection(ports[0]);
         using var ours = new EtcdConnection(playground.Endpoints.Split(',')[1]);
@@ -33,7 +37,9 @@ public sealed class EtcdComparisonTests(ITestOutputHelper output)
             for (var i = 0; i < RequestsPerRound; i++)
             {
                 if (i % 20 == 0)
-                    watches.Add(await CompareWatchAsync(new() { CreateRequest = Watch(i % 40 == 0 ? 0 : firstRevision) }));
+                    watches.Add(
+                        await CompareWatchAsync(new() { CreateRequest = Watch(i % 40 == 0 ? 0 : firstRevision) })
+                    );
                 await CompareAsync(requests.Next());
             }
 

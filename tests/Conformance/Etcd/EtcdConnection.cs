@@ -36,13 +36,14 @@ internal sealed class EtcdConnection : IDisposable
             var field = response.Descriptor.FindFieldByName("header").Accessor;
             Revision = ((ResponseHeader)field.GetValue(response)).Revision;
             field.Clear(response);
-            return $"revision {Revision}: " + response switch
-            {
-                LeaseLeasesResponse all => string.Join(' ', all.Leases.Select(lease => lease.ID).Order()),
-                LeaseTimeToLiveResponse lease =>
-                    $"{lease.ID} {Math.Sign(lease.TTL)} {lease.GrantedTTL} {string.Concat(lease.Keys.Select(k => k.ToBase64()).Order())}",
-                _ => response.ToString(),
-            };
+            return $"revision {Revision}: "
+                + response switch
+                {
+                    LeaseLeasesResponse all => string.Join(' ', all.Leases.Select(lease => lease.ID).Order()),
+                    LeaseTimeToLiveResponse lease =>
+                        $"{lease.ID} {Math.Sign(lease.TTL)} {lease.GrantedTTL} {string.Concat(lease.Keys.Select(k => k.ToBase64()).Order())}",
+                    _ => response.ToString(),
+                };
         }
         catch (RpcException e)
         {
@@ -71,19 +72,20 @@ internal sealed class EtcdConnection : IDisposable
 
     public void Dispose() => _channel.Dispose();
 
-    private async Task<IMessage> CallAsync(EtcdRequest request) => request switch
-    {
-        { Operation.RequestRange: { } range } => await _kv.RangeAsync(range),
-        { Operation.RequestPut: { } put } => await _kv.PutAsync(put),
-        { Operation.RequestDeleteRange: { } delete } => await _kv.DeleteRangeAsync(delete),
-        { Operation.RequestTxn: { } txn } => await _kv.TxnAsync(txn),
-        { Compact: { } compact } => await _kv.CompactAsync(compact),
-        { Grant: { } grant } => await _leases.LeaseGrantAsync(grant),
-        { Revoke: { } revoke } => await _leases.LeaseRevokeAsync(revoke),
-        { TimeToLive: { } question } => await _leases.LeaseTimeToLiveAsync(question),
-        { Leases: { } list } => await _leases.LeaseLeasesAsync(list),
-        _ => await RenewAsync(request.KeepAlive),
-    };
+    private async Task<IMessage> CallAsync(EtcdRequest request) =>
+        request switch
+        {
+            { Operation.RequestRange: { } range } => await _kv.RangeAsync(range),
+            { Operation.RequestPut: { } put } => await _kv.PutAsync(put),
+            { Operation.RequestDeleteRange: { } delete } => await _kv.DeleteRangeAsync(delete),
+            { Operation.RequestTxn: { } txn } => await _kv.TxnAsync(txn),
+            { Compact: { } compact } => await _kv.CompactAsync(compact),
+            { Grant: { } grant } => await _leases.LeaseGrantAsync(grant),
+            { Revoke: { } revoke } => await _leases.LeaseRevokeAsync(revoke),
+            { TimeToLive: { } question } => await _leases.LeaseTimeToLiveAsync(question),
+            { Leases: { } list } => await _leases.LeaseLeasesAsync(list),
+            _ => await RenewAsync(request.KeepAlive),
+        };
 
     private async Task<IMessage> RenewAsync(LeaseKeepAliveRequest request)
     {

@@ -24,7 +24,9 @@ internal sealed class EtcdProgram : IDisposable
 
     public EtcdProgram(string program, params string[] arguments)
     {
-        _process = Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
+        _process = Process.Start(
+            new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true }
+        )!;
         _process.OutputDataReceived += (_, line) => _output.Enqueue(line.Data);
         _process.ErrorDataReceived += (_, line) => _errors.Enqueue(line.Data);
         _process.BeginOutputReadLine();
@@ -35,9 +37,11 @@ internal sealed class EtcdProgram : IDisposable
 
     public void AssertRunning() => Assert.False(_process.HasExited, string.Join('\n', _errors));
 
-    public Task PrintsAsync(string text) => Eventually.TrueAsync(
-        () => _output.Concat(_errors).Any(line => line?.Contains(text) == true),
-        () => $"\"{text}\" is not in: {string.Join('\n', _output.Concat(_errors))}");
+    public Task PrintsAsync(string text) =>
+        Eventually.TrueAsync(
+            () => _output.Concat(_errors).Any(line => line?.Contains(text) == true),
+            () => $"\"{text}\" is not in: {string.Join('\n', _output.Concat(_errors))}"
+        );
 
     public void Kill()
     {

@@ -17,13 +17,23 @@ public sealed class EtcdctlTests
     [EtcdFact]
     public async Task Keys_watches_locks_and_elections_survive_a_kill_of_the_PD_node()
     {
-        await using var playground = await QuietPlayground.StartAsync("v1", PlaygroundProcess.FreePortOffset(), "--processes");
+        await using var playground = await QuietPlayground.StartAsync(
+            "v1",
+            PlaygroundProcess.FreePortOffset(),
+            "--processes"
+        );
         _endpoints = playground.Endpoints.Split(',');
         using var channel = GrpcChannel.ForAddress($"http://{playground.Endpoint}");
-        var pd = new Uri((await new PD.PDClient(channel).GetMembersAsync(new GetMembersRequest())).Leader.ClientUrls[0]).Authority;
+        var pd = new Uri(
+            (await new PD.PDClient(channel).GetMembersAsync(new GetMembersRequest())).Leader.ClientUrls[0]
+        ).Authority;
 
         // So much data makes the next PD recover from a snapshot in several parts. It also compacts the history, so it comes first.
-        var large = new PutRequest { Key = ByteString.CopyFromUtf8("large"), Value = ByteString.CopyFrom(new byte[1 << 20]) };
+        var large = new PutRequest
+        {
+            Key = ByteString.CopyFromUtf8("large"),
+            Value = ByteString.CopyFrom(new byte[1 << 20]),
+        };
         for (var i = 0; i < 17; i++)
             await new KV.KVClient(channel).PutAsync(large);
         var revision = (await new KV.KVClient(channel).PutAsync(large)).Header.Revision;
@@ -34,13 +44,19 @@ public sealed class EtcdctlTests
         using var waiter = Start("lock --ttl=30 mutex");
         using var candidate = Start("elect office second");
         await Eventually.TrueAsync(
-            async () => (await RunAsync("get --from-key m --keys-only")).Count('/') == 4, "the waiter and the candidate have queued up");
+            async () => (await RunAsync("get --from-key m --keys-only")).Count('/') == 4,
+            "the waiter and the candidate have queued up"
+        );
         using var watcher = Start($"watch --prefix k --rev={revision}");
         await RunAsync("put k1 before");
         await watcher.PrintsAsync("before");
 
         var node = Array.IndexOf(_endpoints, pd) + 1;
-        using (var process = Process.GetProcessById(int.Parse(Regex.Match(playground.Output, $@"(?<=node {node} is process )\d+").Value)))
+        using (
+            var process = Process.GetProcessById(
+                int.Parse(Regex.Match(playground.Output, $@"(?<=node {node} is process )\d+").Value)
+            )
+        )
             process.Kill();
         _endpoints = [.. _endpoints.Except([pd])];
 
@@ -59,7 +75,12 @@ public sealed class EtcdctlTests
     }
 
     private string[] Arguments(string command) =>
-        [$"--endpoints={string.Join(',', _endpoints)}", "--command-timeout=60s", "--dial-timeout=30s", .. command.Split(' ')];
+        [
+            $"--endpoints={string.Join(',', _endpoints)}",
+            "--command-timeout=60s",
+            "--dial-timeout=30s",
+            .. command.Split(' '),
+        ];
 
     private EtcdProgram Start(string command) => new("etcdctl", Arguments(command));
 

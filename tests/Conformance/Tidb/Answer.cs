@@ -19,7 +19,9 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
             if (sql.StartsWith("SELECT") || sql.StartsWith("EXPLAIN"))
             {
                 while (await reader.ReadAsync())
-                    answer.Rows.Add(string.Join('|', Enumerable.Range(0, reader.FieldCount).Select(i => TextOf(reader, i))));
+                    answer.Rows.Add(
+                        string.Join('|', Enumerable.Range(0, reader.FieldCount).Select(i => TextOf(reader, i)))
+                    );
                 await reader.NextResultAsync();
             }
 
@@ -46,24 +48,27 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
         $"error {Error}, warnings [{string.Join(' ', Warnings)}], {Rows.Count} rows: {string.Join("; ", Rows.Except(other.Rows).Take(3))}";
 
     /// <summary>TiDB passes on only some codes from a store, and reports the others as 1105. Those are recognized by their text.</summary>
-    private static int CodeOf(MySqlException e) => e.Number switch
-    {
-        0 => -1,
-        1105 when e.Message.StartsWith("Invalid JSON text") => 3140,
-        1105 when e.Message.StartsWith("Invalid JSON path") => 3143,
-        1105 when e.Message.StartsWith("In this situation") => 3149,
-        1105 when e.Message.StartsWith("Data Too Long") => 1406,
-        1105 when e.Message.StartsWith("Data truncated") => 1265,
-        1105 when e.Message.StartsWith("For float(M,D)") => 1427,
-        var code => code,
-    };
-
-    private static string TextOf(MySqlDataReader reader, int column) => reader.IsDBNull(column) ? "NULL"
-        : reader.GetValue(column) switch
+    private static int CodeOf(MySqlException e) =>
+        e.Number switch
         {
-            byte[] bytes => $"'{Encoding.Latin1.GetString(bytes)}'",
-            // Only aggregates arrive as doubles. Their last digits depend on the order of the additions.
-            double real => $"{real + 0:G10}",
-            var value => $"{value}",
+            0 => -1,
+            1105 when e.Message.StartsWith("Invalid JSON text") => 3140,
+            1105 when e.Message.StartsWith("Invalid JSON path") => 3143,
+            1105 when e.Message.StartsWith("In this situation") => 3149,
+            1105 when e.Message.StartsWith("Data Too Long") => 1406,
+            1105 when e.Message.StartsWith("Data truncated") => 1265,
+            1105 when e.Message.StartsWith("For float(M,D)") => 1427,
+            var code => code,
         };
+
+    private static string TextOf(MySqlDataReader reader, int column) =>
+        reader.IsDBNull(column)
+            ? "NULL"
+            : reader.GetValue(column) switch
+            {
+                byte[] bytes => $"'{Encoding.Latin1.GetString(bytes)}'",
+                // Only aggregates arrive as doubles. Their last digits depend on the order of the additions.
+                double real => $"{real + 0:G10}",
+                var value => $"{value}",
+            };
 }

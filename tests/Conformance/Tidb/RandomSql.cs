@@ -20,7 +20,8 @@ internal sealed partial class RandomSql
             + "TEXT; VARCHAR(9) CHARSET latin1; VARCHAR(20) COLLATE utf8mb4_0900_bin; ENUM('b','a','12','','Ä'); SET('b','a','1')",
         "t DATE; DATETIME; DATETIME(6); TIMESTAMP NULL; TIMESTAMP(3) NULL",
         "u TIME; TIME(2); TIME(6)",
-        "j JSON");
+        "j JSON"
+    );
 
     private static readonly Dictionary<char, string[]> _values = Parse(
         "i 0; 1; -1; 2; 3; -2; 7; 64; 127; -128; 2024; 65535; 999999999; -2147483648; 4294967296; 9007199254740993; 9223372036854775807; "
@@ -45,7 +46,8 @@ internal sealed partial class RandomSql
         """l '%'; '_'; 'a%'; '%a'; '%a%b'; '_%_'; 'a\\%'; 'a\\_b'; 'A_'; '%ä%'; '1%2'; '%\\'; ''; 'a|%' ESCAPE '|'""",
         "f '%Y-%m-%d %H:%i:%s.%f'; '%a %b %c %D %e %j %M %W %w %y'; '%U %u %V %v %X %x'; '%h %I %k %l %p %r %S %T %% %q ä%'; '0'",
         "o =; <>; <; <=; >; >=; <=>",
-        "a +; -; *; /; %; DIV");
+        "a +; -; *; /; %; DIV"
+    );
 
     private static readonly Dictionary<char, string[]> _templates = Parse(
         "b {=} {o} {=}; {=} {o} {=}; {=} {o} {=}; {x} {o} {x}; {=} IN ({=}, {=}, {=}); {=} NOT IN ({=}, {=}); {=} BETWEEN {=} AND {=}; "
@@ -66,10 +68,24 @@ internal sealed partial class RandomSql
         "t DATE({t}); {t} + INTERVAL 1 DAY; IF({i}, {t}, NULL); CASE WHEN {i} THEN {t} END",
         "u CAST({t} AS TIME); CAST({u} AS TIME(1))",
         "j CAST({x} AS JSON); JSON_EXTRACT({j}, {p}); JSON_EXTRACT({j}, {p}); JSON_EXTRACT({j}, {p}, {p})",
-        "= IF({b}, {=}, {=}); IFNULL({=}, {=}); COALESCE({=}, {=}, {x}); COALESCE({=}, {=}); CASE WHEN {x} THEN {=} WHEN {b} THEN {=} END");
+        "= IF({b}, {=}, {=}); IFNULL({=}, {=}); COALESCE({=}, {=}, {x}); COALESCE({=}, {=}); CASE WHEN {x} THEN {=} WHEN {b} THEN {=} END"
+    );
 
-    private static readonly string[] _zones = ["UTC", "+05:45", "Europe/Berlin", "America/New_York", "Australia/Lord_Howe"];
-    private static readonly string[] _modes = ["DEFAULT", "DEFAULT", "''", "'NO_UNSIGNED_SUBTRACTION,ALLOW_INVALID_DATES'"];
+    private static readonly string[] _zones =
+    [
+        "UTC",
+        "+05:45",
+        "Europe/Berlin",
+        "America/New_York",
+        "Australia/Lord_Howe",
+    ];
+    private static readonly string[] _modes =
+    [
+        "DEFAULT",
+        "DEFAULT",
+        "''",
+        "'NO_UNSIGNED_SUBTRACTION,ALLOW_INVALID_DATES'",
+    ];
 
     private readonly Random _random;
     private readonly List<(string Name, char Kind, string Type)> _columns;
@@ -79,7 +95,8 @@ internal sealed partial class RandomSql
         (_random, Table) = (new Random(seed), $"t{seed}");
         _columns = [.. (Kinds + "irstuj").Select((kind, i) => ($"{kind}{i}", kind, Pick(_types[kind])))];
         // TiDB's parallel aggregation has no fixed order, and hides some errors.
-        Settings = $"SET time_zone = '{Pick(_zones)}', sql_mode = {Pick(_modes)}, div_precision_increment = {Pick([4, 4, 0, 12])}, "
+        Settings =
+            $"SET time_zone = '{Pick(_zones)}', sql_mode = {Pick(_modes)}, div_precision_increment = {Pick([4, 4, 0, 12])}, "
             + "tidb_executor_concurrency = 1, tidb_distsql_scan_concurrency = 1, tidb_stats_load_sync_wait = 0";
     }
 
@@ -116,7 +133,10 @@ internal sealed partial class RandomSql
         var first = _random.Next(Rows);
         var from = $"{Table} IGNORE INDEX (x0, x1, x2) WHERE {Pick(["TRUE", $"id BETWEEN {first} AND {first + 2}"])}";
         var (value, condition) = (WithColumn(Pick(['x', 'x', 'b'])), WithColumn(Pick(['b', 'b', 'x'])));
-        var (select, column) = ($"SELECT /*+ AGG_TO_COP() LIMIT_TO_COP() {Pick(["HASH_AGG()", "STREAM_AGG()"])} */", Indexable());
+        var (select, column) = (
+            $"SELECT /*+ AGG_TO_COP() LIMIT_TO_COP() {Pick(["HASH_AGG()", "STREAM_AGG()"])} */",
+            Indexable()
+        );
         var query = _random.Next(20) switch
         {
             < 9 => $"SELECT /*+ AGG_TO_COP() HASH_AGG() */ n, {Bytes($"MAX({value})")} FROM {from} GROUP BY n",
@@ -124,11 +144,13 @@ internal sealed partial class RandomSql
             13 => $"UPDATE {from.Replace("WHERE", "SET n = n WHERE")} AND {condition}",
             14 => $"{select} n FROM {from} ORDER BY {value} {Pick(["", "DESC"])}, n LIMIT {_random.Next(1, 6)}",
             // TiDB itself mixes up the groups of decimals with more than 30 fractional digits.
-            15 => $"{select} COUNT(*), SUM(id) FROM {Table} GROUP BY {Pick([value.ContainsAny('*', '/') ? column : value, column])}",
+            15 =>
+                $"{select} COUNT(*), SUM(id) FROM {Table} GROUP BY {Pick([value.ContainsAny('*', '/') ? column : value, column])}",
             16 => $"{select} {Bytes($"{Pick(["COUNT", "BIT_AND", "BIT_OR", "BIT_XOR"])}({value})")} FROM {from}",
             17 => $"{select} {Sum(Pick(["SUM", "AVG", "MIN"]))} FROM {from} GROUP BY n % 3",
-            18 => $"SELECT id, {Bytes(column)}, k FROM {Table} WHERE {Expand($"{column} {{o}}", 0, 'x')} {Value(column[0])} "
-                + $"ORDER BY id {Pick(["", "DESC"])} LIMIT {_random.Next(1, Rows)}",
+            18 =>
+                $"SELECT id, {Bytes(column)}, k FROM {Table} WHERE {Expand($"{column} {{o}}", 0, 'x')} {Value(column[0])} "
+                    + $"ORDER BY id {Pick(["", "DESC"])} LIMIT {_random.Next(1, Rows)}",
             _ => $"SELECT id, JSON_EXTRACT({ColumnOf('j')}, {Pick(_values['p'])}) FROM {from}",
         };
         // With this collation, TiDB's own _ matches a byte in some plans and a character in others.
@@ -142,7 +164,8 @@ internal sealed partial class RandomSql
     /// <summary>Lets TiDB print a value with all its digits, which the driver then needn't understand.</summary>
     private static string Bytes(string expression) => $"CAST({expression} AS BINARY)";
 
-    private static Dictionary<char, string[]> Parse(params string[] lines) => lines.ToDictionary(l => l[0], l => l[2..].Split("; "));
+    private static Dictionary<char, string[]> Parse(params string[] lines) =>
+        lines.ToDictionary(l => l[0], l => l[2..].Split("; "));
 
     private T Pick<T>(IReadOnlyList<T> choices) => choices[_random.Next(choices.Count)];
 
@@ -151,23 +174,36 @@ internal sealed partial class RandomSql
     private string Indexable() => Pick(_columns.FindAll(column => column.Type is not ("JSON" or "TEXT"))).Name;
 
     /// <summary>Sums of doubles have no negative terms, which could cancel out all digits that don't depend on the order.</summary>
-    private string Sum(string function) => _random.Next(3) switch
-    {
-        0 => $"{function}(ABS({Expression('x', 0)} + 0e0))",
-        1 => Bytes($"{function}({ColumnOf(Pick(['i', 'd']))})"),
-        _ => Bytes($"{function}({Expand("{d} {a} {i}", 0, 'd')})"),
-    };
+    private string Sum(string function) =>
+        _random.Next(3) switch
+        {
+            0 => $"{function}(ABS({Expression('x', 0)} + 0e0))",
+            1 => Bytes($"{function}({ColumnOf(Pick(['i', 'd']))})"),
+            _ => Bytes($"{function}({Expand("{d} {a} {i}", 0, 'd')})"),
+        };
 
-    private string Value(char kind) => _random.Next(12) == 0 ? "NULL"
-        : string.Concat(Pick(_values[kind]).Select(c => c == '#' ? $"{_random.NextInt64() >> _random.Next(63)}" : $"{c}"));
+    private string Value(char kind) =>
+        _random.Next(12) == 0
+            ? "NULL"
+            : string.Concat(
+                Pick(_values[kind]).Select(c => c == '#' ? $"{_random.NextInt64() >> _random.Next(63)}" : $"{c}")
+            );
 
     private string WithColumn(char kind) =>
-        Enumerable.Repeat(kind, 1000).Select(_ => Expression(kind, Pick([1, 1, 2, 2, 3])))
+        Enumerable
+            .Repeat(kind, 1000)
+            .Select(_ => Expression(kind, Pick([1, 1, 2, 2, 3])))
             .First(e => _columns.Any(c => e.Contains(c.Name)));
 
     private string Expression(char kind, int depth)
     {
-        kind = kind switch { 'x' => Pick([.. Kinds]), 'n' => Pick([.. "ird"]), 'b' when depth <= 0 => 'i', _ => kind };
+        kind = kind switch
+        {
+            'x' => Pick([.. Kinds]),
+            'n' => Pick([.. "ird"]),
+            'b' when depth <= 0 => 'i',
+            _ => kind,
+        };
         if (!_templates.TryGetValue(kind, out var templates))
             return Pick(_values[kind]);
         if (depth > 0)
@@ -176,11 +212,16 @@ internal sealed partial class RandomSql
             return $"({Expand(Pick(isChoice ? _templates['='] : templates), depth, isChoice ? kind : Pick([.. Kinds]))})";
         }
 
-        return _random.Next(4) > 0 ? ColumnOf(kind) : kind == 'j' ? $"CAST({Value(kind)} AS JSON)" : $"({Value(kind)})";
+        return _random.Next(4) > 0 ? ColumnOf(kind)
+            : kind == 'j' ? $"CAST({Value(kind)} AS JSON)"
+            : $"({Value(kind)})";
     }
 
     private string Expand(string template, int depth, char common) =>
-        Placeholder().Replace(template, match => Expression(match.Value[1] == '=' ? common : match.Value[1], depth - _random.Next(1, 3)));
+        Placeholder()
+            .Replace(template, match =>
+                Expression(match.Value[1] == '=' ? common : match.Value[1], depth - _random.Next(1, 3))
+            );
 
     [GeneratedRegex(@"\{.\}")]
     private static partial Regex Placeholder();

@@ -12,7 +12,8 @@ public sealed class TidbServer : IAsyncLifetime
     public static string? Program => Environment.GetEnvironmentVariable("TIDB_SERVER");
 
     /// <summary>The port of a TiDB that is already running, and is used instead. Its requests can't be recorded.</summary>
-    private static int? RunningPort => int.TryParse(Environment.GetEnvironmentVariable("TIDB_PORT"), out var port) ? port : null;
+    private static int? RunningPort =>
+        int.TryParse(Environment.GetEnvironmentVariable("TIDB_PORT"), out var port) ? port : null;
 
     internal Wiretap Wiretap { get; private set; } = null!;
 
@@ -24,14 +25,17 @@ public sealed class TidbServer : IAsyncLifetime
         if (RunningPort is not null)
             return;
         _playground = await PlaygroundProcess.StartAsync(
-            $"--ephemeral --stores 1 --tidb \"{Program}\" --set tikv.grpc.advertised-port=20161", _offset);
+            $"--ephemeral --stores 1 --tidb \"{Program}\" --set tikv.grpc.advertised-port=20161",
+            _offset
+        );
     }
 
     public async Task<MySqlConnection> ConnectAsync(string settings = "DO 0")
     {
         var connection = new MySqlConnection(
             $"Server=127.0.0.1;Port={RunningPort ?? 4000 + _offset};User=root;Database=test;"
-                + "Pooling=false;SslMode=None;TreatTinyAsBoolean=false");
+                + "Pooling=false;SslMode=None;TreatTinyAsBoolean=false"
+        );
         await connection.OpenAsync();
         await connection.ExecuteAsync(settings);
         return connection;
@@ -58,7 +62,8 @@ internal static class ConnectionExtensions
     /// <summary>Returns the sorted rows of a query that must succeed.</summary>
     public static async Task<List<string>> QueryAsync(this MySqlConnection connection, string sql) =>
         await Answer.OfAsync(connection, sql) is var answer && answer.Error == 0
-            ? answer.Rows : throw new InvalidOperationException($"{sql}: {answer.Rows[0]}");
+            ? answer.Rows
+            : throw new InvalidOperationException($"{sql}: {answer.Rows[0]}");
 }
 
 internal sealed class TidbFactAttribute : FactAttribute

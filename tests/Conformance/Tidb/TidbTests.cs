@@ -45,14 +45,23 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     public async Task All_characters_have_the_weights_and_cases_that_TiDB_gives_them()
     {
         await using var sql = await tidb.ConnectAsync(Reset);
-        await sql.ExecuteAsync("CREATE TABLE letters (s TEXT, u TEXT AS (UPPER(s)) STORED, l TEXT AS (LOWER(s)) STORED)");
-        foreach (var runes in Enumerable.Range(0, 0x20000).Where(c => Rune.IsValid(c) && c != 0xFFFD).Select(c => new Rune(c)).Chunk(1000))
+        await sql.ExecuteAsync(
+            "CREATE TABLE letters (s TEXT, u TEXT AS (UPPER(s)) STORED, l TEXT AS (LOWER(s)) STORED)"
+        );
+        foreach (
+            var runes in Enumerable
+                .Range(0, 0x20000)
+                .Where(c => Rune.IsValid(c) && c != 0xFFFD)
+                .Select(c => new Rune(c))
+                .Chunk(1000)
+        )
         {
             var text = $"_utf8mb4 x'{Convert.ToHexString(Encoding.UTF8.GetBytes(string.Concat(runes)))}'";
             await sql.ExecuteAsync($"INSERT INTO letters (s) VALUES ({text})");
             Assert.Equal(
                 Assert.Single(await sql.QueryAsync($"SELECT HEX(WEIGHT_STRING({text} COLLATE utf8mb4_general_ci))")),
-                string.Concat(runes.Select(rune => $"{Regions.Coprocessor.Types.GeneralWeights.Of(rune.Value):X4}")));
+                string.Concat(runes.Select(rune => $"{Regions.Coprocessor.Types.GeneralWeights.Of(rune.Value):X4}"))
+            );
         }
 
         Assert.Empty(await sql.QueryAsync("SELECT HEX(LEFT(s, 1)) FROM letters WHERE UPPER(s) <> u OR LOWER(s) <> l"));
@@ -62,7 +71,8 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     public async Task Large_table_is_paged_indexed_analyzed_and_checked()
     {
         await using var sql = await tidb.ConnectAsync(Reset);
-        await sql.ExecuteAsync("""
+        await sql.ExecuteAsync(
+            """
             CREATE TABLE large (id INT PRIMARY KEY, k INT, s VARCHAR(400));
             SET cte_max_recursion_depth = 5000;
             INSERT INTO large WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5000)
@@ -72,16 +82,24 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
             ANALYZE TABLE large ALL COLUMNS;
             ADMIN CHECK TABLE large;
             ADMIN CHECKSUM TABLE large
-            """);
+            """
+        );
 
         var ids = Enumerable.Range(1, 5000).Select(i => $"{i}").Order(StringComparer.Ordinal);
-        foreach (var order in new[] { "ORDER BY id", "ORDER BY id DESC", "FORCE INDEX (k) WHERE s <> '' ORDER BY k DESC" })
+        foreach (
+            var order in new[] { "ORDER BY id", "ORDER BY id DESC", "FORCE INDEX (k) WHERE s <> '' ORDER BY k DESC" }
+        )
             Assert.Equal(ids, await sql.QueryAsync($"SELECT id FROM large {order}"));
         Assert.Equal(["4950|7500.0"], await sql.QueryAsync("SELECT COUNT(k), SUM(added) FROM large"));
-        Assert.Equal(["7|0", "99|50"], await sql.QueryAsync("""
-            SELECT distinct_count, null_count FROM mysql.stats_histograms JOIN information_schema.tables ON table_id = tidb_table_id
-            WHERE table_name = 'large' AND is_index
-            """));
+        Assert.Equal(
+            ["7|0", "99|50"],
+            await sql.QueryAsync(
+                """
+                SELECT distinct_count, null_count FROM mysql.stats_histograms JOIN information_schema.tables ON table_id = tidb_table_id
+                WHERE table_name = 'large' AND is_index
+                """
+            )
+        );
     }
 
     [TidbFact]
@@ -89,8 +107,13 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     {
         const string Query = "SELECT s FROM names WHERE s = 'SS' ORDER BY s LIMIT 1";
         await using var sql = await tidb.ConnectAsync(Reset);
-        await sql.ExecuteAsync("CREATE TABLE names (s CHAR(9) COLLATE utf8mb4_unicode_ci); INSERT INTO names VALUES ('ß'), ('s')");
-        Assert.Contains("collation utf8mb4_unicode_ci", (await Assert.ThrowsAsync<MySqlException>(() => sql.ExecuteAsync(Query))).Message);
+        await sql.ExecuteAsync(
+            "CREATE TABLE names (s CHAR(9) COLLATE utf8mb4_unicode_ci); INSERT INTO names VALUES ('ß'), ('s')"
+        );
+        Assert.Contains(
+            "collation utf8mb4_unicode_ci",
+            (await Assert.ThrowsAsync<MySqlException>(() => sql.ExecuteAsync(Query))).Message
+        );
 
         await sql.ExecuteAsync(TidbSetup.Script(scansOnly: true));
         Assert.Equal(["ß"], await sql.QueryAsync(Query));
@@ -98,7 +121,9 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
 
     private async Task CompareTableAsync(RandomSql random)
     {
-        await using var sql = await tidb.ConnectAsync($"{TidbSetup.Script()}{string.Join(';', random.Create())}; {random.Settings}");
+        await using var sql = await tidb.ConnectAsync(
+            $"{TidbSetup.Script()}{string.Join(';', random.Create())}; {random.Settings}"
+        );
         await CheckScansAsync(sql, random);
         var pushed = new List<(string Query, Answer Answer, List<Protocol.Coprocessorpb.Request> Requests)>();
         tidb.Wiretap.Take();
@@ -162,8 +187,12 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
     {
         foreach (var request in requests.Where(request => request.Tp == Job.DagType))
         {
-            if (RecordedRequest.FeaturesOf(request.Data.ToByteArray()).Any(feature => _recordedFeatures.GetValueOrDefault(feature) < 20)
-                && await tidb.Wiretap.RecordAsync(query, request) is { Pairs.Length: > 0 } recorded)
+            if (
+                RecordedRequest
+                    .FeaturesOf(request.Data.ToByteArray())
+                    .Any(feature => _recordedFeatures.GetValueOrDefault(feature) < 20)
+                && await tidb.Wiretap.RecordAsync(query, request) is { Pairs.Length: > 0 } recorded
+            )
                 Keep(recorded);
         }
     }

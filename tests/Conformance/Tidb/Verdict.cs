@@ -10,7 +10,11 @@ internal static class Verdict
 
     /// <param name="oracle">Runs a statement without push-down.</param>
     /// <returns>The verdict, and the answers if someone should look at them.</returns>
-    public static async Task<(string Verdict, string? Details)> OfAsync(string query, Answer ours, Func<string, Task<Answer>> oracle)
+    public static async Task<(string Verdict, string? Details)> OfAsync(
+        string query,
+        Answer ours,
+        Func<string, Task<Answer>> oracle
+    )
     {
         var byColumn = await oracle(query);
         if (ours.HasResultOf(byColumn) && ours.Warnings.SetEquals(byColumn.Warnings))
@@ -22,7 +26,8 @@ internal static class Verdict
         await oracle("SET tidb_enable_vectorized_expression = 1");
         if (ours.HasResultOf(byRow) && ours.Warnings.SetEquals(byRow.Warnings))
             return ("same as TiDB's evaluation by row", null);
-        var details = $"  ours:   {ours.Beside(byColumn)}\n  TiDB:   {byColumn.Beside(ours)}\n  by row: {byRow.Beside(ours)}";
+        var details =
+            $"  ours:   {ours.Beside(byColumn)}\n  TiDB:   {byColumn.Beside(ours)}\n  by row: {byRow.Beside(ours)}";
         var verdict = (ours.Error, byColumn.Error) switch
         {
             _ when ours.HasResultOf(byColumn) || ours.HasResultOf(byRow) => "other warnings",

@@ -20,7 +20,10 @@ internal sealed class Wiretap : IDisposable
 
     public Wiretap(int port, int storePort)
     {
-        (_listener, _store) = (new TcpListener(IPAddress.Loopback, port), GrpcChannel.ForAddress($"http://127.0.0.1:{storePort}"));
+        (_listener, _store) = (
+            new TcpListener(IPAddress.Loopback, port),
+            GrpcChannel.ForAddress($"http://127.0.0.1:{storePort}")
+        );
         _listener.Start();
         _ = Task.Run(async () =>
         {
@@ -39,13 +42,24 @@ internal sealed class Wiretap : IDisposable
         var (store, pairs) = (new Tikv.TikvClient(_store), new List<KvPair>());
         foreach (var range in request.Ranges)
         {
-            var scan = new ScanRequest { StartKey = range.Start, EndKey = range.End, Version = request.StartTs, Limit = 1000 };
+            var scan = new ScanRequest
+            {
+                StartKey = range.Start,
+                EndKey = range.End,
+                Version = request.StartTs,
+                Limit = 1000,
+            };
             scan.Context = request.Context;
             pairs.AddRange((await store.KvScanAsync(scan)).Pairs);
         }
 
         return await store.CoprocessorAsync(request) is { RegionError: null } response
-            ? new(sql, request.Data.ToByteArray(), [.. pairs.Select(pair => pair.ToByteArray())], RecordedRequest.Normalize(response.Data))
+            ? new(
+                sql,
+                request.Data.ToByteArray(),
+                [.. pairs.Select(pair => pair.ToByteArray())],
+                RecordedRequest.Normalize(response.Data)
+            )
             : null;
     }
 
@@ -59,13 +73,18 @@ internal sealed class Wiretap : IDisposable
     {
         using var _ = client;
         using var store = new TcpClient("127.0.0.1", storePort) { NoDelay = client.NoDelay = true };
-        await Task.WhenAny(store.GetStream().CopyToAsync(client.GetStream()), ListenAsync(client.GetStream(), store.GetStream()));
+        await Task.WhenAny(
+            store.GetStream().CopyToAsync(client.GetStream()),
+            ListenAsync(client.GetStream(), store.GetStream())
+        );
     }
 
     /// <summary>Passes HTTP/2 on frame by frame. A small gRPC message is one frame, and larger ones are not noted.</summary>
     private async Task ListenAsync(Stream client, Stream store)
     {
-        const int PrefaceBytes = 24, FrameHeaderBytes = 9, MessageHeaderBytes = 5;
+        const int PrefaceBytes = 24,
+            FrameHeaderBytes = 9,
+            MessageHeaderBytes = 5;
         await using var input = new BufferedStream(client, 1 << 16);
         await store.WriteAsync(await ReadAsync(PrefaceBytes));
         while (true)
@@ -89,7 +108,12 @@ internal sealed class Wiretap : IDisposable
     {
         try
         {
-            foreach (var request in BatchCommandsRequest.Parser.ParseFrom(message).Requests.Select(r => r.Coprocessor).OfType<Request>())
+            foreach (
+                var request in BatchCommandsRequest
+                    .Parser.ParseFrom(message)
+                    .Requests.Select(r => r.Coprocessor)
+                    .OfType<Request>()
+            )
             {
                 if (request.Context.ToByteArray().AsSpan().IndexOf("external_"u8) >= 0)
                     _seen.Enqueue(request);

@@ -31,8 +31,15 @@ public sealed class AccessClusterTests
         Assert.Matches(@"blog\s+1,?000\b.*unlimited", await shell.RunAsync(limits[^1]));
 
         var shown = WithoutDigits(page.Section("The audit log").Blocks.Single().Code);
-        Assert.Contains(shown, Directory.GetDirectories(shell.FileOf("data")).Select(node => Path.Combine(node, "audit", "changes.jsonl"))
-            .Where(File.Exists).SelectMany(File.ReadAllLines).Select(WithoutDigits));
+        Assert.Contains(
+            shown,
+            Directory
+                .GetDirectories(shell.FileOf("data"))
+                .Select(node => Path.Combine(node, "audit", "changes.jsonl"))
+                .Where(File.Exists)
+                .SelectMany(File.ReadAllLines)
+                .Select(WithoutDigits)
+        );
 
         // The time, the address and the cluster's id differ only in their digits.
         static string WithoutDigits(string line) => string.Concat(line.Trim().Where(c => !char.IsAsciiDigit(c)));
@@ -43,7 +50,10 @@ public sealed class AccessClusterTests
     {
         await using var cluster = await SecuredCluster.StartAsync("--stores 3 --pds 1");
         await cluster.RunAsync("admin", 0, "ctl user grant guest monitor");
-        await Eventually.TrueAsync(() => File.Exists(cluster.FileOf("store-3", "access")), "the store has saved a policy");
+        await Eventually.TrueAsync(
+            () => File.Exists(cluster.FileOf("store-3", "access")),
+            "the store has saved a policy"
+        );
         await TypeAsync(cluster, "stop 3", "stopped");
         Assert.Contains("no answer from", await cluster.RunAsync("admin", 0, "ctl user remove guest"));
         await TypeAsync(cluster, "stop 2", "stopped");
@@ -65,21 +75,29 @@ public sealed class AccessClusterTests
     [Fact]
     public async Task Node_that_is_cut_off_stops_serving_users_even_after_a_restart()
     {
-        await using var cluster = await SecuredCluster.StartAsync("--stores 3 --pds 3 --set tikv.access.max-staleness=10s");
-        using var stream = new Tikv.TikvClient(cluster.Channel("shop", SecuredCluster.StorePort))
-            .BatchCommands(deadline: DateTime.UtcNow.AddMinutes(2));
+        await using var cluster = await SecuredCluster.StartAsync(
+            "--stores 3 --pds 3 --set tikv.access.max-staleness=10s"
+        );
+        using var stream = new Tikv.TikvClient(cluster.Channel("shop", SecuredCluster.StorePort)).BatchCommands(
+            deadline: DateTime.UtcNow.AddMinutes(2)
+        );
         await TypeAsync(cluster, "stop 3", "stopped");
         await TypeAsync(cluster, "stop 2", "stopped");
 
         await AnswersAsync(cluster, node: 1, "monitor", 503);
-        var end = await Assert.ThrowsAsync<RpcException>(async () => await stream.ResponseStream.ReadAllAsync().CountAsync());
+        var end = await Assert.ThrowsAsync<RpcException>(async () =>
+            await stream.ResponseStream.ReadAllAsync().CountAsync()
+        );
         Assert.Equal(StatusCode.Unavailable, end.StatusCode);
         Assert.Contains("tikv.access.max-staleness", end.Status.Detail);
 
         await TypeAsync(cluster, "stop 1", "stopped");
         await cluster.Playground.TypeAsync("start 1");
         await AnswersAsync(cluster, node: 1, "node", 200);
-        Assert.Equal(503, (int)(await cluster.Http("monitor", SecuredCluster.ManagementPort).GetAsync("/config")).StatusCode);
+        Assert.Equal(
+            503,
+            (int)(await cluster.Http("monitor", SecuredCluster.ManagementPort).GetAsync("/config")).StatusCode
+        );
 
         await cluster.Playground.TypeAsync("start 2\nstart 3");
         await AnswersAsync(cluster, node: 1, "monitor", 200);
@@ -91,16 +109,25 @@ public sealed class AccessClusterTests
         await using var cluster = await SecuredCluster.StartAsync("--stores 3 --pds 1");
         await cluster.Playground.TerminateAsync();
         var (directory, offset) = (cluster.FileOf("store-2"), cluster.Playground.PortOffset + 1);
-        await using var reset = new TkvProcess($"ctl unsafe reset-pd --yes --data {directory} --seed {cluster.Playground.ActorAddress}");
+        await using var reset = new TkvProcess(
+            $"ctl unsafe reset-pd --yes --data {directory} --seed {cluster.Playground.ActorAddress}"
+        );
         Assert.True(await reset.ExitAsync() == 0, reset.Output);
         var seed = reset.Output.Split(' ', '\n').First(word => word.Contains('@'));
-        var tls = string.Join(' ', new PlaygroundTls(cluster.FileOf()).Settings.Select(s => $"--set {s.Replace("\"", "\\\"")}"));
+        var tls = string.Join(
+            ' ',
+            new PlaygroundTls(cluster.FileOf()).Settings.Select(s => $"--set {s.Replace("\"", "\\\"")}")
+        );
 
-        await using var server = new TkvProcess($"server --data {directory} --port-offset {offset} --role pd,store --seed {seed} {tls}");
+        await using var server = new TkvProcess(
+            $"server --data {directory} --port-offset {offset} --role pd,store --seed {seed} {tls}"
+        );
         await server.ReadyAsync();
 
         await Eventually.TrueAsync(
-            async () => (await cluster.RunAsync("node", 0, "ctl user list")).Contains("reader"), "the new PD has the grants");
+            async () => (await cluster.RunAsync("node", 0, "ctl user list")).Contains("reader"),
+            "the new PD has the grants"
+        );
         await cluster.RunAsync("shop", 1, "ctl keyspace create stolen");
         await cluster.RunAsync("admin", 0, "ctl keyspace create shop");
     }
@@ -113,15 +140,20 @@ public sealed class AccessClusterTests
         Directory.Delete(cluster.FileOf("store-1", "audit"), recursive: true);
         await File.WriteAllTextAsync(cluster.FileOf("store-1", "audit"), "not a folder");
 
-        await using var plaintext =
-            await PlaygroundProcess.StartAsync($"--stores 1 --data {cluster.FileOf()}", cluster.Playground.PortOffset);
+        await using var plaintext = await PlaygroundProcess.StartAsync(
+            $"--stores 1 --data {cluster.FileOf()}",
+            cluster.Playground.PortOffset
+        );
         await using var client = new TikvClient(plaintext.Endpoint);
         await client.Admin.CreateKeyspaceAsync("unrecorded");
 
         await Eventually.TrueAsync(
-            async () => $"{(await client.Monitoring.GetReportAsync()).Findings}" is var findings
-                && findings.Contains("has no TLS") && findings.Contains("changes.jsonl"),
-            "the diagnosis names both");
+            async () =>
+                $"{(await client.Monitoring.GetReportAsync()).Findings}" is var findings
+                && findings.Contains("has no TLS")
+                && findings.Contains("changes.jsonl"),
+            "the diagnosis names both"
+        );
     }
 
     [Fact]
@@ -130,11 +162,14 @@ public sealed class AccessClusterTests
         await using var cluster = await SecuredCluster.StartAsync("--stores 1 --set tikv.disk.reclaim-interval=1s");
         await cluster.RunAsync("admin", 0, "ctl keyspace limit shop --size 4MiB");
         var (shop, blog) = (cluster.Client("shop", "shop"), cluster.Client("blog", "blog"));
-        await shop.Raw.BatchPutAsync(
-            [.. Enumerable.Range(0, 60).Select(i => new RawKeyValue($"k{i}", RandomNumberGenerator.GetBytes(100_000)))]);
+        await shop.Raw.BatchPutAsync([
+            .. Enumerable.Range(0, 60).Select(i => new RawKeyValue($"k{i}", RandomNumberGenerator.GetBytes(100_000))),
+        ]);
 
         await Eventually.TrueAsync(async () => !await AcceptsAsync(), "the keyspace is full");
-        await Assert.ThrowsAsync<ServerErrorException>(() => shop.Transactions.RunAsync(transaction => transaction.PutAsync("k", "v")));
+        await Assert.ThrowsAsync<ServerErrorException>(() =>
+            shop.Transactions.RunAsync(transaction => transaction.PutAsync("k", "v"))
+        );
         Assert.Contains("(full)", await cluster.RunAsync("monitor", 0, "ctl keyspace limit"));
         await blog.Raw.PutAsync("k", "v");
         Assert.NotNull(await shop.Raw.GetAsync("k1"));
@@ -151,7 +186,10 @@ public sealed class AccessClusterTests
     {
         var before = cluster.Playground.Output.Length;
         await cluster.Playground.TypeAsync(command);
-        await Eventually.TrueAsync(() => cluster.Playground.Output[before..].Contains(answer), () => cluster.Playground.Output);
+        await Eventually.TrueAsync(
+            () => cluster.Playground.Output[before..].Contains(answer),
+            () => cluster.Playground.Output
+        );
     }
 
     private static Task AnswersAsync(SecuredCluster cluster, int node, string user, int status)
@@ -164,6 +202,7 @@ public sealed class AccessClusterTests
                 await ((Task)request).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
                 return request.IsCompletedSuccessfully && (int)(await request).StatusCode == status;
             },
-            $"node {node} answers {user} with {status}");
+            $"node {node} answers {user} with {status}"
+        );
     }
 }

@@ -43,8 +43,13 @@ public sealed class CertificateTests : IDisposable
     [InlineData(-9, 1, 2, "has expired")]
     public void Warning_begins_in_the_last_fifth_of_a_short_life(int firstDay, int lastDay, int today, string? warning)
     {
-        using var certificate = CertificateAuthority.Create("Cluster").Certificate("node", ["localhost"], firstDay, lastDay);
-        Assert.Equal(warning, CertificateExpiry.Describe(certificate, DateTimeOffset.UtcNow.AddDays(today))?[..(warning?.Length ?? 0)]);
+        using var certificate = CertificateAuthority
+            .Create("Cluster")
+            .Certificate("node", ["localhost"], firstDay, lastDay);
+        Assert.Equal(
+            warning,
+            CertificateExpiry.Describe(certificate, DateTimeOffset.UtcNow.AddDays(today))?[..(warning?.Length ?? 0)]
+        );
     }
 
     private async Task<string> CreateAsync(int exitCode, string arguments)
@@ -52,7 +57,8 @@ public sealed class CertificateTests : IDisposable
         using var output = new StringWriter();
         var actual = await Tkv.RunAsync(
             ["cert", "create", .. arguments.Split(' '), "--dir", _folder.Path],
-            new InvocationConfiguration { Output = output, Error = output });
+            new InvocationConfiguration { Output = output, Error = output }
+        );
         Assert.True(actual == exitCode, $"{arguments}: exit status {actual}: {output}");
         return output.ToString();
     }

@@ -16,19 +16,30 @@ public sealed class ClassificationTests(SecuredCluster cluster)
     /// <summary>The fields of bytes that name no key of the store.</summary>
     private static readonly string[] _notKeys =
     [
-        "kvrpcpb.RawPutRequest.value", "kvrpcpb.KvPair.value", "kvrpcpb.KvPair.error", "kvrpcpb.RawCASRequest.value",
-        "kvrpcpb.RawCASRequest.previous_value", "kvrpcpb.Mutation.value", "coprocessor.Request.data", "kvrpcpb.ReadIndexRequest.ranges",
+        "kvrpcpb.RawPutRequest.value",
+        "kvrpcpb.KvPair.value",
+        "kvrpcpb.KvPair.error",
+        "kvrpcpb.RawCASRequest.value",
+        "kvrpcpb.RawCASRequest.previous_value",
+        "kvrpcpb.Mutation.value",
+        "coprocessor.Request.data",
+        "kvrpcpb.ReadIndexRequest.ranges",
     ];
 
     private static readonly ServiceDescriptor[] _services =
-        [.. typeof(Administration).Assembly.GetTypes().Select(type => type.GetProperty("Descriptor"))
+    [
+        .. typeof(Administration)
+            .Assembly.GetTypes()
+            .Select(type => type.GetProperty("Descriptor"))
             .Where(property => property?.PropertyType == typeof(ServiceDescriptor))
-            .Select(property => (ServiceDescriptor)property!.GetValue(null)!)];
+            .Select(property => (ServiceDescriptor)property!.GetValue(null)!),
+    ];
 
     private static IEnumerable<MethodDescriptor> Methods => _services.SelectMany(service => service.Methods);
 
     [Fact]
-    public void Every_call_is_classified() => Assert.Empty(Methods.Where(method => LevelOf(method) == Level.Node).Select(PathOf));
+    public void Every_call_is_classified() =>
+        Assert.Empty(Methods.Where(method => LevelOf(method) == Level.Node).Select(PathOf));
 
     [Fact]
     public void Call_that_is_not_classified_is_refused_even_to_an_administrator()
@@ -36,13 +47,17 @@ public sealed class ClassificationTests(SecuredCluster cluster)
         var grant = new Grant { User = "ada", Privilege = Grant.Types.Privilege.Admin };
         var rules = new AccessRules(new AccessPolicy { IsEnabled = true, Grants = { grant } });
 
-        Assert.False(rules.Allow(new Caller(CallerKind.User, "ada"), CallRules.Of("/pdpb.PD/Invented", request: null).Level));
+        Assert.False(
+            rules.Allow(new Caller(CallerKind.User, "ada"), CallRules.Of("/pdpb.PD/Invented", request: null).Level)
+        );
     }
 
     [Fact]
     public void Every_key_of_a_request_counts_for_its_keyspace()
     {
-        var types = Methods.Where(method => LevelOf(method) is Level.Read or Level.Write).Select(method => method.InputType);
+        var types = Methods
+            .Where(method => LevelOf(method) is Level.Read or Level.Write)
+            .Select(method => method.InputType);
         foreach (var type in types)
         {
             var fields = new List<string>();
@@ -53,7 +68,10 @@ public sealed class ClassificationTests(SecuredCluster cluster)
             });
             Assert.True(fields.Count == 0 || own.Keyspace == 1, type.FullName);
             foreach (var foreign in fields)
-                Assert.True(KeysOf(type, field => Key('x', field == foreign ? (byte)2 : (byte)1, "k")).Keyspace != 1, foreign);
+                Assert.True(
+                    KeysOf(type, field => Key('x', field == foreign ? (byte)2 : (byte)1, "k")).Keyspace != 1,
+                    foreign
+                );
         }
 
         static KeyspaceFinder KeysOf(MessageDescriptor type, Func<string, ByteString> key) =>
@@ -72,13 +90,24 @@ public sealed class ClassificationTests(SecuredCluster cluster)
             var invoker = cluster.Channel(user, port).CreateCallInvoker();
             foreach (var method in (await ListServicesAsync(invoker)).SelectMany(service => service.Methods))
             {
-                if ((LevelOf(method), user) is (Level.Anyone, _) or (Level.User, not "stranger") or (Level.Monitor, "monitor"))
+                if (
+                    (LevelOf(method), user)
+                    is
+                        (Level.Anyone, _)
+                        or
+                        (Level.User, not "stranger")
+                        or
+                        (Level.Monitor, "monitor")
+                )
                     continue;
                 var request = method.InputType.Parser.ParseFrom(ByteString.Empty);
                 if (request is IRegionRequest)
                     ((IRegionRequest)(request = Fill(method.InputType, _ => Key('x', 1, "k")))).Context = context;
                 var answer = await CallAsync(invoker, method, request);
-                Assert.True(answer.Contains("permission denied", StringComparison.Ordinal), $"{PathOf(method)}: {answer}");
+                Assert.True(
+                    answer.Contains("permission denied", StringComparison.Ordinal),
+                    $"{PathOf(method)}: {answer}"
+                );
                 called++;
             }
         }
@@ -88,15 +117,20 @@ public sealed class ClassificationTests(SecuredCluster cluster)
 
     private static string PathOf(MethodDescriptor method) => $"/{method.Service.FullName}/{method.Name}";
 
-    private static Level LevelOf(MethodDescriptor method) => method.InputType.Parser.ParseFrom(ByteString.Empty) is IRegionRequest request
-        ? StoreRequest.Of(request, hasKeyspaces: true).Level
-        : CallRules.Of(PathOf(method), request: null).Level;
+    private static Level LevelOf(MethodDescriptor method) =>
+        method.InputType.Parser.ParseFrom(ByteString.Empty) is IRegionRequest request
+            ? StoreRequest.Of(request, hasKeyspaces: true).Level
+            : CallRules.Of(PathOf(method), request: null).Level;
 
     /// <summary>Creates a message with a key in each field of bytes, also in nested messages.</summary>
     private static IMessage Fill(MessageDescriptor type, Func<string, ByteString> key)
     {
         var message = type.Parser.ParseFrom(ByteString.Empty);
-        foreach (var field in type.Fields.InFieldNumberOrder().Where(f => f.Name != "context" && !_notKeys.Contains(f.FullName)))
+        foreach (
+            var field in type
+                .Fields.InFieldNumberOrder()
+                .Where(f => f.Name != "context" && !_notKeys.Contains(f.FullName))
+        )
         {
             object? value = field.FieldType switch
             {
@@ -120,16 +154,32 @@ public sealed class ClassificationTests(SecuredCluster cluster)
         await call.RequestStream.WriteAsync(new ServerReflectionRequest { ListServices = "" });
         Assert.True(await call.ResponseStream.MoveNext());
         var names = call.ResponseStream.Current.ListServicesResponse.Service.Select(service => service.Name);
-        return [.. names.Where(name => name.Split('.')[0] != "grpc").Select(name => _services.Single(service => service.FullName == name))];
+        return
+        [
+            .. names
+                .Where(name => name.Split('.')[0] != "grpc")
+                .Select(name => _services.Single(service => service.FullName == name)),
+        ];
     }
 
     /// <summary>Makes a call of any kind as a stream, which is the same on the wire. Returns the first response or the error.</summary>
     private static async Task<string> CallAsync(CallInvoker invoker, MethodDescriptor method, IMessage request)
     {
-        var marshaller = Marshallers.Create(message => message.ToByteArray(), bytes => method.OutputType.Parser.ParseFrom(bytes));
+        var marshaller = Marshallers.Create(
+            message => message.ToByteArray(),
+            bytes => method.OutputType.Parser.ParseFrom(bytes)
+        );
         using var call = invoker.AsyncDuplexStreamingCall(
-            new Method<IMessage, IMessage>(MethodType.DuplexStreaming, method.Service.FullName, method.Name, marshaller, marshaller),
-            null, new CallOptions(deadline: DateTime.UtcNow.AddMinutes(1)));
+            new Method<IMessage, IMessage>(
+                MethodType.DuplexStreaming,
+                method.Service.FullName,
+                method.Name,
+                marshaller,
+                marshaller
+            ),
+            null,
+            new CallOptions(deadline: DateTime.UtcNow.AddMinutes(1))
+        );
         try
         {
             // A stream is refused before its first request.

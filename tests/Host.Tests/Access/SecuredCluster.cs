@@ -44,37 +44,57 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
     public async Task InitializeAsync()
     {
         Playground = await PlaygroundProcess.StartAsync(
-            $"--tls --data \"{_directory.Path}\" --set tikv.management.data=write {_arguments}", PlaygroundProcess.FreePortOffset());
+            $"--tls --data \"{_directory.Path}\" --set tikv.management.data=write {_arguments}",
+            PlaygroundProcess.FreePortOffset()
+        );
         Client("admin");
         string[] commands =
         [
-            "keyspace create shop", "keyspace create blog", "user grant admin admin", "user grant shop write shop",
-            "user grant blog write blog", "user grant reader read shop", "user grant monitor monitor", "access enable",
+            "keyspace create shop",
+            "keyspace create blog",
+            "user grant admin admin",
+            "user grant shop write shop",
+            "user grant blog write blog",
+            "user grant reader read shop",
+            "user grant monitor monitor",
+            "access enable",
         ];
         foreach (var command in commands)
             await RunAsync("admin", 0, $"ctl {command}");
         await Eventually.TrueAsync(
-            async () => (await Admin.Admin.ListRegionsAsync()).Count(r => r is { Keyspace.Id.Value: 1 or 2, Leader: not null }) == 4,
-            "the keyspaces have regions of their own");
+            async () =>
+                (await Admin.Admin.ListRegionsAsync()).Count(r => r is { Keyspace.Id.Value: 1 or 2, Leader: not null })
+                == 4,
+            "the keyspaces have regions of their own"
+        );
     }
 
     public string FileOf(params string[] path) => Path.Combine([_directory.Path, .. path]);
 
     public TikvClient Client(string user, string? keyspace = null)
     {
-        _clients.Add(new TikvClient(Playground.Endpoints, new TikvClientOptions { Keyspace = keyspace, Tls = TlsOf(user) }));
+        _clients.Add(
+            new TikvClient(Playground.Endpoints, new TikvClientOptions { Keyspace = keyspace, Tls = TlsOf(user) })
+        );
         return _clients[^1];
     }
 
     public GrpcChannel Channel(string user, int port) =>
-        Keep(GrpcChannel.ForAddress(UrlOf(port), new GrpcChannelOptions { HttpHandler = Handler(user), DisposeHttpClient = true }));
+        Keep(
+            GrpcChannel.ForAddress(
+                UrlOf(port),
+                new GrpcChannelOptions { HttpHandler = Handler(user), DisposeHttpClient = true }
+            )
+        );
 
     public HttpClient Http(string user, int port) => Keep(new HttpClient(Handler(user)) { BaseAddress = UrlOf(port) });
 
     /// <summary>Returns the context for the region of a request key.</summary>
     public async Task<Context> ContextAsync(ByteString key)
     {
-        var found = (await Admin.Admin.ListRegionsAsync()).Single(info => KeyRanges.Contains(info.Region, RegionKeys.FromTxnKey(key)));
+        var found = (await Admin.Admin.ListRegionsAsync()).Single(info =>
+            KeyRanges.Contains(info.Region, RegionKeys.FromTxnKey(key))
+        );
         return new Context
         {
             ApiVersion = APIVersion.V2,
@@ -90,9 +110,20 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
         using var output = new StringWriter();
         var tls = TlsOf(user);
         string[] connection =
-            ["--endpoint", Playground.Endpoints, "--cacert", tls.AuthorityFile!, "--cert", tls.CertificateFile!, "--key", tls.KeyFile!];
+        [
+            "--endpoint",
+            Playground.Endpoints,
+            "--cacert",
+            tls.AuthorityFile!,
+            "--cert",
+            tls.CertificateFile!,
+            "--key",
+            tls.KeyFile!,
+        ];
         var actual = await Tkv.RunAsync(
-            [.. command.Split(' '), .. connection], new InvocationConfiguration { Output = output, Error = output });
+            [.. command.Split(' '), .. connection],
+            new InvocationConfiguration { Output = output, Error = output }
+        );
         Assert.True(actual == exitCode, $"{command}: exit status {actual}: {output}");
         return output.ToString();
     }
@@ -110,9 +141,11 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
 
     private Uri UrlOf(int port) => new($"https://127.0.0.1:{port + Playground.PortOffset}");
 
-    private SocketsHttpHandler Handler(string user) => new() { ConnectCallback = TlsOf(user).ForHttp(), UseProxy = false };
+    private SocketsHttpHandler Handler(string user) =>
+        new() { ConnectCallback = TlsOf(user).ForHttp(), UseProxy = false };
 
-    private T Keep<T>(T connection) where T : IDisposable
+    private T Keep<T>(T connection)
+        where T : IDisposable
     {
         _connections.Add(connection);
         return connection;

@@ -21,8 +21,18 @@ public sealed class StoreGuardTests : IGuardedStore
         ApiVersion = APIVersion.V2,
         Grants =
         {
-            new Grant { User = "writer", Privilege = Privilege.Write, KeyspaceId = 1 },
-            new Grant { User = "reader", Privilege = Privilege.Read, KeyspaceId = 1 },
+            new Grant
+            {
+                User = "writer",
+                Privilege = Privilege.Write,
+                KeyspaceId = 1,
+            },
+            new Grant
+            {
+                User = "reader",
+                Privilege = Privilege.Read,
+                KeyspaceId = 1,
+            },
         },
     };
 
@@ -50,15 +60,24 @@ public sealed class StoreGuardTests : IGuardedStore
     [InlineData("780000", "78000001", null)]
     [InlineData("", "78000001", null)]
     [InlineData("74000001", "74000002", null)]
-    public void Range_belongs_to_a_keyspace_only_if_it_ends_with_it(string start, string end, int? keyspace) => Assert.Equal(
-        (uint?)keyspace,
-        new KeyspaceFinder(hasKeyspaces: true)
-            .Range(ByteString.CopyFrom(Convert.FromHexString(start)), ByteString.CopyFrom(Convert.FromHexString(end))).Keyspace);
+    public void Range_belongs_to_a_keyspace_only_if_it_ends_with_it(string start, string end, int? keyspace) =>
+        Assert.Equal(
+            (uint?)keyspace,
+            new KeyspaceFinder(hasKeyspaces: true)
+                .Range(
+                    ByteString.CopyFrom(Convert.FromHexString(start)),
+                    ByteString.CopyFrom(Convert.FromHexString(end))
+                )
+                .Keyspace
+        );
 
     [Fact]
     public void Request_without_keys_passes_only_in_a_region_that_is_within_the_keyspace()
     {
-        var request = new ResolveLockRequest { Context = new() { RegionId = _region.Id, RegionEpoch = _region.RegionEpoch } };
+        var request = new ResolveLockRequest
+        {
+            Context = new() { RegionId = _region.Id, RegionEpoch = _region.RegionEpoch },
+        };
         Assert.Null(Check("writer", request).Answer);
 
         _region = RegionUpTo(Key('x', 3));
@@ -72,7 +91,13 @@ public sealed class StoreGuardTests : IGuardedStore
     [Fact]
     public void Reader_cannot_make_a_store_treat_an_async_commit_as_undecided()
     {
-        var request = new CheckTxnStatusRequest { Context = new() { RegionId = 4 }, PrimaryKey = _key, LockTs = 7, ForceSyncCommit = true };
+        var request = new CheckTxnStatusRequest
+        {
+            Context = new() { RegionId = 4 },
+            PrimaryKey = _key,
+            LockTs = 7,
+            ForceSyncCommit = true,
+        };
 
         Assert.Null(Check("reader", request).Answer);
 
@@ -83,7 +108,12 @@ public sealed class StoreGuardTests : IGuardedStore
     [Fact]
     public void Reader_cannot_push_a_commit_into_the_future()
     {
-        var request = new CheckTxnStatusRequest { PrimaryKey = _key, LockTs = 7, CallerStartTs = 2_000_000ul << 18 };
+        var request = new CheckTxnStatusRequest
+        {
+            PrimaryKey = _key,
+            LockTs = 7,
+            CallerStartTs = 2_000_000ul << 18,
+        };
         Assert.Contains("in the future", Check("reader", request).Denial);
     }
 
@@ -98,7 +128,8 @@ public sealed class StoreGuardTests : IGuardedStore
         _now += TimeSpan.FromSeconds(1.5);
         Assert.Equal(5, Admitted("reader", new GetRequest { Key = _key }));
 
-        int Admitted(string user, IRegionRequest request) => Enumerable.Range(0, 100).Count(_ => Check(user, request).Answer is null);
+        int Admitted(string user, IRegionRequest request) =>
+            Enumerable.Range(0, 100).Count(_ => Check(user, request).Answer is null);
     }
 
     [Fact]
@@ -111,7 +142,15 @@ public sealed class StoreGuardTests : IGuardedStore
         Assert.Contains("size limit", $"{Check("stranger", Prewrite(Op.Put)).Answer}");
         Assert.Null(Check("stranger", Prewrite(Op.Del)).Answer);
 
-        static PrewriteRequest Prewrite(Op op) => new() { PrimaryLock = _key, Mutations = { new Mutation { Op = op, Key = _key } } };
+        static PrewriteRequest Prewrite(Op op) =>
+            new()
+            {
+                PrimaryLock = _key,
+                Mutations =
+                {
+                    new Mutation { Op = op, Key = _key },
+                },
+            };
     }
 
     [Fact]
@@ -124,13 +163,14 @@ public sealed class StoreGuardTests : IGuardedStore
         Assert.NotNull(Check("reader", new RawPutRequest { Key = _key }).Denial);
     }
 
-    private static Region RegionUpTo(ByteString end) => new()
-    {
-        Id = 4,
-        RegionEpoch = new() { Version = 5 },
-        StartKey = RegionKeys.FromTxnKey(Key('x', 1)),
-        EndKey = RegionKeys.FromTxnKey(end),
-    };
+    private static Region RegionUpTo(ByteString end) =>
+        new()
+        {
+            Id = 4,
+            RegionEpoch = new() { Version = 5 },
+            StartKey = RegionKeys.FromTxnKey(Key('x', 1)),
+            EndKey = RegionKeys.FromTxnKey(end),
+        };
 
     private Verdict Check(string user, IRegionRequest request) =>
         _guard.Check(new AccessRules(_policy), new Caller(CallerKind.User, user), request, _now);

@@ -22,13 +22,20 @@ public sealed class TenantTests(SecuredCluster cluster)
     [Fact]
     public async Task Tenant_uses_its_own_keyspace_and_no_other()
     {
-        var (own, foreign, reader) = (cluster.Client("shop", "shop"), cluster.Client("blog", "shop"), cluster.Client("reader", "shop"));
+        var (own, foreign, reader) = (
+            cluster.Client("shop", "shop"),
+            cluster.Client("blog", "shop"),
+            cluster.Client("reader", "shop")
+        );
         await using var watch = await TestWatch.BeginAsync(reader, range: WatchRange.Prefix("own"));
         await own.Raw.PutAsync("own", "raw");
         await own.Transactions.RunAsync(transaction => transaction.PutAsync("own", "transactional"));
 
         Assert.Equal("raw", Assert.Single(await reader.Raw.ScanAsync("own", "owo").ToListAsync()).ValueString);
-        Assert.Equal("transactional", await reader.Transactions.RunAsync(transaction => transaction.GetStringAsync("own")));
+        Assert.Equal(
+            "transactional",
+            await reader.Transactions.RunAsync(transaction => transaction.GetStringAsync("own"))
+        );
         Assert.Equal(["Put own transactional"], await watch.CatchUpAsync(reader));
         Func<Task>[] attempts =
         [
@@ -49,7 +56,10 @@ public sealed class TenantTests(SecuredCluster cluster)
         ];
         foreach (var attempt in attempts)
             await Assert.ThrowsAsync<PermissionDeniedException>(attempt);
-        Assert.Contains("user blog may not read keyspace shop", await cluster.RunAsync("blog", 1, "raw get own --keyspace shop"));
+        Assert.Contains(
+            "user blog may not read keyspace shop",
+            await cluster.RunAsync("blog", 1, "raw get own --keyspace shop")
+        );
     }
 
     [Fact]
@@ -62,25 +72,58 @@ public sealed class TenantTests(SecuredCluster cluster)
         [
             new RawGetRequest { Context = forged, Key = Key('r', 2, "k") },
             new RawGetRequest { Context = own, Key = Key('r', 1, "absent") },
-            new RawScanRequest { Context = own, StartKey = Key('r', 1), EndKey = Key('r', 2, "z"), Limit = 9 },
-            new RawScanRequest { Context = own, StartKey = Key('r', 1), Limit = 9 },
-            new RawScanRequest { StartKey = Key('r', 2), EndKey = Key('r', 0), Reverse = true, Limit = 9 },
-            new RawScanRequest { Context = own, StartKey = Key('r', 1), EndKey = Key('r', 2), Limit = 9 },
-            new PrewriteRequest { Mutations = { new Mutation { Key = Key('x', 1, "k") } }, PrimaryLock = Key('x', 2, "k") },
+            new RawScanRequest
+            {
+                Context = own,
+                StartKey = Key('r', 1),
+                EndKey = Key('r', 2, "z"),
+                Limit = 9,
+            },
+            new RawScanRequest
+            {
+                Context = own,
+                StartKey = Key('r', 1),
+                Limit = 9,
+            },
+            new RawScanRequest
+            {
+                StartKey = Key('r', 2),
+                EndKey = Key('r', 0),
+                Reverse = true,
+                Limit = 9,
+            },
+            new RawScanRequest
+            {
+                Context = own,
+                StartKey = Key('r', 1),
+                EndKey = Key('r', 2),
+                Limit = 9,
+            },
+            new PrewriteRequest
+            {
+                Mutations = { new Mutation { Key = Key('x', 1, "k") } },
+                PrimaryLock = Key('x', 2, "k"),
+            },
         ];
         using var stream = new Tikv.TikvClient(cluster.Channel("shop", StorePort)).BatchCommands();
 
-        await stream.RequestStream.WriteAsync(new BatchCommandsRequest
-        {
-            Requests = { requests.Select(BatchCommandsCases.ToRequest) },
-            RequestIds = { requests.Select((_, i) => (ulong)i) },
-        });
+        await stream.RequestStream.WriteAsync(
+            new BatchCommandsRequest
+            {
+                Requests = { requests.Select(BatchCommandsCases.ToRequest) },
+                RequestIds = { requests.Select((_, i) => (ulong)i) },
+            }
+        );
         await stream.RequestStream.CompleteAsync();
 
-        var answers = await stream.ResponseStream.ReadAllAsync().SelectMany(batch => batch.RequestIds.Zip(batch.Responses)).ToListAsync();
+        var answers = await stream
+            .ResponseStream.ReadAllAsync()
+            .SelectMany(batch => batch.RequestIds.Zip(batch.Responses))
+            .ToListAsync();
         Assert.Equal(
             [true, false, true, true, true, false, true],
-            answers.OrderBy(answer => answer.First).Select(answer => $"{answer.Second}".Contains("permission denied")));
+            answers.OrderBy(answer => answer.First).Select(answer => $"{answer.Second}".Contains("permission denied"))
+        );
     }
 
     [Fact]
@@ -90,11 +133,27 @@ public sealed class TenantTests(SecuredCluster cluster)
         var store = new Tikv.TikvClient(cluster.Channel("blog", StorePort));
 
         var resolved = await store.KvResolveLockAsync(new() { Context = context, StartVersion = startTs });
-        var released = await store.KVPessimisticRollbackAsync(new() { Context = context, StartVersion = startTs, ForUpdateTs = startTs });
+        var released = await store.KVPessimisticRollbackAsync(
+            new()
+            {
+                Context = context,
+                StartVersion = startTs,
+                ForUpdateTs = startTs,
+            }
+        );
         var checkedStatus = await store.KvCheckTxnStatusAsync(
-            new() { Context = context, PrimaryKey = Key('x', 1, "foreign"), LockTs = startTs, CurrentTs = ulong.MaxValue });
+            new()
+            {
+                Context = context,
+                PrimaryKey = Key('x', 1, "foreign"),
+                LockTs = startTs,
+                CurrentTs = ulong.MaxValue,
+            }
+        );
 
-        Assert.All([resolved.Error, released.Errors[0], checkedStatus.Error], error => Assert.Contains("permission denied", error.Abort));
+        Assert.All([resolved.Error, released.Errors[0], checkedStatus.Error], error =>
+            Assert.Contains("permission denied", error.Abort)
+        );
         await CommitAsync(context, startTs, "foreign", "foreign2");
     }
 
@@ -104,16 +163,40 @@ public sealed class TenantTests(SecuredCluster cluster)
         var (startTs, context) = await PrewriteAsync("live", ttl: 60_000);
         var store = new Tikv.TikvClient(cluster.Channel("reader", StorePort));
 
-        await store.KvResolveLockAsync(new() { Context = context, StartVersion = startTs, Keys = { Key('x', 1, "live2") } });
-        await store.KvResolveLockAsync(new() { Context = context, StartVersion = startTs, CommitVersion = startTs + 1 });
+        await store.KvResolveLockAsync(
+            new()
+            {
+                Context = context,
+                StartVersion = startTs,
+                Keys = { Key('x', 1, "live2") },
+            }
+        );
+        await store.KvResolveLockAsync(
+            new()
+            {
+                Context = context,
+                StartVersion = startTs,
+                CommitVersion = startTs + 1,
+            }
+        );
         foreach (var key in new[] { "live", "live2" })
         {
             await store.KvCheckTxnStatusAsync(
-                new() { Context = context, PrimaryKey = Key('x', 1, key), LockTs = startTs, CurrentTs = ulong.MaxValue });
+                new()
+                {
+                    Context = context,
+                    PrimaryKey = Key('x', 1, key),
+                    LockTs = startTs,
+                    CurrentTs = ulong.MaxValue,
+                }
+            );
         }
 
         var commitTs = await CommitAsync(context, startTs, "live", "live2");
-        Assert.Equal(commitTs, (await cluster.Client("admin", "shop").Admin.GetMvccAsync("live2"))!.Writes.Single().CommitTs);
+        Assert.Equal(
+            commitTs,
+            (await cluster.Client("admin", "shop").Admin.GetMvccAsync("live2"))!.Writes.Single().CommitTs
+        );
     }
 
     [Fact]
@@ -126,14 +209,32 @@ public sealed class TenantTests(SecuredCluster cluster)
 
         // The reader lies, but the store asks the primary key.
         await store.KvCheckTxnStatusAsync(
-            new() { Context = context, PrimaryKey = Key('x', 1, "half2"), LockTs = committed, CurrentTs = ulong.MaxValue });
+            new()
+            {
+                Context = context,
+                PrimaryKey = Key('x', 1, "half2"),
+                LockTs = committed,
+                CurrentTs = ulong.MaxValue,
+            }
+        );
         await Eventually.TrueAsync(
             async () =>
             {
-                await store.KvResolveLockAsync(new() { Context = context, StartVersion = committed, CommitVersion = 0 });
-                return (await store.MvccGetByKeyAsync(new() { Context = context, Key = Key('x', 1, "half2") })).Info.Lock is null;
+                await store.KvResolveLockAsync(
+                    new()
+                    {
+                        Context = context,
+                        StartVersion = committed,
+                        CommitVersion = 0,
+                    }
+                );
+                return (await store.MvccGetByKeyAsync(new() { Context = context, Key = Key('x', 1, "half2") }))
+                    .Info
+                    .Lock
+                    is null;
             },
-            "the store removes the lock");
+            "the store removes the lock"
+        );
 
         var reader = cluster.Client("reader", "shop");
         Assert.Equal("v", await reader.Transactions.RunAsync(transaction => transaction.GetStringAsync("half2")));
@@ -143,25 +244,35 @@ public sealed class TenantTests(SecuredCluster cluster)
     [Fact]
     public async Task Tenant_cannot_leave_locks_that_no_resolver_can_remove()
     {
-        var (startTs, context) = (await cluster.Admin.Admin.GetTimestampAsync(), await cluster.ContextAsync(Key('x', 1)));
+        var (startTs, context) = (
+            await cluster.Admin.Admin.GetTimestampAsync(),
+            await cluster.ContextAsync(Key('x', 1))
+        );
         var store = new Tikv.TikvClient(cluster.Channel("shop", StorePort));
-        var unreachable = new PrewriteRequest(Prewrite("ring-c", "ring-c")) { UseAsyncCommit = true, Secondaries = { Key('r', 1, "k") } };
+        var unreachable = new PrewriteRequest(Prewrite("ring-c", "ring-c"))
+        {
+            UseAsyncCommit = true,
+            Secondaries = { Key('r', 1, "k") },
+        };
 
         Assert.Empty((await store.KvPrewriteAsync(Prewrite("ring-a", "ring-b"))).Errors);
         Assert.Empty((await store.KvPrewriteAsync(Prewrite("ring-b", "ring-a"))).Errors);
         Assert.Contains("invalid key mode", (await store.KvPrewriteAsync(unreachable)).Errors[0].Abort);
 
         // Garbage collection uses the same resolver as this client.
-        await cluster.Client("shop", "shop").Transactions.RunAsync(transaction => transaction.PutAsync("ring-a", "free"));
+        await cluster
+            .Client("shop", "shop")
+            .Transactions.RunAsync(transaction => transaction.PutAsync("ring-a", "free"));
 
-        PrewriteRequest Prewrite(string key, string primary) => new()
-        {
-            Context = context,
-            Mutations = { new Mutation { Key = Key('x', 1, key) } },
-            PrimaryLock = Key('x', 1, primary),
-            StartVersion = startTs,
-            LockTtl = 1,
-        };
+        PrewriteRequest Prewrite(string key, string primary) =>
+            new()
+            {
+                Context = context,
+                Mutations = { new Mutation { Key = Key('x', 1, key) } },
+                PrimaryLock = Key('x', 1, primary),
+                StartVersion = startTs,
+                LockTtl = 1,
+            };
     }
 
     [Fact]
@@ -176,20 +287,48 @@ public sealed class TenantTests(SecuredCluster cluster)
     [Fact]
     public async Task Tenant_has_barriers_of_its_own_which_expire()
     {
-        var (pd, now) = (new PD.PDClient(cluster.Channel("shop", PdPort)), await cluster.Admin.Admin.GetTimestampAsync());
+        var (pd, now) = (
+            new PD.PDClient(cluster.Channel("shop", PdPort)),
+            await cluster.Admin.Admin.GetTimestampAsync()
+        );
         var header = new RequestHeader { ClusterId = cluster.Admin.Admin.ClusterId };
-        await new PD.PDClient(cluster.Channel("admin", PdPort))
-            .SetGCBarrierAsync(new() { Header = header, BarrierId = "backup", BarrierTs = now, TtlSeconds = 9000 });
+        await new PD.PDClient(cluster.Channel("admin", PdPort)).SetGCBarrierAsync(
+            new()
+            {
+                Header = header,
+                BarrierId = "backup",
+                BarrierTs = now,
+                TtlSeconds = 9000,
+            }
+        );
 
         await pd.DeleteGCBarrierAsync(new() { Header = header, BarrierId = "backup" });
         await pd.UpdateServiceGCSafePointAsync(
-            new() { Header = header, ServiceId = ByteString.CopyFromUtf8("gc_worker"), SafePoint = now, TTL = long.MaxValue });
-        var refusal = await Assert.ThrowsAsync<RpcException>(
-            async () => await pd.SetGCBarrierAsync(new() { Header = header, BarrierId = "old", BarrierTs = 1, TtlSeconds = 9 }));
+            new()
+            {
+                Header = header,
+                ServiceId = ByteString.CopyFromUtf8("gc_worker"),
+                SafePoint = now,
+                TTL = long.MaxValue,
+            }
+        );
+        var refusal = await Assert.ThrowsAsync<RpcException>(async () =>
+            await pd.SetGCBarrierAsync(
+                new()
+                {
+                    Header = header,
+                    BarrierId = "old",
+                    BarrierTs = 1,
+                    TtlSeconds = 9,
+                }
+            )
+        );
 
         var state = await cluster.Admin.Admin.GetGcStateAsync();
         Assert.Equal(
-            [("backup", false), ("user/shop/gc_worker", true)], state.Barriers.Select(b => (b.BarrierId, b.TtlSeconds <= 600)).Order());
+            [("backup", false), ("user/shop/gc_worker", true)],
+            state.Barriers.Select(b => (b.BarrierId, b.TtlSeconds <= 600)).Order()
+        );
         Assert.Equal(StatusCode.PermissionDenied, refusal.StatusCode);
         Assert.Empty((await pd.GetGCStateAsync(new() { Header = header })).GcState.GcBarriers);
     }
@@ -201,10 +340,24 @@ public sealed class TenantTests(SecuredCluster cluster)
         var (start, end) = (RegionKeys.FromTxnKey(Key('x', 2)), RegionKeys.FromTxnKey(Key('x', 3)));
         using var feed = new ChangeData.ChangeDataClient(cluster.Channel("blog", StorePort)).EventFeed();
 
-        foreach (var bounds in new[] { (ByteString.Empty, end), (start, ByteString.Empty), (ByteString.CopyFrom([.. start, 0]), end) })
+        foreach (
+            var bounds in new[]
+            {
+                (ByteString.Empty, end),
+                (start, ByteString.Empty),
+                (ByteString.CopyFrom([.. start, 0]), end),
+            }
+        )
         {
             await feed.RequestStream.WriteAsync(
-                new() { RegionId = context.RegionId, RegionEpoch = context.RegionEpoch, StartKey = bounds.Item1, EndKey = bounds.Item2 });
+                new()
+                {
+                    RegionId = context.RegionId,
+                    RegionEpoch = context.RegionEpoch,
+                    StartKey = bounds.Item1,
+                    EndKey = bounds.Item2,
+                }
+            );
             while (await feed.ResponseStream.MoveNext() && feed.ResponseStream.Current.Events.Count == 0)
             {
                 // A heartbeat.
@@ -223,11 +376,19 @@ public sealed class TenantTests(SecuredCluster cluster)
         await client.Raw.PutAsync("guest", "welcome");
         await using var watch = await TestWatch.BeginAsync(client);
         using var timestamps = new PD.PDClient(cluster.Channel("guest", PdPort)).Tso();
-        await timestamps.RequestStream.WriteAsync(new() { Header = new() { ClusterId = client.Admin.ClusterId }, Count = 1 });
+        await timestamps.RequestStream.WriteAsync(
+            new()
+            {
+                Header = new() { ClusterId = client.Admin.ClusterId },
+                Count = 1,
+            }
+        );
         Assert.True(await timestamps.ResponseStream.MoveNext());
 
         await cluster.RunAsync("admin", 0, "ctl user revoke guest write blog");
-        await cluster.Client("blog", "blog").Transactions.RunAsync(transaction => transaction.PutAsync("secret", "later"));
+        await cluster
+            .Client("blog", "blog")
+            .Transactions.RunAsync(transaction => transaction.PutAsync("secret", "later"));
 
         await Assert.ThrowsAsync<PermissionDeniedException>(() => client.Raw.PutAsync("guest", "again"));
         await Assert.ThrowsAsync<PermissionDeniedException>(() => watch.UntilAsync(_ => false));
@@ -249,7 +410,9 @@ public sealed class TenantTests(SecuredCluster cluster)
         Assert.Contains("lock you out", await PostAsync("admin", "revoke?user=admin&privilege=admin"));
 
         async Task<string> PostAsync(string user, string action) =>
-            await (await cluster.Http(user, ManagementPort).PostAsync($"/actions/{action}", null)).Content.ReadAsStringAsync();
+            await (
+                await cluster.Http(user, ManagementPort).PostAsync($"/actions/{action}", null)
+            ).Content.ReadAsStringAsync();
     }
 
     [Theory]
@@ -285,12 +448,25 @@ public sealed class TenantTests(SecuredCluster cluster)
     public async Task Audit_log_has_changes_and_refusals_but_no_secrets()
     {
         await cluster.RunAsync("admin", 0, "ctl keyspace create audited");
-        await Assert.ThrowsAsync<ServerErrorException>(
-            () => cluster.Admin.Feeds.CreateAsync(new Feed { Name = "?", Location = "s3://ada:hunter2@bucket/?token=hunter2" }));
-        await Assert.ThrowsAsync<ServerErrorException>(
-            () => cluster.Admin.Feeds.CreateAsync(new Feed { Name = "?", Location = "/backups", KeyVariable = "hunter2" }));
+        await Assert.ThrowsAsync<ServerErrorException>(() =>
+            cluster.Admin.Feeds.CreateAsync(
+                new Feed { Name = "?", Location = "s3://ada:hunter2@bucket/?token=hunter2" }
+            )
+        );
+        await Assert.ThrowsAsync<ServerErrorException>(() =>
+            cluster.Admin.Feeds.CreateAsync(
+                new Feed
+                {
+                    Name = "?",
+                    Location = "/backups",
+                    KeyVariable = "hunter2",
+                }
+            )
+        );
         var padded = new StringContent(new string(' ', 3000) + """{ "name": "p\u0061dded" }""");
-        (await cluster.Http("admin", PdPort).PostAsync($"/pd/api/v2/keyspaces?{new string('&', 3000)}", padded)).EnsureSuccessStatusCode();
+        (
+            await cluster.Http("admin", PdPort).PostAsync($"/pd/api/v2/keyspaces?{new string('&', 3000)}", padded)
+        ).EnsureSuccessStatusCode();
         await cluster.RunAsync("intruder", 1, "ctl keyspace create stolen");
 
         await HasLineAsync("changes", "\"name\":\"admin\"", "/CreateKeyspace", "audited", "\"outcome\":\"done\"");
@@ -298,13 +474,21 @@ public sealed class TenantTests(SecuredCluster cluster)
         await HasLineAsync("changes", "POST /pd/api/v2/keyspaces", """{\"name\":\"padded\"}""");
         await HasLineAsync("refusals", "\"address\":\"127.0.0.1\"", "user intruder has no grants");
         Assert.DoesNotContain("hunter2", await ReadAsync("changes"));
-        Assert.Contains("user intruder", await cluster.Http("monitor", ManagementPort).GetStringAsync("/events?kind=refusal"));
+        Assert.Contains(
+            "user intruder",
+            await cluster.Http("monitor", ManagementPort).GetStringAsync("/events?kind=refusal")
+        );
 
-        Task HasLineAsync(string file, params string[] parts) => Eventually.TrueAsync(
-            async () => (await ReadAsync(file)).Split('\n').Any(line => parts.All(line.Contains)), $"a line with {parts[^1]}");
+        Task HasLineAsync(string file, params string[] parts) =>
+            Eventually.TrueAsync(
+                async () => (await ReadAsync(file)).Split('\n').Any(line => parts.All(line.Contains)),
+                $"a line with {parts[^1]}"
+            );
 
         async Task<string> ReadAsync(string file) =>
-            cluster.FileOf("store-1", "audit", $"{file}.jsonl") is var path && File.Exists(path) ? await File.ReadAllTextAsync(path) : "";
+            cluster.FileOf("store-1", "audit", $"{file}.jsonl") is var path && File.Exists(path)
+                ? await File.ReadAllTextAsync(path)
+                : "";
     }
 
     [Fact]
@@ -312,8 +496,11 @@ public sealed class TenantTests(SecuredCluster cluster)
     {
         const int Rate = 50;
         await cluster.RunAsync("admin", 0, $"ctl keyspace limit blog --requests {Rate} --size 1GiB");
-        (await cluster.Http("admin", ManagementPort).PostAsync("/actions/limit?keyspace=blog&requests=&mebibytes=0", null))
-            .EnsureSuccessStatusCode();
+        (
+            await cluster
+                .Http("admin", ManagementPort)
+                .PostAsync("/actions/limit?keyspace=blog&requests=&mebibytes=0", null)
+        ).EnsureSuccessStatusCode();
         var (limited, other) = (cluster.Client("blog", "blog"), cluster.Client("shop", "shop"));
         var watch = Stopwatch.StartNew();
 
@@ -328,15 +515,27 @@ public sealed class TenantTests(SecuredCluster cluster)
     /// <summary>Locks a primary key and a second key of the keyspace shop.</summary>
     private async Task<(ulong StartTs, Context Context)> PrewriteAsync(string primary, ulong ttl)
     {
-        var (startTs, context) = (await cluster.Admin.Admin.GetTimestampAsync(), await cluster.ContextAsync(Key('x', 1)));
-        var response = await new Tikv.TikvClient(cluster.Channel("shop", StorePort)).KvPrewriteAsync(new()
-        {
-            Context = context,
-            Mutations = { new[] { primary, $"{primary}2" }.Select(key => new Mutation { Key = Key('x', 1, key), Value = _value }) },
-            PrimaryLock = Key('x', 1, primary),
-            StartVersion = startTs,
-            LockTtl = ttl,
-        });
+        var (startTs, context) = (
+            await cluster.Admin.Admin.GetTimestampAsync(),
+            await cluster.ContextAsync(Key('x', 1))
+        );
+        var response = await new Tikv.TikvClient(cluster.Channel("shop", StorePort)).KvPrewriteAsync(
+            new()
+            {
+                Context = context,
+                Mutations =
+                {
+                    new[] { primary, $"{primary}2" }.Select(key => new Mutation
+                    {
+                        Key = Key('x', 1, key),
+                        Value = _value,
+                    }),
+                },
+                PrimaryLock = Key('x', 1, primary),
+                StartVersion = startTs,
+                LockTtl = ttl,
+            }
+        );
         Assert.Equal(new PrewriteResponse(), response);
         return (startTs, context);
     }
@@ -345,7 +544,14 @@ public sealed class TenantTests(SecuredCluster cluster)
     {
         var commitTs = await cluster.Admin.Admin.GetTimestampAsync();
         var response = await new Tikv.TikvClient(cluster.Channel("shop", StorePort)).KvCommitAsync(
-            new() { Context = context, StartVersion = startTs, CommitVersion = commitTs, Keys = { keys.Select(key => Key('x', 1, key)) } });
+            new()
+            {
+                Context = context,
+                StartVersion = startTs,
+                CommitVersion = commitTs,
+                Keys = { keys.Select(key => Key('x', 1, key)) },
+            }
+        );
         Assert.True(response is { Error: null, RegionError: null }, $"{response}");
         return commitTs;
     }

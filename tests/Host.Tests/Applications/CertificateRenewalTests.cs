@@ -68,11 +68,17 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
     public async Task Client_leaves_a_node_whose_certificate_has_expired()
     {
         Issue(_root, "first", _shortLife);
-        await Eventually.TrueAsync(() => Actors.Nodes.Tikv.Get(_first.System).CertificateWarning is not null, "the node reads its files");
+        await Eventually.TrueAsync(
+            () => Actors.Nodes.Tikv.Get(_first.System).CertificateWarning is not null,
+            "the node reads its files"
+        );
         await using var client = await ConnectAsync(Issue(_root, "client"));
         await client.Raw.PutAsync("key", "value");
 
-        await Eventually.NotNullAsync(() => Record.ExceptionAsync(() => client.Raw.GetAsync("key")), "the connection ends");
+        await Eventually.NotNullAsync(
+            () => Record.ExceptionAsync(() => client.Raw.GetAsync("key")),
+            "the connection ends"
+        );
 
         await FailsAsync("NotTimeValid", () => client.Raw.GetAsync("key"));
     }
@@ -109,8 +115,10 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
 
         await disconnections;
         await Eventually.TrueAsync(
-            async () => await Record.ExceptionAsync(() => IdentifyAsync(second.System, TimeSpan.FromSeconds(1))) is null,
-            "the nodes connect again");
+            async () =>
+                await Record.ExceptionAsync(() => IdentifyAsync(second.System, TimeSpan.FromSeconds(1))) is null,
+            "the nodes connect again"
+        );
         Assert.Equal("value", await second.Client.Raw.GetStringAsync("key"));
     }
 
@@ -121,19 +129,31 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
     {
         var inbox = Inbox.Create(system);
         system.EventStream.Subscribe(inbox.Receiver, typeof(DisassociatedEvent));
-        return Task.Run(async () => Assert.IsType<DisassociatedEvent>(await inbox.ReceiveAsync(TestApplication.Patience)));
+        return Task.Run(async () =>
+            Assert.IsType<DisassociatedEvent>(await inbox.ReceiveAsync(TestApplication.Patience))
+        );
     }
 
-    private Task<TikvClient> ConnectAsync(TikvTlsOptions tls) => TikvClient.ConnectAsync(
-        $"127.0.0.1:{2379 + _application.PortOffset}", new TikvClientOptions { Tls = tls, CallTimeout = TimeSpan.FromSeconds(4) });
+    private Task<TikvClient> ConnectAsync(TikvTlsOptions tls) =>
+        TikvClient.ConnectAsync(
+            $"127.0.0.1:{2379 + _application.PortOffset}",
+            new TikvClientOptions { Tls = tls, CallTimeout = TimeSpan.FromSeconds(4) }
+        );
 
     private async Task<ActorSystem> ConnectOutsiderAsync(X509Certificate2 certificate)
     {
-        var settings = BootstrapSetup.Create().WithConfig("""
-            akka { loglevel = OFF, stdout-loglevel = OFF, actor.provider = remote }
-            akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0, enable-ssl = on }
-            """);
-        var system = ActorSystem.Create("outsider", settings.And(new DotNettySslSetup(certificate, suppressValidation: true)));
+        var settings = BootstrapSetup
+            .Create()
+            .WithConfig(
+                """
+                akka { loglevel = OFF, stdout-loglevel = OFF, actor.provider = remote }
+                akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0, enable-ssl = on }
+                """
+            );
+        var system = ActorSystem.Create(
+            "outsider",
+            settings.And(new DotNettySslSetup(certificate, suppressValidation: true))
+        );
         await IdentifyAsync(system, TestApplication.Patience);
         return system;
     }
@@ -143,14 +163,16 @@ public sealed class CertificateRenewalTests : IAsyncLifetime
 
     private async Task<TikvService> StartAsync(TikvTlsOptions tls, Action<TikvNodeOptions> place)
     {
-        var host = _application.Build(services => services.AddTiKvActors(node =>
-        {
-            place(node);
-            node.Settings = $$"""
-                tikv.tls { certificate-file = "{{tls.CertificateFile}}", key-file = "{{tls.KeyFile}}" }
-                tikv.tls.authority-file = "{{tls.AuthorityFile}}"
-                """;
-        }));
+        var host = _application.Build(services =>
+            services.AddTiKvActors(node =>
+            {
+                place(node);
+                node.Settings = $$"""
+                    tikv.tls { certificate-file = "{{tls.CertificateFile}}", key-file = "{{tls.KeyFile}}" }
+                    tikv.tls.authority-file = "{{tls.AuthorityFile}}"
+                    """;
+            })
+        );
         _hosts.Push(host);
         await host.StartAsync();
         var service = host.Services.GetRequiredService<TikvService>();

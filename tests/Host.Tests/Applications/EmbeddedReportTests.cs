@@ -25,19 +25,30 @@ public sealed class EmbeddedReportTests : IDisposable
         var tikv = host.Services.GetRequiredService<TikvService>();
         await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
         var (first, address) = (tikv.System, Tikv.Get(tikv.System).Address);
-        var refusal = await Assert.ThrowsAsync<ServerErrorException>(() => tikv.Client.Monitoring.SetLogLevelAsync(address, "debug"));
-        Assert.Contains("level Debug for its logging category TiKvActors.Node", refusal.Message, StringComparison.Ordinal);
+        var refusal = await Assert.ThrowsAsync<ServerErrorException>(() =>
+            tikv.Client.Monitoring.SetLogLevelAsync(address, "debug")
+        );
+        Assert.Contains(
+            "level Debug for its logging category TiKvActors.Node",
+            refusal.Message,
+            StringComparison.Ordinal
+        );
         await tikv.Client.Monitoring.SetLogLevelAsync(address, "warning");
         Tikv.Get(first).Events.Record(NodeEvent.Types.Kind.Action, "before the restart");
         var before = await Eventually.NotNullAsync(
-            async () => await ReportAsync(first) is { Samples.Count: > 0 } report ? report : null, "the node has a sample");
+            async () => await ReportAsync(first) is { Samples.Count: > 0 } report ? report : null,
+            "the node has a sample"
+        );
         Assert.Equal("application", before.Settings.Single(s => s.Name == "tikv.data-directory").Origin);
 
         AkkaCluster.Get(first).Down(AkkaCluster.Get(first).SelfAddress);
         await Eventually.TrueAsync(() => tikv.System != first, "the node has a new actor system");
         await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
         var after = await ReportAsync(tikv.System);
-        Assert.Equal((before.StartedMillis, before.Samples[0], "warning"), (after.StartedMillis, after.Samples[0], after.LogLevel));
+        Assert.Equal(
+            (before.StartedMillis, before.Samples[0], "warning"),
+            (after.StartedMillis, after.Samples[0], after.LogLevel)
+        );
         Assert.Contains(after.Events, e => e.Text == "before the restart");
         Assert.Single(_application.Log, entry => entry is ("TiKvActors.Node", LogLevel.Information, 401, _));
         await host.StopAsync();
@@ -46,8 +57,11 @@ public sealed class EmbeddedReportTests : IDisposable
     [Fact]
     public async Task Node_without_a_store_and_without_its_cluster_reports()
     {
-        using var host = _application.Build(services => services.AddTiKvActors(
-            node => (node.Roles, node.Port, node.Members) = ([TikvRoles.Client], 0, ["1@127.0.0.1:1"])));
+        using var host = _application.Build(services =>
+            services.AddTiKvActors(node =>
+                (node.Roles, node.Port, node.Members) = ([TikvRoles.Client], 0, ["1@127.0.0.1:1"])
+            )
+        );
         await host.StartAsync();
         var system = host.Services.GetRequiredService<TikvService>().System;
         var report = await ReportAsync(system);
@@ -57,7 +71,18 @@ public sealed class EmbeddedReportTests : IDisposable
         await host.StopAsync();
     }
 
-    private static Task<NodeReport> ReportAsync(ActorSystem system) => system.ActorSelection("/user/tikv/monitor").Ask<NodeReport>(
-        new NodeReportRequest { HistorySeconds = 3600, WithEvents = true, WithSettings = true, WithLockWaits = true, WithShards = true },
-        TestApplication.Patience);
+    private static Task<NodeReport> ReportAsync(ActorSystem system) =>
+        system
+            .ActorSelection("/user/tikv/monitor")
+            .Ask<NodeReport>(
+                new NodeReportRequest
+                {
+                    HistorySeconds = 3600,
+                    WithEvents = true,
+                    WithSettings = true,
+                    WithLockWaits = true,
+                    WithShards = true,
+                },
+                TestApplication.Patience
+            );
 }

@@ -34,11 +34,13 @@ public sealed class EmbeddedTlsTests : IDisposable
     [InlineData("localhost")]
     public async Task Node_serves_its_own_client_and_outsiders_with_a_certificate_of_its_authority(string hostName)
     {
-        using var host = _application.Build(services => services.AddTiKvActors(node =>
-        {
-            _application.Place(node);
-            (node.AdvertisedHost, node.Settings) = (hostName, TlsOfNode("node", hostName));
-        }));
+        using var host = _application.Build(services =>
+            services.AddTiKvActors(node =>
+            {
+                _application.Place(node);
+                (node.AdvertisedHost, node.Settings) = (hostName, TlsOfNode("node", hostName));
+            })
+        );
         await host.StartAsync();
         var own = host.Services.GetRequiredService<ITikvClient>();
         await own.Transactions.RunAsync(transaction => transaction.PutAsync("account", "100"));
@@ -46,12 +48,16 @@ public sealed class EmbeddedTlsTests : IDisposable
         var endpoint = $"{hostName}:{2379 + _application.PortOffset}";
         var trusted = Issue(_authority, "outsider");
         await using var outsider = await TikvClient.ConnectAsync(endpoint, new TikvClientOptions { Tls = trusted });
-        await outsider.Transactions.RunAsync(async transaction => Assert.Equal("100", await transaction.GetStringAsync("account")));
+        await outsider.Transactions.RunAsync(async transaction =>
+            Assert.Equal("100", await transaction.GetStringAsync("account"))
+        );
 
         var (foreign, anonymous) = (Issue(CertificateAuthority.Create("Elsewhere"), "stranger"), new TikvTlsOptions());
         anonymous.AuthorityFile = trusted.AuthorityFile;
         foreach (var tls in new[] { foreign, anonymous, null })
-            await Assert.ThrowsAsync<ConnectionFailedException>(() => TikvClient.ConnectAsync(endpoint, new() { Tls = tls }));
+            await Assert.ThrowsAsync<ConnectionFailedException>(() =>
+                TikvClient.ConnectAsync(endpoint, new() { Tls = tls })
+            );
         await host.StopAsync();
     }
 
@@ -61,26 +67,39 @@ public sealed class EmbeddedTlsTests : IDisposable
     {
         var shards = new PlacementShards(prefixBytes: 8);
         var port = 2551 + _application.PortOffset;
-        IHost Member(string name, Action<TikvNodeOptions> place) => _application.Build(services => services.AddAkka("tikv", akka => akka
-            .AddHocon("akka.loglevel = ERROR", HoconAddMode.Append)
-            .WithTikvMembership(node =>
-            {
-                place(node);
-                node.Settings = TlsOfNode(name, "127.0.0.1");
-                node.Setups.Add(TikvHyperion.Allow(typeof(AddItem), typeof(Added)));
-                node.WithActors((system, client) => TikvSharding.Get(system).StartAsync(
-                    "cart", _ => Props.Create(() => new Cart(client)), new PlacementExtractor(shards)));
-            })));
+        IHost Member(string name, Action<TikvNodeOptions> place) =>
+            _application.Build(services =>
+                services.AddAkka("tikv", akka => akka.AddHocon("akka.loglevel = ERROR", HoconAddMode.Append)
+                        .WithTikvMembership(node =>
+                        {
+                            place(node);
+                            node.Settings = TlsOfNode(name, "127.0.0.1");
+                            node.Setups.Add(TikvHyperion.Allow(typeof(AddItem), typeof(Added)));
+                            node.WithActors(
+                                (system, client) =>
+                                    TikvSharding
+                                        .Get(system)
+                                        .StartAsync(
+                                            "cart",
+                                            _ => Props.Create(() => new Cart(client)),
+                                            new PlacementExtractor(shards)
+                                        )
+                            );
+                        }))
+            );
         using var first = Member("first", _application.Place);
-        using var second = Member(
-            "second", node => (node.Roles, node.Port, node.Members) = ([TikvRoles.Client], 0, [$"1@127.0.0.1:{port}"]));
+        using var second = Member("second", node =>
+            (node.Roles, node.Port, node.Members) = ([TikvRoles.Client], 0, [$"1@127.0.0.1:{port}"])
+        );
         await first.StartAsync();
         await second.StartAsync();
         var system = second.Services.GetRequiredService<ActorSystem>();
         await system.GetTikv().ReadyAsync().WaitAsync(TestApplication.Patience);
 
         var id = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8.ToArray(), "ada");
-        var added = await ClusterSharding.Get(system).ShardRegion("cart")
+        var added = await ClusterSharding
+            .Get(system)
+            .ShardRegion("cart")
             .Ask<Added>(new ShardingEnvelope(id, new AddItem("pear")), TestApplication.Patience);
         Assert.Equal(("pear", $"akka.ssl.tcp://tikv@127.0.0.1:{port}"), (added.Name, $"{added.Cart.Path.Address}"));
         Assert.Equal("pear", await system.GetTikv().Client.Raw.GetStringAsync("ada"));
@@ -91,13 +110,20 @@ public sealed class EmbeddedTlsTests : IDisposable
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public Task Later_certificate_for_remoting_is_refused(bool suppressesValidation) => RefusedAsync(
-        "replaces tikv.tls",
-        akka => akka.WithRemoting(new RemoteOptions
-        {
-            EnableSsl = true,
-            Ssl = { X509Certificate = _authority.Certificate("other", ["127.0.0.1"]), SuppressValidation = suppressesValidation },
-        }));
+    public Task Later_certificate_for_remoting_is_refused(bool suppressesValidation) =>
+        RefusedAsync("replaces tikv.tls", akka =>
+            akka.WithRemoting(
+                new RemoteOptions
+                {
+                    EnableSsl = true,
+                    Ssl =
+                    {
+                        X509Certificate = _authority.Certificate("other", ["127.0.0.1"]),
+                        SuppressValidation = suppressesValidation,
+                    },
+                }
+            )
+        );
 
     [Theory]
     [InlineData("akka.remote.dot-netty.tcp.enable-ssl", "off")]
@@ -112,11 +138,13 @@ public sealed class EmbeddedTlsTests : IDisposable
 
     private async Task RefusedAsync(string named, Action<AkkaConfigurationBuilder> later)
     {
-        using var host = _application.Build(services => services.AddAkka("tikv", akka => later(akka.WithTikvMembership(node =>
-        {
-            _application.Place(node);
-            node.Settings = TlsOfNode("node", "127.0.0.1");
-        }))));
+        using var host = _application.Build(services => services.AddAkka("tikv", akka => later(
+                    akka.WithTikvMembership(node =>
+                    {
+                        _application.Place(node);
+                        node.Settings = TlsOfNode("node", "127.0.0.1");
+                    })
+                )));
         var refusal = await Assert.ThrowsAnyAsync<Exception>(() => host.StartAsync());
         Assert.Contains(named, refusal.GetBaseException().Message, StringComparison.Ordinal);
     }
@@ -155,10 +183,11 @@ public sealed class EmbeddedTlsTests : IDisposable
 
     private sealed class Cart : ReceiveActor
     {
-        public Cart(ITikvClient client) => ReceiveAsync<AddItem>(async item =>
-        {
-            await client.Raw.PutAsync("ada", item.Name);
-            Sender.Tell(new Added(item.Name, Self));
-        });
+        public Cart(ITikvClient client) =>
+            ReceiveAsync<AddItem>(async item =>
+            {
+                await client.Raw.PutAsync("ada", item.Name);
+                Sender.Tell(new Added(item.Name, Self));
+            });
     }
 }

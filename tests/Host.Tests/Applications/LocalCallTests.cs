@@ -31,7 +31,10 @@ public class LocalCallTests
         await Assert.ThrowsAsync<UndeterminedException>(() => abandoned);
         value[0] = (byte)'x';
         disk.Set();
-        await Eventually.TrueAsync(async () => await raw.GetStringAsync("key") == "1", "the abandoned write has happened");
+        await Eventually.TrueAsync(
+            async () => await raw.GetStringAsync("key") == "1",
+            "the abandoned write has happened"
+        );
 
         disk.Reset();
         var unanswered = raw.CompareAndSwapAsync("key", "1", "2");
@@ -50,7 +53,8 @@ public class LocalCallTests
         });
         await cluster.Client.Raw.PutAsync("key", "0");
         using var disk = new ManualResetEventSlim();
-        Tikv.Get(cluster.Nodes[0].System).FailPoints.Set(FailPoints.JournalCommit, () => disk.Wait(TestApplication.Patience));
+        Tikv.Get(cluster.Nodes[0].System)
+            .FailPoints.Set(FailPoints.JournalCommit, () => disk.Wait(TestApplication.Patience));
         var unanswered = cluster.Client.Raw.CompareAndSwapAsync("key", "0", "1");
         await cluster.Client.DisposeAsync();
         await Assert.ThrowsAsync<UndeterminedException>(() => unanswered.WaitAsync(TestApplication.Patience / 2));
@@ -76,5 +80,7 @@ public class LocalCallTests
     }
 
     private static Task<TikvTestCluster> StartAsync(Action<TikvNodeOptions> configure) =>
-        TikvTestCluster.StartAsync(new TikvTestClusterOptions { ConfigureNode = configure }).WaitAsync(TestApplication.Patience);
+        TikvTestCluster
+            .StartAsync(new TikvTestClusterOptions { ConfigureNode = configure })
+            .WaitAsync(TestApplication.Patience);
 }

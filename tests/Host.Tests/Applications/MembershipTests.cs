@@ -31,10 +31,13 @@ public sealed class MembershipTests : IDisposable
     [Fact]
     public async Task Member_that_was_downed_says_so_and_stops_its_host()
     {
-        using var host = _application.Build(services => services.AddAkka("tikv", akka => akka
-            .AddHocon(ClusterSharding.DefaultConfig(), HoconAddMode.Prepend)
-            .AddHocon("akka.loglevel = ERROR, tikv.pd.api-version = v1", HoconAddMode.Append)
-            .WithTikvMembership(_application.Place)));
+        using var host = _application.Build(services =>
+            services.AddAkka("tikv", akka =>
+                akka.AddHocon(ClusterSharding.DefaultConfig(), HoconAddMode.Prepend)
+                    .AddHocon("akka.loglevel = ERROR, tikv.pd.api-version = v1", HoconAddMode.Append)
+                    .WithTikvMembership(_application.Place)
+            )
+        );
         await host.StartAsync();
         var system = host.Services.GetRequiredService<ActorSystem>();
         var tikv = system.GetTikv();
@@ -50,9 +53,14 @@ public sealed class MembershipTests : IDisposable
         Assert.Contains("cannot be a member of the cluster any more", entry.Text, StringComparison.Ordinal);
         Assert.NotEqual(0, Environment.ExitCode);
 
-        using var again = _application.Build(services => services.AddAkka("tikv", akka => akka.WithTikvMembership(_application.Place)));
+        using var again = _application.Build(services =>
+            services.AddAkka("tikv", akka => akka.WithTikvMembership(_application.Place))
+        );
         await again.StartAsync();
-        Assert.Equal("value", await again.Services.GetRequiredService<ActorSystem>().GetTikv().Client.Raw.GetStringAsync("key"));
+        Assert.Equal(
+            "value",
+            await again.Services.GetRequiredService<ActorSystem>().GetTikv().Client.Raw.GetStringAsync("key")
+        );
         await again.StopAsync();
         Assert.Single(_application.Log, e => e is { Category: "TiKvActors.Node", Level: >= LogLevel.Warning });
     }
@@ -62,25 +70,34 @@ public sealed class MembershipTests : IDisposable
         RefusedAsync("must all be named \"tikv\"", "shop", akka => akka.WithTikvMembership(_application.Place));
 
     [Fact]
-    public Task Later_call_that_changes_the_address_is_refused() => RefusedAsync(
-        "has changed akka.remote.dot-netty.tcp.port", "tikv",
-        akka => akka.WithTikvMembership(_application.Place).WithRemoting("127.0.0.1", 0));
+    public Task Later_call_that_changes_the_address_is_refused() =>
+        RefusedAsync("has changed akka.remote.dot-netty.tcp.port", "tikv", akka =>
+            akka.WithTikvMembership(_application.Place).WithRemoting("127.0.0.1", 0)
+        );
 
     [Fact]
-    public Task Seed_nodes_are_refused() => RefusedAsync("seed-nodes must be empty", "tikv", akka => akka
-        .WithClustering(new ClusterOptions { SeedNodes = ["akka.tcp://tikv@127.0.0.1:1"] }).WithTikvMembership(_application.Place));
+    public Task Seed_nodes_are_refused() =>
+        RefusedAsync("seed-nodes must be empty", "tikv", akka =>
+            akka.WithClustering(new ClusterOptions { SeedNodes = ["akka.tcp://tikv@127.0.0.1:1"] })
+                .WithTikvMembership(_application.Place)
+        );
 
     [Fact]
-    public Task Later_defaults_of_Akka_that_replace_the_serializers_are_refused() => RefusedAsync(
-        "has changed akka.actor.serializers.", "tikv",
-        akka => akka.WithTikvMembership(_application.Place).AddHocon(ConfigurationFactory.Default(), HoconAddMode.Prepend));
+    public Task Later_defaults_of_Akka_that_replace_the_serializers_are_refused() =>
+        RefusedAsync("has changed akka.actor.serializers.", "tikv", akka =>
+            akka.WithTikvMembership(_application.Place).AddHocon(ConfigurationFactory.Default(), HoconAddMode.Prepend)
+        );
 
     [Fact]
     public async Task Second_setup_of_serializers_is_refused_instead_of_replacing_the_first()
     {
         const string Refusal = "only one SerializationSetup";
-        await RefusedAsync(Refusal, "tikv", akka => akka.AddSetup(TikvHyperion.Allow(typeof(Note))).WithTikvMembership(WithHyperion));
-        await RefusedAsync(Refusal, "tikv", akka => akka.WithTikvMembership(WithHyperion).AddSetup(TikvHyperion.Allow(typeof(Note))));
+        await RefusedAsync(Refusal, "tikv", akka =>
+            akka.AddSetup(TikvHyperion.Allow(typeof(Note))).WithTikvMembership(WithHyperion)
+        );
+        await RefusedAsync(Refusal, "tikv", akka =>
+            akka.WithTikvMembership(WithHyperion).AddSetup(TikvHyperion.Allow(typeof(Note)))
+        );
 
         void WithHyperion(TikvNodeOptions node)
         {

@@ -21,7 +21,8 @@ public sealed class NodeOptionsTests : IDisposable
     public void Configured_roles_replace_the_default(string roles)
     {
         using var services = new ServiceCollection()
-            .AddTiKvActors(Section($"{roles};Port=7;Client:CallTimeout=00:00:05"), node => node.Port++).BuildServiceProvider();
+            .AddTiKvActors(Section($"{roles};Port=7;Client:CallTimeout=00:00:05"), node => node.Port++)
+            .BuildServiceProvider();
         var options = services.GetRequiredService<IOptions<TikvNodeOptions>>().Value;
         Assert.Equal([TikvRoles.Store], options.Roles);
         Assert.Equal((8, TimeSpan.FromSeconds(5)), (options.Port, options.Client.CallTimeout));
@@ -42,7 +43,10 @@ public sealed class NodeOptionsTests : IDisposable
     [InlineData("DataDirectory=d;ApiMode=v3", "\"v3\" is unknown")]
     [InlineData("DataDirectory=d;Client:Endpoints=a:1", "Client.Endpoints")]
     [InlineData("DataDirectory=d;Settings=tikv.stor.enabled = on", "tikv.stor is not a setting")]
-    [InlineData("DataDirectory=d;Settings=gc.life-time = 1h", "\"gc\" is not a setting: every name must begin with \"tikv.\"")]
+    [InlineData(
+        "DataDirectory=d;Settings=gc.life-time = 1h",
+        "\"gc\" is not a setting: every name must begin with \"tikv.\""
+    )]
     [InlineData("DataDirectory=d;ServesClients=false", "unknown setting Tikv:ServesClients")]
     [InlineData("DataDirectory=d;Settings=tikv {", "is never closed")]
     [InlineData("DataDirectory=d;Settings=tikv.grpc.enabled = off", "tikv.grpc.enabled must be on")]
@@ -55,20 +59,28 @@ public sealed class NodeOptionsTests : IDisposable
     [Fact]
     public async Task Application_has_only_one_node()
     {
-        await RefusedAsync(
-            "already has a node", services => services.AddAkka("shop", akka => akka.WithTikv(Somewhere).WithTikv(Somewhere)));
-        await RefusedAsync(
-            "already has a node", services => services.AddTiKvActors(Somewhere).AddAkka("shop", akka => akka.WithTikv(Somewhere)));
-        await RefusedAsync(
-            "already has a node", services => services.AddAkka("shop", akka => akka.WithTikv(Somewhere)).AddTiKvActors(Somewhere));
-        var second = Assert.Throws<ConfigurationException>(() => new ServiceCollection().AddTiKvActors(Somewhere).AddTiKvActors(Somewhere));
+        await RefusedAsync("already has a node", services =>
+            services.AddAkka("shop", akka => akka.WithTikv(Somewhere).WithTikv(Somewhere))
+        );
+        await RefusedAsync("already has a node", services =>
+            services.AddTiKvActors(Somewhere).AddAkka("shop", akka => akka.WithTikv(Somewhere))
+        );
+        await RefusedAsync("already has a node", services =>
+            services.AddAkka("shop", akka => akka.WithTikv(Somewhere)).AddTiKvActors(Somewhere)
+        );
+        var second = Assert.Throws<ConfigurationException>(() =>
+            new ServiceCollection().AddTiKvActors(Somewhere).AddTiKvActors(Somewhere)
+        );
         Assert.Contains("already has a node", second.Message, StringComparison.Ordinal);
     }
 
     [Fact]
-    public Task Member_refuses_an_unknown_setting_in_the_HOCON_of_the_application() => RefusedAsync(
-        "tikv.stor is not a setting",
-        services => services.AddAkka("tikv", akka => akka.AddHocon("tikv.stor = 1", HoconAddMode.Append).WithTikvMembership(Somewhere)));
+    public Task Member_refuses_an_unknown_setting_in_the_HOCON_of_the_application() =>
+        RefusedAsync("tikv.stor is not a setting", services =>
+            services.AddAkka("tikv", akka =>
+                akka.AddHocon("tikv.stor = 1", HoconAddMode.Append).WithTikvMembership(Somewhere)
+            )
+        );
 
     [Fact]
     public async Task Node_that_was_stopped_does_not_start_any_more()
@@ -96,7 +108,11 @@ public sealed class NodeOptionsTests : IDisposable
         Assert.Contains(named, refusal.Message, StringComparison.Ordinal);
     }
 
-    private static IConfiguration Section(string settings) => new ConfigurationBuilder()
-        .AddInMemoryCollection(settings.Split(';').Select(s => s.Split('=', 2)).ToDictionary(s => $"Tikv:{s[0]}", string? (s) => s[1]))
-        .Build().GetSection("Tikv");
+    private static IConfiguration Section(string settings) =>
+        new ConfigurationBuilder()
+            .AddInMemoryCollection(
+                settings.Split(';').Select(s => s.Split('=', 2)).ToDictionary(s => $"Tikv:{s[0]}", string? (s) => s[1])
+            )
+            .Build()
+            .GetSection("Tikv");
 }

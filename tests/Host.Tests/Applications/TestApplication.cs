@@ -22,7 +22,11 @@ internal sealed class TestApplication : ILoggerProvider
         await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
 
     public void Place(TikvNodeOptions node) =>
-        (node.DataDirectory, node.Port, node.ClientPortOffset) = (_directory.File("data"), 2551 + PortOffset, PortOffset);
+        (node.DataDirectory, node.Port, node.ClientPortOffset) = (
+            _directory.File("data"),
+            2551 + PortOffset,
+            PortOffset
+        );
 
     public IHost Build(Action<IServiceCollection> add)
     {
@@ -39,11 +43,17 @@ internal sealed class TestApplication : ILoggerProvider
 
     private sealed class Recorder(TestApplication application, string category) : ILogger
     {
-        public IDisposable? BeginScope<TState>(TState state) where TState : notnull => null;
+        public IDisposable? BeginScope<TState>(TState state)
+            where TState : notnull => null;
 
         public bool IsEnabled(LogLevel logLevel) => true;
 
-        public void Log<TState>(LogLevel logLevel, EventId id, TState state, Exception? cause, Func<TState, Exception?, string> format) =>
-            application.Log.Enqueue((category, logLevel, id.Id, format(state, cause)));
+        public void Log<TState>(
+            LogLevel logLevel,
+            EventId id,
+            TState state,
+            Exception? cause,
+            Func<TState, Exception?, string> format
+        ) => application.Log.Enqueue((category, logLevel, id.Id, format(state, cause)));
     }
 }

@@ -18,8 +18,14 @@ public class TestClusterTests
     public async Task Cluster_serves_all_of_its_clients_and_leaves_nothing_behind(int nodes)
     {
         var directory = "";
-        await using var cluster = await TikvTestCluster.StartAsync(
-            new TikvTestClusterOptions { Nodes = nodes, ConfigureNode = node => directory = Path.GetDirectoryName(node.DataDirectory)! })
+        await using var cluster = await TikvTestCluster
+            .StartAsync(
+                new TikvTestClusterOptions
+                {
+                    Nodes = nodes,
+                    ConfigureNode = node => directory = Path.GetDirectoryName(node.DataDirectory)!,
+                }
+            )
             .WaitAsync(TestApplication.Patience);
         await using (var outsider = new TikvClient(cluster.ConnectionString))
         {
@@ -43,18 +49,26 @@ public class TestClusterTests
     {
         var shards = new PlacementShards(prefixBytes: 8);
         var extractor = new PlacementExtractor(shards);
-        await using var cluster = await TikvTestCluster.StartAsync(new TikvTestClusterOptions
-        {
-            Nodes = 2,
-            ConfigureNode = node =>
-            {
-                // begin
-                node.WithActors((system, client) =>
-                    TikvSharding.Get(system).StartAsync("cart", id => Props.Create(() => new Cart(client)), extractor));
-                // end
-                node.Setups.Add(TikvHyperion.Allow(typeof(AddItem)));
-            },
-        }).WaitAsync(TestApplication.Patience);
+        await using var cluster = await TikvTestCluster
+            .StartAsync(
+                new TikvTestClusterOptions
+                {
+                    Nodes = 2,
+                    ConfigureNode = node =>
+                    {
+                        // begin
+                        node.WithActors(
+                            (system, client) =>
+                                TikvSharding
+                                    .Get(system)
+                                    .StartAsync("cart", id => Props.Create(() => new Cart(client)), extractor)
+                        );
+                        // end
+                        node.Setups.Add(TikvHyperion.Allow(typeof(AddItem)));
+                    },
+                }
+            )
+            .WaitAsync(TestApplication.Patience);
         var id = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8.ToArray(), "ada");
         foreach (var node in cluster.Nodes)
         {
@@ -70,8 +84,14 @@ public class TestClusterTests
     [Trait("Tier", "Full")]
     public async Task Cluster_starts_with_the_keyspaces_that_its_clients_name()
     {
-        await using var cluster = await TikvTestCluster.StartAsync(
-            new TikvTestClusterOptions { Keyspaces = ["shop", "blog"], ConfigureNode = node => node.Client.Keyspace = "shop" })
+        await using var cluster = await TikvTestCluster
+            .StartAsync(
+                new TikvTestClusterOptions
+                {
+                    Keyspaces = ["shop", "blog"],
+                    ConfigureNode = node => node.Client.Keyspace = "shop",
+                }
+            )
             .WaitAsync(TestApplication.Patience);
         await cluster.Client.Raw.PutAsync("key", "value");
         await using var shop = new TikvClient(cluster.ConnectionString, new TikvClientOptions { Keyspace = "shop" });
@@ -84,10 +104,15 @@ public class TestClusterTests
     public async Task Cluster_that_cannot_start_leaves_nothing_behind()
     {
         var directory = "";
-        await Assert.ThrowsAsync<ConfigurationException>(() => TikvTestCluster.StartAsync(new TikvTestClusterOptions
-        {
-            ConfigureNode = node => (directory, node.ApiMode) = (Path.GetDirectoryName(node.DataDirectory)!, "v3"),
-        }));
+        await Assert.ThrowsAsync<ConfigurationException>(() =>
+            TikvTestCluster.StartAsync(
+                new TikvTestClusterOptions
+                {
+                    ConfigureNode = node =>
+                        (directory, node.ApiMode) = (Path.GetDirectoryName(node.DataDirectory)!, "v3"),
+                }
+            )
+        );
         Assert.NotEmpty(directory);
         Assert.False(Directory.Exists(directory));
     }
@@ -96,10 +121,11 @@ public class TestClusterTests
 
     private sealed class Cart : ReceiveActor
     {
-        public Cart(ITikvClient client) => ReceiveAsync<AddItem>(async item =>
-        {
-            await client.Raw.PutAsync("ada", $"{await client.Raw.GetStringAsync("ada")}{item.Name};");
-            Sender.Tell(item);
-        });
+        public Cart(ITikvClient client) =>
+            ReceiveAsync<AddItem>(async item =>
+            {
+                await client.Raw.PutAsync("ada", $"{await client.Raw.GetStringAsync("ada")}{item.Name};");
+                Sender.Tell(item);
+            });
     }
 }

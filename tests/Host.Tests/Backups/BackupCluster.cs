@@ -18,16 +18,27 @@ public sealed class BackupCluster : IAsyncLifetime, IAsyncDisposable
     public TikvClient Client => _clients[0];
 
     /// <summary>Starts a cluster of one store, for one test.</summary>
-    public static async Task<BackupCluster> StartAsync(string mode = "v2", IReadOnlyDictionary<string, string>? environment = null)
+    public static async Task<BackupCluster> StartAsync(
+        string mode = "v2",
+        IReadOnlyDictionary<string, string>? environment = null
+    )
     {
-        var cluster = new BackupCluster { _arguments = $"--stores 1 --set tikv.pd.api-version={mode}", _environment = environment };
+        var cluster = new BackupCluster
+        {
+            _arguments = $"--stores 1 --set tikv.pd.api-version={mode}",
+            _environment = environment,
+        };
         await cluster.InitializeAsync();
         return cluster;
     }
 
     public async Task InitializeAsync()
     {
-        _playground = await PlaygroundProcess.StartAsync($"--ephemeral {_arguments}", PlaygroundProcess.FreePortOffset(), _environment);
+        _playground = await PlaygroundProcess.StartAsync(
+            $"--ephemeral {_arguments}",
+            PlaygroundProcess.FreePortOffset(),
+            _environment
+        );
         await OpenAsync(null);
     }
 
@@ -49,7 +60,9 @@ public sealed class BackupCluster : IAsyncLifetime, IAsyncDisposable
         using var output = new StringWriter();
         using var error = new StringWriter();
         var actual = await Tkv.RunAsync(
-            [.. arguments, "--endpoint", Endpoint], new InvocationConfiguration { Output = output, Error = error });
+            [.. arguments, "--endpoint", Endpoint],
+            new InvocationConfiguration { Output = output, Error = error }
+        );
         Assert.True(actual == exitCode, $"{string.Join(' ', arguments)}: exit status {actual}: {error}");
         return (output.ToString(), error.ToString());
     }

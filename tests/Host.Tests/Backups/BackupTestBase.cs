@@ -20,9 +20,10 @@ public abstract class BackupTestBase : IDisposable
 
     /// <summary>Rows with short and long values, which transactions store differently. The golden backups have them, too.</summary>
     protected static IReadOnlyList<(string Key, string Value)> Rows { get; } =
-        [.. Enumerable.Range(0, 200).Select(i => ($"k{i:000}", $"value {i}".PadRight(i % 2 * 300, '.')))];
+    [.. Enumerable.Range(0, 200).Select(i => ($"k{i:000}", $"value {i}".PadRight(i % 2 * 300, '.')))];
 
-    protected static IAsyncEnumerable<RawKeyValue> RowsToLoad => Rows.Select(r => new RawKeyValue(r.Key, r.Value)).ToAsyncEnumerable();
+    protected static IAsyncEnumerable<RawKeyValue> RowsToLoad =>
+        Rows.Select(r => new RawKeyValue(r.Key, r.Value)).ToAsyncEnumerable();
 
     protected BackupLocation Location { get; }
 
@@ -80,39 +81,82 @@ public abstract class BackupTestBase : IDisposable
 
     /// <summary>Returns the request key of a transactional key.</summary>
     protected static async Task<ByteString> KeyInAsync(TikvClient client, string keyspace, string key) =>
-        ByteString.CopyFrom([(byte)'x', 0, 0, (byte)(await client.Admin.GetKeyspaceAsync(keyspace))!.Id, .. ByteString.CopyFromUtf8(key)]);
+        ByteString.CopyFrom([
+            (byte)'x',
+            0,
+            0,
+            (byte)(await client.Admin.GetKeyspaceAsync(keyspace))!.Id,
+            .. ByteString.CopyFromUtf8(key),
+        ]);
 
     /// <summary>Sends a request that the client has no call for to the region of a request key.</summary>
-    protected static Task SendAsync(TikvClient client, ByteString key, IRegionRequest request, KeyKind kind = KeyKind.Transactional) =>
-        BulkClient.RunAsync(client, async cluster =>
-        {
-            var range = new RowRange(kind, null, ByteString.Empty, key, ByteString.CopyFrom([.. key, 0]));
-            await cluster.SendToRegionsAsync(
-                "a test's request", [range], _ => (IRegionRequest)request.Descriptor.Parser.ParseFrom(request.ToByteArray()),
-                isExclusive: false, default);
-            return true;
-        }, default);
+    protected static Task SendAsync(
+        TikvClient client,
+        ByteString key,
+        IRegionRequest request,
+        KeyKind kind = KeyKind.Transactional
+    ) =>
+        BulkClient.RunAsync(
+            client,
+            async cluster =>
+            {
+                var range = new RowRange(kind, null, ByteString.Empty, key, ByteString.CopyFrom([.. key, 0]));
+                await cluster.SendToRegionsAsync(
+                    "a test's request",
+                    [range],
+                    _ => (IRegionRequest)request.Descriptor.Parser.ParseFrom(request.ToByteArray()),
+                    isExclusive: false,
+                    default
+                );
+                return true;
+            },
+            default
+        );
 
     /// <summary>Deletes transactional keys of one region with all their versions.</summary>
     protected static async Task EraseAsync(TikvClient client, string keyspace, string start, string end)
     {
         var first = await KeyInAsync(client, keyspace, start);
-        await SendAsync(client, first, new DeleteRangeRequest { StartKey = first, EndKey = await KeyInAsync(client, keyspace, end) });
+        await SendAsync(
+            client,
+            first,
+            new DeleteRangeRequest { StartKey = first, EndKey = await KeyInAsync(client, keyspace, end) }
+        );
     }
 
     /// <summary>Acts as a client that deletes its primary key and puts "left" into another key, but dies before it commits that.</summary>
-    protected static async Task AbandonAsync(TikvClient client, ByteString primary, ByteString secondary, bool commitsPrimary = true)
+    protected static async Task AbandonAsync(
+        TikvClient client,
+        ByteString primary,
+        ByteString secondary,
+        bool commitsPrimary = true
+    )
     {
         var startTs = await client.Admin.GetTimestampAsync();
         var context = new Context { ApiVersion = primary[0] == 'x' ? APIVersion.V2 : APIVersion.V1 };
-        Mutation[] mutations = [new() { Op = Op.Del, Key = primary }, new() { Key = secondary, Value = ByteString.CopyFromUtf8("left") }];
+        Mutation[] mutations =
+        [
+            new() { Op = Op.Del, Key = primary },
+            new() { Key = secondary, Value = ByteString.CopyFromUtf8("left") },
+        ];
         foreach (var mutation in mutations)
         {
-            var prewrite = new PrewriteRequest { Context = context, PrimaryLock = primary, StartVersion = startTs, LockTtl = 1 };
+            var prewrite = new PrewriteRequest
+            {
+                Context = context,
+                PrimaryLock = primary,
+                StartVersion = startTs,
+                LockTtl = 1,
+            };
             await SendAsync(client, mutation.Key, new PrewriteRequest(prewrite) { Mutations = { mutation } });
         }
 
-        var commit = new CommitRequest { Context = context, Keys = { primary }, StartVersion = startTs };
+        var commit = new CommitRequest
+        {
+            Context = context,
+            Keys = { primary },
+            StartVersion = startTs,
+        };
         commit.CommitVersion = await client.Admin.GetTimestampAsync();
         if (commitsPrimary)
             await SendAsync(client, primary, commit);

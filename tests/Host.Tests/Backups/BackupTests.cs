@@ -20,7 +20,13 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
         await FillAsync(client, KeyKinds.Raw);
         var delete = Between(() => Location.DeleteAsync("b"));
         // With a single region, no progress is being saved while the backup is deleted.
-        var options = new BackupOptions { Keyspace = name, Name = "b", Kinds = KeyKinds.Raw, Progress = delete };
+        var options = new BackupOptions
+        {
+            Keyspace = name,
+            Name = "b",
+            Kinds = KeyKinds.Raw,
+            Progress = delete,
+        };
 
         var failure = await Assert.ThrowsAnyAsync<BackupException>(() => client.Backups.CreateAsync(Location, options));
 
@@ -33,13 +39,26 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client);
-        string[] backup = [$"{Location}", "first", "--encryption-key-file", WriteFile("key", new string('a', 64) + "\n")];
+        string[] backup =
+        [
+            $"{Location}",
+            "first",
+            "--encryption-key-file",
+            WriteFile("key", new string('a', 64) + "\n"),
+        ];
 
-        Assert.Contains("within each region only", (await cluster.RunAsync(0, ["backup", "create", .. backup, "--keyspace", name])).Error);
-        Assert.Contains("exists already", (await cluster.RunAsync(1, ["backup", "create", .. backup, "--keyspace", name])).Error);
+        Assert.Contains(
+            "within each region only",
+            (await cluster.RunAsync(0, ["backup", "create", .. backup, "--keyspace", name])).Error
+        );
+        Assert.Contains(
+            "exists already",
+            (await cluster.RunAsync(1, ["backup", "create", .. backup, "--keyspace", name])).Error
+        );
         Assert.Matches(
             $"first +complete .* {client.Admin.ClusterId} .* 400 .*encrypted",
-            (await cluster.RunAsync(0, "backup", "list", $"{Location}")).Output);
+            (await cluster.RunAsync(0, "backup", "list", $"{Location}")).Output
+        );
         Assert.Matches($"{name} +txn +all +200 ", (await cluster.RunAsync(0, ["backup", "show", .. backup])).Output);
         await cluster.RunAsync(0, ["backup", "verify", .. backup]);
         Assert.Contains("not empty", (await cluster.RunAsync(1, ["restore", .. backup])).Error);
@@ -60,19 +79,40 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
     public async Task Golden_backup_is_restored(string name)
     {
         using var golden = BackupLocation.Open(Path.Combine(Repository.Root, "tests/Host.Tests/Backups/golden"));
-        var key = name.EndsWith("encrypted", StringComparison.Ordinal) ? new BackupKey("the key of the golden backups..."u8) : null;
+        var key = name.EndsWith("encrypted", StringComparison.Ordinal)
+            ? new BackupKey("the key of the golden backups..."u8)
+            : null;
         var lifeTime = TimeSpan.FromDays(99 * 365);
-        if (Environment.GetEnvironmentVariable("TKV_WRITE_GOLDEN") == "1" && !Directory.Exists(Path.Combine($"{golden}", name)))
+        if (
+            Environment.GetEnvironmentVariable("TKV_WRITE_GOLDEN") == "1"
+            && !Directory.Exists(Path.Combine($"{golden}", name))
+        )
         {
             var (keyspace, source) = await cluster.CreateKeyspaceAsync();
             await FillAsync(source);
             await source.Raw.PutAsync(Rows[0].Key, Rows[0].Value, lifeTime);
             await source.Raw.PutAsync("expired", "soon", TimeSpan.FromSeconds(10));
-            await source.Backups.CreateAsync(golden, new() { Name = name, Keyspace = keyspace, Key = key });
+            await source.Backups.CreateAsync(
+                golden,
+                new()
+                {
+                    Name = name,
+                    Keyspace = keyspace,
+                    Key = key,
+                }
+            );
             await Eventually.TrueAsync(async () => await source.Raw.GetAsync("expired") is null, "the key expires");
         }
 
-        var (backup, _) = await cluster.Client.Backups.RestoreAsync(golden, new() { Name = name, IntoKeyspace = name, Key = key });
+        var (backup, _) = await cluster.Client.Backups.RestoreAsync(
+            golden,
+            new()
+            {
+                Name = name,
+                IntoKeyspace = name,
+                Key = key,
+            }
+        );
 
         var client = await cluster.OpenAsync(name);
         Assert.Equal((2 * Rows.Count) + 1, backup.Keys);
@@ -110,7 +150,15 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
     {
         var (name, source) = await cluster.CreateKeyspaceAsync();
         await FillAsync(source);
-        await source.Backups.CreateAsync(Location, new() { Keyspace = name, Start = "k010", End = "k020" });
+        await source.Backups.CreateAsync(
+            Location,
+            new()
+            {
+                Keyspace = name,
+                Start = "k010",
+                End = "k020",
+            }
+        );
         var (into, target) = await cluster.CreateKeyspaceAsync();
         await target.Admin.SplitRegionsAsync(["k010", "k020"], KeyKind.Transactional);
         // After a first write, a leader looks for conflicts only among the keys that it has written itself.
@@ -121,7 +169,10 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
         await target.Backups.RestoreAsync(Location, new() { IntoKeyspace = into });
 
         await Assert.ThrowsAsync<WriteConflictException>(() => older.CommitAsync());
-        Assert.Equal([("k009", "before"), .. Rows.Take(10..20), ("k020", "after")], await ScanTransactionalAsync(target));
+        Assert.Equal(
+            [("k009", "before"), .. Rows.Take(10..20), ("k020", "after")],
+            await ScanTransactionalAsync(target)
+        );
     }
 
     [Fact]
@@ -142,9 +193,20 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client, KeyKinds.Raw);
-        var changes = Between(() => client.Raw.DeleteRangeAsync("k", "l"), () => client.Admin.SplitRegionAsync("k150", KeyKind.Raw));
+        var changes = Between(
+            () => client.Raw.DeleteRangeAsync("k", "l"),
+            () => client.Admin.SplitRegionAsync("k150", KeyKind.Raw)
+        );
 
-        var backup = await client.Backups.CreateAsync(Location, new() { Keyspace = name, BytesPerSecond = SmallPages, Progress = changes });
+        var backup = await client.Backups.CreateAsync(
+            Location,
+            new()
+            {
+                Keyspace = name,
+                BytesPerSecond = SmallPages,
+                Progress = changes,
+            }
+        );
 
         // If the follower is slow to answer after the split, the backup reads the whole region again from another store.
         Assert.Contains(backup.Keys, new long[] { Rows.Count, 0 });
@@ -156,16 +218,27 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client, KeyKinds.Transactional);
-        var options = new BackupOptions { Name = "b", Keyspace = name, BytesPerSecond = SmallPages };
-        await InterruptAsync((progress, stop) => client.Backups.CreateAsync(Location, options with { Progress = progress }, stop));
+        var options = new BackupOptions
+        {
+            Name = "b",
+            Keyspace = name,
+            BytesPerSecond = SmallPages,
+        };
+        await InterruptAsync(
+            (progress, stop) => client.Backups.CreateAsync(Location, options with { Progress = progress }, stop)
+        );
         var timestamp = (await Location.GetAsync("b")).Timestamp;
         Assert.Contains((await client.Admin.GetGcStateAsync()).Barriers, barrier => barrier.BarrierTs == timestamp);
         await CommitAsync(client, Rows.Select(row => (row.Key, (string?)null)));
-        await Assert.ThrowsAsync<BackupException>(() => client.Backups.CreateAsync(Location, options with { Keyspace = "DEFAULT" }));
+        await Assert.ThrowsAsync<BackupException>(() =>
+            client.Backups.CreateAsync(Location, options with { Keyspace = "DEFAULT" })
+        );
 
         await client.Backups.CreateAsync(Location, options);
 
-        Assert.DoesNotContain((await client.Admin.GetGcStateAsync()).Barriers, barrier => barrier.BarrierTs == timestamp);
+        Assert.DoesNotContain((await client.Admin.GetGcStateAsync()).Barriers, barrier =>
+            barrier.BarrierTs == timestamp
+        );
         await client.Backups.RestoreAsync(Location);
         Assert.Equal(Rows, await ScanTransactionalAsync(client));
     }
@@ -177,15 +250,27 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client, KeyKinds.Transactional);
-        var options = new BackupOptions { Name = "b", Keyspace = name, Kinds = KeyKinds.Transactional, BytesPerSecond = SmallPages };
+        var options = new BackupOptions
+        {
+            Name = "b",
+            Keyspace = name,
+            Kinds = KeyKinds.Transactional,
+            BytesPerSecond = SmallPages,
+        };
         var erase = Between(
-            () => isCompleted ? client.Backups.CreateAsync(Location, options) : Task.CompletedTask, () => EraseAsync(client, name));
+            () => isCompleted ? client.Backups.CreateAsync(Location, options) : Task.CompletedTask,
+            () => EraseAsync(client, name)
+        );
 
-        var failure = await Assert.ThrowsAnyAsync<BackupException>(
-            () => client.Backups.CreateAsync(Location, options with { Progress = erase }));
+        var failure = await Assert.ThrowsAnyAsync<BackupException>(() =>
+            client.Backups.CreateAsync(Location, options with { Progress = erase })
+        );
 
         Assert.Contains(isCompleted ? "another program" : "KvDeleteRange", failure.Message);
-        Assert.Equal(isCompleted ? [BackupState.Complete] : Array.Empty<BackupState>(), (await Location.ListAsync()).Select(b => b.State));
+        Assert.Equal(
+            isCompleted ? [BackupState.Complete] : Array.Empty<BackupState>(),
+            (await Location.ListAsync()).Select(b => b.State)
+        );
     }
 
     [Fact]
@@ -209,8 +294,22 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
         await CommitAsync(client, ("a", "new"), ("b", "new"), ("c", null));
         await AbandonAsync(client, await KeyInAsync(client, name, "0"), await KeyInAsync(client, name, "d"));
 
-        Assert.Equal("a\told\nb\told\nc\told\n", (await cluster.RunAsync(0, "txn", "export", "--at", past, "--keyspace", name)).Output);
-        var (output, _) = await cluster.RunAsync(0, "ctl", "flashback", "b", "z", "--to", past, "--keyspace", name, "--json");
+        Assert.Equal(
+            "a\told\nb\told\nc\told\n",
+            (await cluster.RunAsync(0, "txn", "export", "--at", past, "--keyspace", name)).Output
+        );
+        var (output, _) = await cluster.RunAsync(
+            0,
+            "ctl",
+            "flashback",
+            "b",
+            "z",
+            "--to",
+            past,
+            "--keyspace",
+            name,
+            "--json"
+        );
         Assert.Equal([("a", "new"), ("b", "old"), ("c", "old")], await ScanTransactionalAsync(client));
 
         var undo = JsonDocument.Parse(output).RootElement.GetProperty("undoTimestamp").ToString();
@@ -228,7 +327,10 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
         Assert.Equal(Rows, await ScanTransactionalAsync(client));
         var prepare = new PrepareFlashbackToVersionRequest { Version = await client.Admin.GetTimestampAsync() };
         await CommitAsync(client, ("k001", null), ("k199", "new"));
-        (prepare.StartKey, prepare.EndKey) = (await KeyInAsync(client, name, "k"), await KeyInAsync(client, name, "k100"));
+        (prepare.StartKey, prepare.EndKey) = (
+            await KeyInAsync(client, name, "k"),
+            await KeyInAsync(client, name, "k100")
+        );
         prepare.StartTs = await client.Admin.GetTimestampAsync();
         await SendAsync(client, prepare.StartKey, prepare);
         await Assert.ThrowsAsync<ServerErrorException>(() => ScanTransactionalAsync(client));
@@ -245,11 +347,17 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
         var (name, client) = await cluster.CreateKeyspaceAsync();
         var largest = new string('v', RequestLimits.MaxEntryBytes - RequestLimits.MaxKeyBytes);
         (string Key, string Value)[] rows =
-            [("a", largest[..1_000_000]), (new('b', RequestLimits.MaxKeyBytes), largest), (new('c', RequestLimits.MaxKeyBytes), "")];
+        [
+            ("a", largest[..1_000_000]),
+            (new('b', RequestLimits.MaxKeyBytes), largest),
+            (new('c', RequestLimits.MaxKeyBytes), ""),
+        ];
         foreach (var isTransactional in new[] { false, true })
         {
             await client.Imports.LoadAsync(
-                rows.Select(row => new RawKeyValue(row.Key, row.Value)).ToAsyncEnumerable(), new() { Transactional = isTransactional });
+                rows.Select(row => new RawKeyValue(row.Key, row.Value)).ToAsyncEnumerable(),
+                new() { Transactional = isTransactional }
+            );
         }
 
         await client.Backups.CreateAsync(Location, new() { Keyspace = name, BytesPerSecond = 0 });

@@ -35,8 +35,10 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         await cluster.RunAsync("ctl", "keyspace", "create", "bank");
         await using var client = await TikvClient.ConnectAsync($"{cluster.Endpoints},keyspace=bank");
         await Eventually.TrueAsync(
-            async () => (await client.Admin.ListRegionsAsync()).All(r => r.Region.Peers.Count(p => p.Role == default) == 3),
-            "three voters");
+            async () =>
+                (await client.Admin.ListRegionsAsync()).All(r => r.Region.Peers.Count(p => p.Role == default) == 3),
+            "three voters"
+        );
         await CommitAsync(client, Enumerable.Range(0, Accounts).Select(i => (Key(i), (string?)Balance(Opening))));
         using var stop = new CancellationTokenSource(TimeSpan.FromMinutes(5));
         var load = Task.WhenAll(TransferAsync(client, stop.Token), TransferAsync(client, stop.Token));
@@ -44,8 +46,10 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         await client.Admin.SplitRegionsAsync([Key(200), Key(400), Key(600), Key(800)], KeyKind.Transactional);
         // Regions that PD learns of later would hide the merges from ShuffleAsync.
         await Eventually.TrueAsync(
-            async () => (await client.Admin.ListRegionsAsync()).Count(r => r.Region.StartKey.Span.IndexOf("acc"u8) >= 0) == 4,
-            "PD knows the new regions");
+            async () =>
+                (await client.Admin.ListRegionsAsync()).Count(r => r.Region.StartKey.Span.IndexOf("acc"u8) >= 0) == 4,
+            "PD knows the new regions"
+        );
         await ShuffleAsync(cluster);
         await cluster[cluster.NodeAt((await cluster.ShowAsync(0)).Pd)].KillAsync();
         await TransfersGoOnAsync();
@@ -69,7 +73,9 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         var admin = client.Admin;
         await Eventually.TrueAsync(
-            async () => (await admin.ListRegionsAsync()).All(r => r.Region.Peers.Count(p => p.Role == default) == 3), "three voters");
+            async () => (await admin.ListRegionsAsync()).All(r => r.Region.Peers.Count(p => p.Role == default) == 3),
+            "three voters"
+        );
         await FillAsync(client, KeyKinds.Raw);
         await CommitAsync(client, Enumerable.Range(0, Accounts).Select(i => (Key(i), (string?)Balance(Opening))));
         // The first regions are small, so that the slow commands finish some of them long before the end.
@@ -79,20 +85,34 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         try
         {
             await TransfersGoOnAsync();
-            await KillAsync(
-                $"backup create \"{Location}\" bank", cluster, async () => await Location.ListAsync() is [{ Keys: > 0 }]);
+            await KillAsync($"backup create \"{Location}\" bank", cluster, async () =>
+                await Location.ListAsync() is [{ Keys: > 0 }]
+            );
             var killed = await Location.GetAsync("bank");
             Assert.Equal(BackupState.Unfinished, killed.State);
 
             var pd = cluster.NodeAt((await cluster.ShowAsync(0)).Pd);
             var faults = Between(
-                TransfersGoOnAsync, () => admin.SplitRegionsAsync([Key(200), Key(800)], KeyKind.Transactional), () => ShuffleAsync(cluster),
-                () => cluster[pd].KillAsync());
-            var backup = await client.Backups.CreateAsync(Location, new() { Name = "bank", BytesPerSecond = 64 << 10, Progress = faults });
+                TransfersGoOnAsync,
+                () => admin.SplitRegionsAsync([Key(200), Key(800)], KeyKind.Transactional),
+                () => ShuffleAsync(cluster),
+                () => cluster[pd].KillAsync()
+            );
+            var backup = await client.Backups.CreateAsync(
+                Location,
+                new()
+                {
+                    Name = "bank",
+                    BytesPerSecond = 64 << 10,
+                    Progress = faults,
+                }
+            );
 
             Assert.True(cluster[pd].HasExited);
             Assert.Equal(killed.Timestamp, backup.Timestamp);
-            Assert.DoesNotContain((await admin.GetGcStateAsync()).Barriers, barrier => barrier.BarrierTs == backup.Timestamp);
+            Assert.DoesNotContain((await admin.GetGcStateAsync()).Barriers, barrier =>
+                barrier.BarrierTs == backup.Timestamp
+            );
             using var snapshot = client.Transactions.SnapshotAt(backup.Timestamp);
             return await ScanAsync(snapshot);
         }
@@ -109,7 +129,9 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         await cluster.Launch(0, seeds: "").ReadyAsync();
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         await client.Backups.RestoreAsync(Location, new() { Kinds = KeyKinds.Raw });
-        await KillAsync($"restore \"{Location}\" --only txn", cluster, async () => await client.Imports.ListAsync() is [{ Bytes: > 0 }]);
+        await KillAsync($"restore \"{Location}\" --only txn", cluster, async () =>
+            await client.Imports.ListAsync() is [{ Bytes: > 0 }]
+        );
 
         var restarts = 0;
         var restart = Between(async () =>
@@ -119,7 +141,12 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
             await Assert.ThrowsAsync<ServerErrorException>(() => ScanTransactionalAsync(client));
             restarts++;
         });
-        var options = new RestoreOptions { Kinds = KeyKinds.Transactional, BytesPerSecond = SmallPages, Progress = restart };
+        var options = new RestoreOptions
+        {
+            Kinds = KeyKinds.Transactional,
+            BytesPerSecond = SmallPages,
+            Progress = restart,
+        };
         await client.Backups.RestoreAsync(Location, options);
 
         Assert.Equal(1, restarts);
@@ -142,10 +169,16 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         var before = (await client.Admin.ListRegionsAsync()).ToDictionary(r => r.Region.Id, r => r.Leader);
         await cluster.RunAsync("ctl", "scheduler", "add", "shuffle-leader");
-        await Eventually.TrueAsync(async () => (await client.Admin.ListRegionsAsync()).Any(HasAnotherLeader), "a leader moves");
+        await Eventually.TrueAsync(
+            async () => (await client.Admin.ListRegionsAsync()).Any(HasAnotherLeader),
+            "a leader moves"
+        );
         await cluster.RunAsync("ctl", "scheduler", "add", "random-merge");
         await Eventually.TrueAsync(
-            async () => before.Keys.Except((await client.Admin.ListRegionsAsync()).Select(r => r.Region.Id)).Count() > 2, "regions merge");
+            async () =>
+                before.Keys.Except((await client.Admin.ListRegionsAsync()).Select(r => r.Region.Id)).Count() > 2,
+            "regions merge"
+        );
 
         bool HasAnotherLeader(RegionInfo now) =>
             now.Leader is not null && before.GetValueOrDefault(now.Region.Id) is { } old && old.Id != now.Leader.Id;
@@ -163,14 +196,21 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         {
             try
             {
-                await client.Transactions.RunAsync(async transaction =>
-                {
-                    foreach (var amount in new[] { -7, 7 })
+                await client.Transactions.RunAsync(
+                    async transaction =>
                     {
-                        var key = Key(Random.Shared.Next(Accounts));
-                        await transaction.PutAsync(key, Balance(int.Parse((await transaction.GetStringAsync(key))!) + amount));
-                    }
-                }, null, CancellationToken.None);
+                        foreach (var amount in new[] { -7, 7 })
+                        {
+                            var key = Key(Random.Shared.Next(Accounts));
+                            await transaction.PutAsync(
+                                key,
+                                Balance(int.Parse((await transaction.GetStringAsync(key))!) + amount)
+                            );
+                        }
+                    },
+                    null,
+                    CancellationToken.None
+                );
                 Interlocked.Increment(ref _transfers);
             }
             catch (TikvException e)

@@ -22,15 +22,33 @@ public sealed class ClusterRestoreTests : BackupTestBase
         await client.Admin.SetKeyspaceStateAsync(1, KeyspaceState.Disabled);
         await client.Admin.ChangeSettingAsync("replica-schedule-limit", "17");
         var (start, end) = client.Admin.RegionRangeOf("a", "b", KeyKind.Raw);
-        await client.Admin.SetPlacementRuleAsync(new PlacementRule { Id = "few", StartKey = start, EndKey = end, Count = 1 });
+        await client.Admin.SetPlacementRuleAsync(
+            new PlacementRule
+            {
+                Id = "few",
+                StartKey = start,
+                EndKey = end,
+                Count = 1,
+            }
+        );
         await AbandonAsync(client, Bytes("m1"), Bytes("t-committed"));
         await AbandonAsync(client, Bytes("m2"), Bytes("t-rolled-back"), commitsPrimary: false);
         var future = (ulong)TimestampLayout.Compose(DateTimeOffset.UtcNow.AddDays(30).ToUnixTimeMilliseconds(), 0);
         await BulkClient.RunAsync(
-            client, c => c.AskPdAsync<RaiseTimestampsResponse>("raising", () => new RaiseTimestampsRequest { Timestamp = future }, default),
-            default);
+            client,
+            c =>
+                c.AskPdAsync<RaiseTimestampsResponse>(
+                    "raising",
+                    () => new RaiseTimestampsRequest { Timestamp = future },
+                    default
+                ),
+            default
+        );
         var backup = await client.Backups.CreateAsync(Location);
-        Assert.Equal("t-committed".Length + "left".Length, backup.Sections!.Where(s => s.Keyspace is null).Sum(s => s.Bytes));
+        Assert.Equal(
+            "t-committed".Length + "left".Length,
+            backup.Sections!.Where(s => s.Keyspace is null).Sum(s => s.Bytes)
+        );
 
         await using var target = await BackupCluster.StartAsync();
         await target.RunAsync(0, "restore", $"{Location}", "--with-settings");
@@ -40,9 +58,15 @@ public sealed class ClusterRestoreTests : BackupTestBase
         Assert.InRange(backup.Timestamp, future, await admin.GetTimestampAsync());
         Assert.Equal(
             ["0 DEFAULT Enabled", $"1 {unused} Disabled", $"2 {name} Enabled"],
-            (await admin.ListKeyspacesAsync()).Select(k => $"{k.Id} {k.Name} {k.State}"));
-        Assert.Contains(await admin.GetSettingsAsync(), setting => setting is { Name: "replica-schedule-limit", Value: "17" });
-        Assert.Equal((await client.Admin.ListPlacementRulesAsync())[1].Status.Rule, (await admin.ListPlacementRulesAsync())[1].Status.Rule);
+            (await admin.ListKeyspacesAsync()).Select(k => $"{k.Id} {k.Name} {k.State}")
+        );
+        Assert.Contains(await admin.GetSettingsAsync(), setting =>
+            setting is { Name: "replica-schedule-limit", Value: "17" }
+        );
+        Assert.Equal(
+            (await client.Admin.ListPlacementRulesAsync())[1].Status.Rule,
+            (await admin.ListPlacementRulesAsync())[1].Status.Rule
+        );
         Assert.Equal(backup.Sections, (await target.Client.Backups.CreateAsync(Location)).Sections);
     }
 
@@ -70,7 +94,10 @@ public sealed class ClusterRestoreTests : BackupTestBase
         Assert.Contains($"is of API mode v2, but this cluster has API mode {mode}:", refusal);
         await target.RunAsync(0, "restore", $"{Location}");
 
-        Assert.Equal(Rows, await (kind == KeyKinds.Raw ? ScanAsync(target.Client.Raw) : ScanTransactionalAsync(target.Client)));
+        Assert.Equal(
+            Rows,
+            await (kind == KeyKinds.Raw ? ScanAsync(target.Client.Raw) : ScanTransactionalAsync(target.Client))
+        );
         Assert.Equal(backup.Sections, (await target.Client.Backups.CreateAsync(Location)).Sections);
         if (mode == "v1ttl")
             Assert.NotNull((await target.Client.Raw.GetTtlAsync(Rows[0].Key))?.Remaining);
@@ -90,14 +117,22 @@ public sealed class ClusterRestoreTests : BackupTestBase
         await using var cluster = await BackupCluster.StartAsync();
         var client = cluster.Client;
         await FillAsync(client, KeyKinds.Transactional);
-        await InterruptAsync((progress, stop) => client.Backups.CreateAsync(Location, new() { Name = "b", Progress = progress }, stop));
+        await InterruptAsync(
+            (progress, stop) => client.Backups.CreateAsync(Location, new() { Name = "b", Progress = progress }, stop)
+        );
         var old = (await Location.GetAsync("b")).Timestamp;
         await CommitAsync(client, ("k000", null));
         await client.Admin.DeleteGcBarrierAsync($"backup-{old}");
         var now = await client.Admin.GetTimestampAsync();
-        await Eventually.TrueAsync(async () => (await client.Admin.AdvanceTxnSafePointAsync(now)).NewTxnSafePoint > old, "no hold is left");
+        await Eventually.TrueAsync(
+            async () => (await client.Admin.AdvanceTxnSafePointAsync(now)).NewTxnSafePoint > old,
+            "no hold is left"
+        );
 
-        Assert.Contains("again: garbage collection", (await cluster.RunAsync(0, "backup", "create", $"{Location}", "b")).Error);
+        Assert.Contains(
+            "again: garbage collection",
+            (await cluster.RunAsync(0, "backup", "create", $"{Location}", "b")).Error
+        );
 
         Assert.Equal(Rows.Count - 1, (await Location.VerifyAsync()).Keys);
         await Assert.ThrowsAsync<SnapshotTooOldException>(() => client.Backups.FlashbackAsync("", "", old));
@@ -106,5 +141,15 @@ public sealed class ClusterRestoreTests : BackupTestBase
     private static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
 
     private static Task PutAsync(TikvClient client, string family) =>
-        SendAsync(client, Bytes("k050"), new RawPutRequest { Key = Bytes("k050"), Value = Bytes(family), Cf = family }, KeyKind.Raw);
+        SendAsync(
+            client,
+            Bytes("k050"),
+            new RawPutRequest
+            {
+                Key = Bytes("k050"),
+                Value = Bytes(family),
+                Cf = family,
+            },
+            KeyKind.Raw
+        );
 }

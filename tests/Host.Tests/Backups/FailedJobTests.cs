@@ -26,7 +26,9 @@ public sealed class FailedJobTests(BackupCluster cluster) : BackupTestBase
         await source.Backups.CreateAsync(Location, new() { Keyspace = name });
         var (into, target) = await cluster.CreateKeyspaceAsync();
         var options = new RestoreOptions { IntoKeyspace = into, BytesPerSecond = SmallPages };
-        await InterruptAsync((progress, stop) => target.Backups.RestoreAsync(Location, options with { Progress = progress }, stop));
+        await InterruptAsync(
+            (progress, stop) => target.Backups.RestoreAsync(Location, options with { Progress = progress }, stop)
+        );
         await ClaimProgressAsync(target, state);
 
         var resuming = target.Backups.RestoreAsync(Location, options);
@@ -46,7 +48,9 @@ public sealed class FailedJobTests(BackupCluster cluster) : BackupTestBase
     {
         var (_, client) = await cluster.CreateKeyspaceAsync();
         await InterruptAsync(
-            (progress, stop) => client.Imports.LoadAsync(RowsToLoad, new() { BytesPerSecond = SmallPages, Progress = progress }, stop));
+            (progress, stop) =>
+                client.Imports.LoadAsync(RowsToLoad, new() { BytesPerSecond = SmallPages, Progress = progress }, stop)
+        );
         await ClaimProgressAsync(client, ImportState.Writing);
 
         await client.Imports.LoadAsync(RowsToLoad);
@@ -59,7 +63,12 @@ public sealed class FailedJobTests(BackupCluster cluster) : BackupTestBase
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await FillAsync(client, KeyKinds.Raw);
-        var options = new BackupOptions { Name = "b", Keyspace = name, Kinds = KeyKinds.Raw };
+        var options = new BackupOptions
+        {
+            Name = "b",
+            Keyspace = name,
+            Kinds = KeyKinds.Raw,
+        };
         using var full = FullWhen(path => path == "b/manifest.json");
         await Assert.ThrowsAsync<BackupException>(() => client.Backups.CreateAsync(full, options));
         var file = Assert.Single(DataFiles);
@@ -77,7 +86,9 @@ public sealed class FailedJobTests(BackupCluster cluster) : BackupTestBase
         await FillAsync(client, KeyKinds.Raw);
         using var full = FullWhen(_ => DataFiles.Length > 0);
 
-        await Assert.ThrowsAsync<BackupException>(() => client.Backups.CreateAsync(full, new() { Keyspace = name, Kinds = KeyKinds.Raw }));
+        await Assert.ThrowsAsync<BackupException>(() =>
+            client.Backups.CreateAsync(full, new() { Keyspace = name, Kinds = KeyKinds.Raw })
+        );
 
         Assert.Empty(DataFiles);
     }
@@ -92,14 +103,21 @@ public sealed class FailedJobTests(BackupCluster cluster) : BackupTestBase
         var (name, client) = await cluster.CreateKeyspaceAsync();
         var feed = new FeedRecord
         {
-            Spec = new FeedSpec { Name = name, Keyspace = name, KeepMillis = 3_600_000 },
+            Spec = new FeedSpec
+            {
+                Name = name,
+                Keyspace = name,
+                KeepMillis = 3_600_000,
+            },
             Progress = new FeedProgress { Checkpoint = await client.Admin.GetTimestampAsync() },
         };
         for (var i = 0; i < mebibytes; i++)
             await CommitAsync(client, ($"k{i}", RandomNumberGenerator.GetHexString(1 << 20)));
         using var full = FullWhen(_ => DataFiles.Length > 0);
 
-        await Assert.ThrowsAsync<BackupException>(() => new LogJob(new BulkClient(client), full, feed, null, _ => { }).RunAsync(default));
+        await Assert.ThrowsAsync<BackupException>(() =>
+            new LogJob(new BulkClient(client), full, feed, null, _ => { }).RunAsync(default)
+        );
 
         Assert.Empty(DataFiles);
     }
@@ -122,13 +140,21 @@ public sealed class FailedJobTests(BackupCluster cluster) : BackupTestBase
 
         await new LogKeeper(bulk, Location, log, options, keepFor: TimeSpan.Zero).TendAsync(_ => { }, default);
 
-        Assert.Equal(["a.02", "a.03", "a.04"], Directory.GetDirectories($"{Location}", "a.0?").Select(Path.GetFileName).Order());
+        Assert.Equal(
+            ["a.02", "a.03", "a.04"],
+            Directory.GetDirectories($"{Location}", "a.0?").Select(Path.GetFileName).Order()
+        );
     }
 
     /// <summary>Leaves an import as an unsafe recovery can: PD has its progress, and the regions lack its rows.</summary>
     private static async Task ClaimProgressAsync(TikvClient client, ImportState state)
     {
-        var claim = new AdvanceImportRequest { Id = (await client.Imports.ListAsync())[^1].Id, State = state, DonePieces = 2 };
+        var claim = new AdvanceImportRequest
+        {
+            Id = (await client.Imports.ListAsync())[^1].Id,
+            State = state,
+            DonePieces = 2,
+        };
         await new ImportRecords(new BulkClient(client)).AdvanceAsync(claim, default);
     }
 
@@ -141,12 +167,21 @@ public sealed class FailedJobTests(BackupCluster cluster) : BackupTestBase
 
         public string Describe(string path) => folder.Describe(path);
 
-        public Task<bool> WriteAsync(string path, ReadOnlyMemory<byte> bytes, bool overwrite, CancellationToken cancellation) =>
-            isFull(path) ? throw new BackupException("no space left") : folder.WriteAsync(path, bytes, overwrite, cancellation);
+        public Task<bool> WriteAsync(
+            string path,
+            ReadOnlyMemory<byte> bytes,
+            bool overwrite,
+            CancellationToken cancellation
+        ) =>
+            isFull(path)
+                ? throw new BackupException("no space left")
+                : folder.WriteAsync(path, bytes, overwrite, cancellation);
 
-        public Task<byte[]?> ReadAsync(string path, CancellationToken cancellation) => folder.ReadAsync(path, cancellation);
+        public Task<byte[]?> ReadAsync(string path, CancellationToken cancellation) =>
+            folder.ReadAsync(path, cancellation);
 
-        public Task<IReadOnlyList<string>> ListFoldersAsync(CancellationToken cancellation) => folder.ListFoldersAsync(cancellation);
+        public Task<IReadOnlyList<string>> ListFoldersAsync(CancellationToken cancellation) =>
+            folder.ListFoldersAsync(cancellation);
 
         public Task<IReadOnlyDictionary<string, long>> ListFilesAsync(string path, CancellationToken cancellation) =>
             folder.ListFilesAsync(path, cancellation);

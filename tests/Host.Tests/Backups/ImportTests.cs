@@ -14,20 +14,32 @@ public sealed class ImportTests(BackupCluster cluster) : BackupTestBase
         await FillAsync(source);
         await source.Backups.CreateAsync(Location, new() { Keyspace = name, Name = "b" });
         var (into, target) = await cluster.CreateKeyspaceAsync();
-        var options = new RestoreOptions { Name = "b", IntoKeyspace = into, BytesPerSecond = SmallPages };
+        var options = new RestoreOptions
+        {
+            Name = "b",
+            IntoKeyspace = into,
+            BytesPerSecond = SmallPages,
+        };
 
         await InterruptAsync(RestoreAsync);
         var id = $"{(await target.Imports.ListAsync())[^1].Id}";
         Func<Task>[] refused =
         [
-            () => target.Raw.GetAsync("k000"), () => target.Raw.PutAsync("z", "1"), () => ScanTransactionalAsync(target),
-            () => CommitAsync(target, ("z", "1")), () => target.Imports.LoadAsync(RowsToLoad),
-            () => target.Backups.CreateAsync(Location, new() { Keyspace = into }), () => target.Backups.FlashbackAsync("", "", 1),
+            () => target.Raw.GetAsync("k000"),
+            () => target.Raw.PutAsync("z", "1"),
+            () => ScanTransactionalAsync(target),
+            () => CommitAsync(target, ("z", "1")),
+            () => target.Imports.LoadAsync(RowsToLoad),
+            () => target.Backups.CreateAsync(Location, new() { Keyspace = into }),
+            () => target.Backups.FlashbackAsync("", "", 1),
         ];
         foreach (var call in refused)
             Assert.Contains($"import {id}", (await Assert.ThrowsAnyAsync<TikvException>(call)).Message);
         await AssertRowsAsync(Rows, source);
-        Assert.Matches($"{id} +restore of backup b +writing", (await cluster.RunAsync(0, "ctl", "import", "list")).Output);
+        Assert.Matches(
+            $"{id} +restore of backup b +writing",
+            (await cluster.RunAsync(0, "ctl", "import", "list")).Output
+        );
 
         await cluster.RunAsync(0, "ctl", "import", "abort", id);
         await cluster.RunAsync(3, "ctl", "import", "abort", id);
@@ -57,8 +69,12 @@ public sealed class ImportTests(BackupCluster cluster) : BackupTestBase
         Assert.Contains("k199", await RefusalAsync(isTransactional: true));
         await AssertRowsAsync([("k199", "mine")], client);
 
-        async Task<string> RefusalAsync(bool isTransactional) => (await Assert.ThrowsAsync<TargetNotEmptyException>(
-            () => client.Imports.LoadAsync(RowsToLoad, new() { Transactional = isTransactional }))).Message;
+        async Task<string> RefusalAsync(bool isTransactional) =>
+            (
+                await Assert.ThrowsAsync<TargetNotEmptyException>(() =>
+                    client.Imports.LoadAsync(RowsToLoad, new() { Transactional = isTransactional })
+                )
+            ).Message;
     }
 
     /// <summary>The abort deletes the record of the primary key, which is the only proof that the transaction has committed.</summary>
@@ -73,8 +89,17 @@ public sealed class ImportTests(BackupCluster cluster) : BackupTestBase
         using var older = await client.Transactions.SnapshotAsync();
         var abort = Between(async () => await client.Imports.AbortAsync((await client.Imports.ListAsync())[^1].Id));
 
-        var failure = await Assert.ThrowsAnyAsync<TikvException>(
-            () => client.Imports.LoadAsync(RowsToLoad, new() { Transactional = true, BytesPerSecond = SmallPages, Progress = abort }));
+        var failure = await Assert.ThrowsAnyAsync<TikvException>(() =>
+            client.Imports.LoadAsync(
+                RowsToLoad,
+                new()
+                {
+                    Transactional = true,
+                    BytesPerSecond = SmallPages,
+                    Progress = abort,
+                }
+            )
+        );
 
         Assert.Contains("another program has aborted", failure.Message);
         Assert.Equal([("outside", "left")], await ScanTransactionalAsync(client));
@@ -93,10 +118,22 @@ public sealed class ImportTests(BackupCluster cluster) : BackupTestBase
         Assert.Contains("not empty", (await ImportAsync(1, "bulk", "0\t1\nz\t1\n")).Error);
         await ImportAsync(0, "auto", "a\tonline\n");
 
-        Assert.Equal("a\tonline\nb\\x00\t2\nc\tlast\n", (await cluster.RunAsync(0, kind, "export", "--keyspace", name)).Output);
+        Assert.Equal(
+            "a\tonline\nb\\x00\t2\nc\tlast\n",
+            (await cluster.RunAsync(0, kind, "export", "--keyspace", name)).Output
+        );
 
         Task<(string Output, string Error)> ImportAsync(int exitCode, string mode, string lines) =>
-            cluster.RunAsync(exitCode, kind, "import", WriteFile("keys.tsv", lines), "--mode", mode, "--keyspace", name);
+            cluster.RunAsync(
+                exitCode,
+                kind,
+                "import",
+                WriteFile("keys.tsv", lines),
+                "--mode",
+                mode,
+                "--keyspace",
+                name
+            );
     }
 
     [Fact]
@@ -104,17 +141,26 @@ public sealed class ImportTests(BackupCluster cluster) : BackupTestBase
     public async Task Large_file_is_loaded_into_new_regions_and_written_normally_if_its_range_has_keys()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
-        var file = WriteFile("keys.tsv", string.Concat(Enumerable.Range(0, 450).Select(i => $"k{i:000}\t{new string('v', 100_000)}\n")));
+        var file = WriteFile(
+            "keys.tsv",
+            string.Concat(Enumerable.Range(0, 450).Select(i => $"k{i:000}\t{new string('v', 100_000)}\n"))
+        );
 
         var (_, notices) = await cluster.RunAsync(0, "raw", "import", file, "--keyspace", name);
 
         Assert.Contains("splitting and scattering 2 regions", notices);
         Assert.DoesNotContain("not all regions", notices);
-        var (first, last) = (await client.Admin.GetRegionOfKeyAsync("k000"), await client.Admin.GetRegionOfKeyAsync("k449"));
+        var (first, last) = (
+            await client.Admin.GetRegionOfKeyAsync("k000"),
+            await client.Admin.GetRegionOfKeyAsync("k449")
+        );
         Assert.NotEqual(first!.Region.Id, last!.Region.Id);
         var loaded = await client.Raw.ChecksumAsync("", "");
         await client.Raw.DeleteRangeAsync("k001", "l");
-        Assert.Contains("by normal writes", (await cluster.RunAsync(0, "raw", "import", file, "--keyspace", name)).Error);
+        Assert.Contains(
+            "by normal writes",
+            (await cluster.RunAsync(0, "raw", "import", file, "--keyspace", name)).Error
+        );
         Assert.Equal(loaded, await client.Raw.ChecksumAsync("", ""));
     }
 }

@@ -22,15 +22,25 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
         await CommitAsync(client, ("a", null), ("k001", "back"), ("k160", "after the deletion"));
         await NoteAsync();
         await CommitAsync(client, moments[^1].Rows.Select(row => (row.Item1, (string?)null)));
-        Assert.Contains((await client.Admin.GetGcStateAsync()).Barriers, barrier => barrier.BarrierId == $"feed-{name}");
+        Assert.Contains((await client.Admin.GetGcStateAsync()).Barriers, barrier =>
+            barrier.BarrierId == $"feed-{name}"
+        );
         await cluster.RunAsync(0, "backup", "log", "stop", name);
 
-        Assert.DoesNotContain((await client.Admin.GetGcStateAsync()).Barriers, barrier => barrier.BarrierId == $"feed-{name}");
+        Assert.DoesNotContain((await client.Admin.GetGcStateAsync()).Barriers, barrier =>
+            barrier.BarrierId == $"feed-{name}"
+        );
         Assert.Contains("\nrestorable 20", (await cluster.RunAsync(0, "backup", "show", $"{Location}")).Output);
         // The feed's own full backup is newer, but a restore would not take it.
-        Assert.Contains("backup with-raw-keys is intact", (await cluster.RunAsync(0, ["backup", "verify", $"{Location}", .. key])).Error);
+        Assert.Contains(
+            "backup with-raw-keys is intact",
+            (await cluster.RunAsync(0, ["backup", "verify", $"{Location}", .. key])).Error
+        );
         await cluster.RunAsync(0, ["backup", "compare", $"{Location}", "--to", "latest", .. key]);
-        Assert.Contains("can't be restored", (await cluster.RunAsync(3, ["restore", $"{Location}", "--to", "1h", .. key])).Error);
+        Assert.Contains(
+            "can't be restored",
+            (await cluster.RunAsync(3, ["restore", $"{Location}", "--to", "1h", .. key])).Error
+        );
         foreach (var ((timestamp, rows), into) in moments.Zip([$"{name}-copy", name]))
         {
             await cluster.RunAsync(0, ["restore", $"{Location}", "--to", $"{timestamp}", "--into", into, .. key]);
@@ -43,7 +53,8 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
         await cluster.RunAsync(0, "backup", "delete", $"{Location}", log);
         Assert.Empty(await Location.ListLogsAsync());
 
-        async Task NoteAsync() => moments.Add((await client.Admin.GetTimestampAsync(), await ScanTransactionalAsync(client)));
+        async Task NoteAsync() =>
+            moments.Add((await client.Admin.GetTimestampAsync(), await ScanTransactionalAsync(client)));
     }
 
     [Fact]
@@ -51,10 +62,24 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
     public async Task Feed_that_has_lost_changes_leaves_a_gap_and_later_deletes_what_has_expired()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
-        await cluster.RunAsync(0, "ctl", "feed", "create", $"{Location}", name, "--keyspace", name, "--keep-for", "20s");
+        await cluster.RunAsync(
+            0,
+            "ctl",
+            "feed",
+            "create",
+            $"{Location}",
+            name,
+            "--keyspace",
+            name,
+            "--keep-for",
+            "20s"
+        );
 
         await cluster.RunAsync(0, "ctl", "feed", "pause", name);
-        await Eventually.TrueAsync(async () => (await client.Feeds.GetAsync(name))!.Lag.TotalSeconds > 12, "the feed misses a checkpoint");
+        await Eventually.TrueAsync(
+            async () => (await client.Feeds.GetAsync(name))!.Lag.TotalSeconds > 12,
+            "the feed misses a checkpoint"
+        );
         await CommitAsync(client, ("k", "lost"), ("z", "stays"));
         var lost = await client.Admin.GetTimestampAsync();
         await EraseAsync(client, name, "a", "m");
@@ -65,7 +90,10 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
         Assert.Equal(2, (await Location.ListLogsAsync())[0].Windows.Count);
         Assert.Empty((await Location.ListLogsAsync())[0].Problems);
         await cluster.RunAsync(3, "restore", $"{Location}", "--to", $"{lost}");
-        await Eventually.TrueAsync(async () => await Location.ListLogsAsync() is [{ Windows: [var only] }] && only.From > lost, "trimming");
+        await Eventually.TrueAsync(
+            async () => await Location.ListLogsAsync() is [{ Windows: [var only] }] && only.From > lost,
+            "trimming"
+        );
         await client.Feeds.RemoveAsync(name);
         await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
     }
@@ -84,7 +112,10 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
         Assert.Empty((await Location.ListLogsAsync())[0].Windows);
 
         Directory.Delete($"{Location}", recursive: true);
-        await Eventually.TrueAsync(async () => (await client.Feeds.GetAsync(name))!.GapReason is not null, "the feed reports a gap");
+        await Eventually.TrueAsync(
+            async () => (await client.Feeds.GetAsync(name))!.GapReason is not null,
+            "the feed reports a gap"
+        );
         await ReachesPresentAsync(client, name);
         await client.Feeds.RemoveAsync(name);
         await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
@@ -113,7 +144,9 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
     {
         var now = await client.Admin.GetTimestampAsync();
         await Eventually.TrueAsync(
-            async () => await client.Feeds.GetAsync(feed) is { State: FeedState.Running } info && info.Checkpoint >= now,
-            "the log catches up");
+            async () =>
+                await client.Feeds.GetAsync(feed) is { State: FeedState.Running } info && info.Checkpoint >= now,
+            "the log catches up"
+        );
     }
 }

@@ -25,7 +25,11 @@ public sealed class SeaweedTests : BackupTestBase
         using var server = Start(data, out var endpoint);
         try
         {
-            using var s3 = new AmazonS3Client(AccessKey, Secret, new AmazonS3Config { ServiceURL = endpoint, ForcePathStyle = true });
+            using var s3 = new AmazonS3Client(
+                AccessKey,
+                Secret,
+                new AmazonS3Config { ServiceURL = endpoint, ForcePathStyle = true }
+            );
             await Eventually.TrueAsync(() => IsListeningAsync(new Uri(endpoint).Port), "SeaweedFS listens");
             await s3.PutBucketAsync("backups");
             var location = $"s3://backups/shop?endpoint={endpoint}";
@@ -54,7 +58,10 @@ public sealed class SeaweedTests : BackupTestBase
 
         async Task<string> RunAsync(int exitCode, string arguments, string secret = Secret)
         {
-            await using var command = new TkvProcess($"{arguments} --endpoint {cluster.Endpoint}", CredentialsWith(secret));
+            await using var command = new TkvProcess(
+                $"{arguments} --endpoint {cluster.Endpoint}",
+                CredentialsWith(secret)
+            );
             Assert.True(await command.ExitAsync() == exitCode, command.Output);
             Assert.DoesNotContain(secret, command.Output);
             return command.Output;
@@ -68,17 +75,25 @@ public sealed class SeaweedTests : BackupTestBase
     {
         // The server takes the ports that a playground would have.
         var offset = PlaygroundProcess.FreePortOffset();
-        var ports = new (string Name, int Port)[] { ("master", 2379), ("volume", 2551), ("filer", 8558), ("s3", 20160) }
-            .Select(part => $"-{part.Name}.port={part.Port + offset} -{part.Name}.port.grpc={part.Port + offset + 1}");
-        endpoint = $"http://127.0.0.1:{20160 + offset}";
-        var arguments = "server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false -master.volumeSizeLimitMB=16 "
-            + "-volume.max=32 -s3 -s3.ip.bind=127.0.0.1 -s3.port.iceberg=0 -s3.localSocket=s3.sock -filer.localSocket=filer.sock";
-        var server = Process.Start(new ProcessStartInfo(Program, $"-logdir=. {arguments} {string.Join(' ', ports)}")
+        var ports = new (string Name, int Port)[]
         {
-            WorkingDirectory = data.Path,
-            Environment = { ["AWS_ACCESS_KEY_ID"] = AccessKey, ["AWS_SECRET_ACCESS_KEY"] = Secret },
-            RedirectStandardError = true,
-        })!;
+            ("master", 2379),
+            ("volume", 2551),
+            ("filer", 8558),
+            ("s3", 20160),
+        }.Select(part => $"-{part.Name}.port={part.Port + offset} -{part.Name}.port.grpc={part.Port + offset + 1}");
+        endpoint = $"http://127.0.0.1:{20160 + offset}";
+        var arguments =
+            "server -dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false -master.volumeSizeLimitMB=16 "
+            + "-volume.max=32 -s3 -s3.ip.bind=127.0.0.1 -s3.port.iceberg=0 -s3.localSocket=s3.sock -filer.localSocket=filer.sock";
+        var server = Process.Start(
+            new ProcessStartInfo(Program, $"-logdir=. {arguments} {string.Join(' ', ports)}")
+            {
+                WorkingDirectory = data.Path,
+                Environment = { ["AWS_ACCESS_KEY_ID"] = AccessKey, ["AWS_SECRET_ACCESS_KEY"] = Secret },
+                RedirectStandardError = true,
+            }
+        )!;
         server.BeginErrorReadLine();
         return server;
     }

@@ -22,9 +22,19 @@ public sealed class UnfinishedImportTests(BackupCluster cluster) : BackupTestBas
         await BeginLoadAsync(client);
 
         await client.Backups.CreateAsync(
-            Location, new() { Name = "b", Keyspace = name, Progress = Between(() => BeginLoadAsync(client, isTransactional: false)) });
+            Location,
+            new()
+            {
+                Name = "b",
+                Keyspace = name,
+                Progress = Between(() => BeginLoadAsync(client, isTransactional: false)),
+            }
+        );
 
-        Assert.Contains("was unfinished", (await cluster.RunAsync(2, "restore", $"{Location}", "--into", $"{name}-copy")).Error);
+        Assert.Contains(
+            "was unfinished",
+            (await cluster.RunAsync(2, "restore", $"{Location}", "--into", $"{name}-copy")).Error
+        );
         await cluster.RunAsync(0, "restore", $"{Location}", "b", "--into", $"{name}-copy");
         await AssertRowsAsync(rows, await cluster.OpenAsync($"{name}-copy"));
         await AbortAsync(client);
@@ -70,7 +80,10 @@ public sealed class UnfinishedImportTests(BackupCluster cluster) : BackupTestBas
             await BeginLoadAsync(client);
         await cluster.RunAsync(0, "backup", "log", "start", $"{Location}", name, "--keyspace", name);
         await client.Feeds.PauseAsync(name);
-        await Eventually.TrueAsync(async () => (await client.Feeds.GetAsync(name))!.Lag.TotalSeconds > 3, "the feed falls behind");
+        await Eventually.TrueAsync(
+            async () => (await client.Feeds.GetAsync(name))!.Lag.TotalSeconds > 3,
+            "the feed falls behind"
+        );
         if (isLogFirst)
             await BeginLoadAsync(client);
         if (commits)
@@ -116,22 +129,52 @@ public sealed class UnfinishedImportTests(BackupCluster cluster) : BackupTestBas
     private static async Task<ImportPlan> PlanAsync(TikvClient client, string keyspace)
     {
         var prefix = await KeyInAsync(client, keyspace, "");
-        var range = new RowRange(Protocol.KeyKind.Transactional, keyspace, prefix, prefix, await KeyInAsync(client, keyspace, "z"));
+        var range = new RowRange(
+            Protocol.KeyKind.Transactional,
+            keyspace,
+            prefix,
+            prefix,
+            await KeyInAsync(client, keyspace, "z")
+        );
         return new ImportPlan("test", "test", [range], [], []);
     }
 
-    private static Task BeginLoadAsync(TikvClient client, bool isTransactional = true) => InterruptAsync((progress, stop) =>
-        client.Imports.LoadAsync(
-            RowsToLoad, new() { Transactional = isTransactional, BytesPerSecond = SmallPages, Progress = progress }, stop));
+    private static Task BeginLoadAsync(TikvClient client, bool isTransactional = true) =>
+        InterruptAsync(
+            (progress, stop) =>
+                client.Imports.LoadAsync(
+                    RowsToLoad,
+                    new()
+                    {
+                        Transactional = isTransactional,
+                        BytesPerSecond = SmallPages,
+                        Progress = progress,
+                    },
+                    stop
+                )
+        );
 
-    private static async Task AbortAsync(TikvClient client) => await client.Imports.AbortAsync((await client.Imports.ListAsync())[^1].Id);
+    private static async Task AbortAsync(TikvClient client) =>
+        await client.Imports.AbortAsync((await client.Imports.ListAsync())[^1].Id);
 
     private async Task<List<(string Key, string Value)>> RestoreAsync(
-        BackupCluster target, string keyspace, ulong timestamp, string? backup = null)
+        BackupCluster target,
+        string keyspace,
+        ulong timestamp,
+        string? backup = null
+    )
     {
         var (into, client) = await target.CreateKeyspaceAsync();
         await client.Backups.RestoreAsync(
-            Location, new() { Name = backup, Keyspace = keyspace, IntoKeyspace = into, ToTimestamp = timestamp });
+            Location,
+            new()
+            {
+                Name = backup,
+                Keyspace = keyspace,
+                IntoKeyspace = into,
+                ToTimestamp = timestamp,
+            }
+        );
         return await ScanTransactionalAsync(client);
     }
 }

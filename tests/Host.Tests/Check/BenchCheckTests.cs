@@ -14,14 +14,25 @@ public class BenchCheckTests
     public async Task Raw_operations_stay_linearizable_during_a_minute_of_faults()
     {
         using var directory = new TemporaryDirectory();
-        var (exitCode, output, error) =
-            await RunAsync("bench", "check", "--seconds", "60", "--seed", "20", "--history", directory.File("history"), "--json");
+        var (exitCode, output, error) = await RunAsync(
+            "bench",
+            "check",
+            "--seconds",
+            "60",
+            "--seed",
+            "20",
+            "--history",
+            directory.File("history"),
+            "--json"
+        );
         Assert.True(exitCode == 0, error + output);
         var report = JsonDocument.Parse(output).RootElement;
         Assert.True(report.GetProperty("passed").GetBoolean());
-        Assert.All(
-            report.GetProperty("operations").EnumerateObject(), kind => Assert.True(kind.Value.GetProperty("ok").GetInt32() > 10, output));
-        int Sum(string what) => report.GetProperty("faults").EnumerateObject().Sum(kind => kind.Value.GetProperty(what).GetInt32());
+        Assert.All(report.GetProperty("operations").EnumerateObject(), kind =>
+            Assert.True(kind.Value.GetProperty("ok").GetInt32() > 10, output)
+        );
+        int Sum(string what) =>
+            report.GetProperty("faults").EnumerateObject().Sum(kind => kind.Value.GetProperty(what).GetInt32());
         Assert.True(Sum("done") >= 5, output);
         Assert.True(Sum("overlapping") >= 1, output);
         Assert.Contains("fault 1, planned at ", error, StringComparison.Ordinal);
@@ -38,8 +49,21 @@ public class BenchCheckTests
     public async Task Histories_stay_correct_while_whole_sites_fail(string workload)
     {
         var (exitCode, output, error) = await RunAsync(
-            "bench", "check", "--sites", "a=2,b=2,c=1", "--delay", "a-b=30ms,a-c=80ms,b-c=80ms", "--workload", workload,
-            "--faults", "kill,partition,transfer,split", "--clients", "9", "--seed", "3");
+            "bench",
+            "check",
+            "--sites",
+            "a=2,b=2,c=1",
+            "--delay",
+            "a-b=30ms,a-c=80ms,b-c=80ms",
+            "--workload",
+            workload,
+            "--faults",
+            "kill,partition,transfer,split",
+            "--clients",
+            "9",
+            "--seed",
+            "3"
+        );
         Assert.True(exitCode == 0, error + output);
     }
 
@@ -57,21 +81,33 @@ public class BenchCheckTests
     public async Task Recorded_stale_read_is_reported_with_exit_status_1()
     {
         using var directory = new TemporaryDirectory();
-        await File.WriteAllTextAsync(directory.File("one"), """
+        await File.WriteAllTextAsync(
+            directory.File("one"),
+            """
             {"format":"tikv-actors-history","version":2,"process":"one"}
             {"at":1000000,"event":"invoke","op":1,"client":1,"do":"put","keys":["k"],"values":["old"]}
             {"at":2000000,"event":"ok","op":1}
             {"at":3000000,"event":"invoke","op":2,"client":1,"do":"put","keys":["k"],"values":["new"]}
             {"at":4000000,"event":"ok","op":2}
 
-            """);
-        await File.WriteAllTextAsync(directory.File("two"), """
+            """
+        );
+        await File.WriteAllTextAsync(
+            directory.File("two"),
+            """
             {"format":"tikv-actors-history","version":2,"process":"two"}
             {"at":5000000,"event":"invoke","op":1,"client":2,"do":"get","keys":["k"]}
             {"at":6000000,"event":"ok","op":1,"values":["old"]}
 
-            """);
-        var (exitCode, output, _) = await RunAsync("bench", "check", "--check-only", directory.File("one"), directory.File("two"));
+            """
+        );
+        var (exitCode, output, _) = await RunAsync(
+            "bench",
+            "check",
+            "--check-only",
+            directory.File("one"),
+            directory.File("two")
+        );
         Assert.Equal(1, exitCode);
         Assert.Contains("process two, client 2, operation 1 (get): found \"old\"", output, StringComparison.Ordinal);
         Assert.EndsWith("verdict    NOT LINEARIZABLE\n", output, StringComparison.Ordinal);
@@ -83,9 +119,22 @@ public class BenchCheckTests
     public async Task Transactions_keep_snapshot_isolation_under_faults()
     {
         var (exitCode, output, error) = await RunAsync(
-            "bench", "check", "--workload", "txn", "--seconds", "30", "--keys", "12", "--seed", "21", "--json");
+            "bench",
+            "check",
+            "--workload",
+            "txn",
+            "--seconds",
+            "30",
+            "--keys",
+            "12",
+            "--seed",
+            "21",
+            "--json"
+        );
         Assert.True(exitCode == 0, error + output);
-        var transactions = Assert.Single(JsonDocument.Parse(output).RootElement.GetProperty("operations").EnumerateObject());
+        var transactions = Assert.Single(
+            JsonDocument.Parse(output).RootElement.GetProperty("operations").EnumerateObject()
+        );
         Assert.Equal("txn", transactions.Name);
         Assert.True(transactions.Value.GetProperty("ok").GetInt32() > 100, output);
     }
@@ -93,23 +142,41 @@ public class BenchCheckTests
     /// <summary>The first transaction moves 5 from a to b. Then a read sees only one of the two changes.</summary>
     [Theory]
     [InlineData(0, "\"995 1\",\"1005 2\"", 0, "verdict    serializable")]
-    [InlineData(0, "\"995 1\",null", 1, "ReadSkew: process p, client 1, operation 1 -WriteRead a-> process p, client 2, operation 2")]
-    [InlineData(0, "\"995 1\",null", 1, "process p, client 2, operation 2 found a sum of 1995 in 2 accounts that began with 1000 each")]
+    [InlineData(
+        0,
+        "\"995 1\",null",
+        1,
+        "ReadSkew: process p, client 1, operation 1 -WriteRead a-> process p, client 2, operation 2"
+    )]
+    [InlineData(
+        0,
+        "\"995 1\",null",
+        1,
+        "process p, client 2, operation 2 found a sum of 1995 in 2 accounts that began with 1000 each"
+    )]
     [InlineData(0, "\"995 1\",null", 1, "verdict    NO SNAPSHOT ISOLATION")]
     [InlineData(0, "null,null", 0, "verdict    serializable")]
     [InlineData(4, "null,null", 1, "StaleRead: process p, client 2, operation 2 found nothing in a")]
-    public async Task Recorded_transactions_are_checked_for_isolation(int began, string found, int expected, string said)
+    public async Task Recorded_transactions_are_checked_for_isolation(
+        int began,
+        string found,
+        int expected,
+        string said
+    )
     {
         using var directory = new TemporaryDirectory();
         const string Written = """["995 1","1005 2"]""";
-        await File.WriteAllTextAsync(directory.File("history"), $$"""
+        await File.WriteAllTextAsync(
+            directory.File("history"),
+            $$"""
             {"format":"tikv-actors-history","version":2,"process":"p"}
             {"at":2,"event":"invoke","op":1,"client":1,"do":"txn","began":1,"keys":["a","b"],"values":[null,null],"written":{{Written}}}
             {"at":3,"event":"ok","op":1}
             {"at":4,"event":"invoke","op":2,"client":2,"do":"txn","began":{{began}},"keys":["a","b"]}
             {"at":5,"event":"ok","op":2,"values":[{{found}}]}
 
-            """);
+            """
+        );
         var (exitCode, output, _) = await RunAsync("bench", "check", "--check-only", directory.File("history"));
         Assert.Equal(expected, exitCode);
         Assert.Contains(said, output, StringComparison.Ordinal);
@@ -126,7 +193,8 @@ public class BenchCheckTests
             from kind in new[] { "killed", "stopped" }
             from gap in new[] { "writes", "reads", "one client", "timestamps" }
             select $"{kind}: {gap}",
-            gaps.Select(g => $"{g.GetProperty("kind").GetString()}: {g.GetProperty("gapOf").GetString()}"));
+            gaps.Select(g => $"{g.GetProperty("kind").GetString()}: {g.GetProperty("gapOf").GetString()}")
+        );
         Assert.All(gaps, gap => Assert.True(gap.GetProperty("worstMs").GetDouble() > 0, output));
         Assert.Contains("node", error, StringComparison.Ordinal);
     }
@@ -138,10 +206,23 @@ public class BenchCheckTests
     public async Task A_change_of_a_region_fails_no_call(string kind)
     {
         var (exitCode, output, error) = await RunAsync(
-            "bench", "stops", "--stops", "3", "--warmup", "1", "--kind", kind, "--clients", "8", "--json");
+            "bench",
+            "stops",
+            "--stops",
+            "3",
+            "--warmup",
+            "1",
+            "--kind",
+            kind,
+            "--clients",
+            "8",
+            "--json"
+        );
         Assert.True(exitCode == 0, error);
         var gaps = JsonDocument.Parse(output).RootElement.GetProperty("gaps").EnumerateArray().ToList();
-        Assert.All(gaps, gap => Assert.Equal((3, 0), (gap.GetProperty("stops").GetInt32(), gap.GetProperty("errors").GetInt32())));
+        Assert.All(gaps, gap =>
+            Assert.Equal((3, 0), (gap.GetProperty("stops").GetInt32(), gap.GetProperty("errors").GetInt32()))
+        );
     }
 
     [Fact]
@@ -160,8 +241,19 @@ public class BenchCheckTests
     [Trait("Tier", "Full")]
     public async Task A_rolling_restart_fails_no_call()
     {
-        var (exitCode, output, error) =
-            await RunAsync("bench", "stops", "--stops", "3", "--node", "each", "--kind", "stop", "--clients", "8", "--json");
+        var (exitCode, output, error) = await RunAsync(
+            "bench",
+            "stops",
+            "--stops",
+            "3",
+            "--node",
+            "each",
+            "--kind",
+            "stop",
+            "--clients",
+            "8",
+            "--json"
+        );
         Assert.True(exitCode == 0, error);
         var gaps = JsonDocument.Parse(output).RootElement.GetProperty("gaps").EnumerateArray().ToList();
         Assert.Equal(4, gaps.Count);
@@ -169,9 +261,12 @@ public class BenchCheckTests
     }
 
     [Theory]
-    [InlineData("--faults kill,flood: must be none, "
-        + "or some of kill,pause,stop,partition,client-partition,client-kill,transfer,split,merge,move,shuffle,power-loss",
-        "--faults", "kill,flood")]
+    [InlineData(
+        "--faults kill,flood: must be none, "
+            + "or some of kill,pause,stop,partition,client-partition,client-kill,transfer,split,merge,move,shuffle,power-loss",
+        "--faults",
+        "kill,flood"
+    )]
     [InlineData("--seconds 0: must be from 1", "--seconds", "0")]
     [InlineData("/dev/null is empty", "--check-only", "/dev/null")]
     public async Task Invalid_arguments_are_named_with_exit_status_2(string expected, params string[] arguments)
@@ -186,7 +281,10 @@ public class BenchCheckTests
         using var output = new StringWriter();
         using var error = new StringWriter();
         var exitCode = await Tkv.RunAsync(
-            StressCommands.Root(), arguments, new InvocationConfiguration { Output = output, Error = TextWriter.Synchronized(error) });
+            StressCommands.Root(),
+            arguments,
+            new InvocationConfiguration { Output = output, Error = TextWriter.Synchronized(error) }
+        );
         return (exitCode, output.ToString(), error.ToString());
     }
 }

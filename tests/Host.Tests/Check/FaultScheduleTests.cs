@@ -46,7 +46,10 @@ public class FaultScheduleTests
     [Fact]
     public void Gaps_are_the_times_without_a_success()
     {
-        Assert.Equal([new ServiceGap(20, 90), new ServiceGap(90, 100)], ServiceGaps.Longest([90, 15, 20, 200], 10, 100, 2));
+        Assert.Equal(
+            [new ServiceGap(20, 90), new ServiceGap(90, 100)],
+            ServiceGaps.Longest([90, 15, 20, 200], 10, 100, 2)
+        );
         Assert.Equal([new ServiceGap(0, 50)], ServiceGaps.Longest([], 0, 50, 3));
         Assert.Equal([new ServiceGap(16, 20), new ServiceGap(95, 100)], ServiceGaps.After([16, 95], [15, 20, 90], 100));
     }

@@ -10,7 +10,9 @@ public class HistoryTests
     {
         HistoryOperation[] history =
         [
-            Put("b", "1", 0), Put("d", "2", 10), Put("f", "3", 20),
+            Put("b", "1", 0),
+            Put("d", "2", 10),
+            Put("f", "3", 20),
             Scan("a", "e", 10, false, 30, ("d", "2")),
         ];
         Assert.Equal("b", Assert.Single(HistoryChecker.Check(history).Findings).Key);
@@ -25,9 +27,18 @@ public class HistoryTests
     [Fact]
     public void Failed_write_has_no_effect_and_an_unknown_write_may_take_effect_once_for_each_try()
     {
-        HistoryOperation Lost(int tries) => Put("k", "v", 0) with { Outcome = HistoryOutcome.Unknown, LostTries = tries };
+        HistoryOperation Lost(int tries) =>
+            Put("k", "v", 0) with
+            {
+                Outcome = HistoryOutcome.Unknown,
+                LostTries = tries,
+            };
         HistoryOperation[] twice = [Get("k", "v", 20), Put("k", "w", 30), Get("k", "w", 40), Get("k", "v", 50)];
-        Assert.False(HistoryChecker.Check([Put("k", "v", 0) with { Outcome = HistoryOutcome.Failed }, Get("k", "v", 20)]).IsLinearizable);
+        Assert.False(
+            HistoryChecker
+                .Check([Put("k", "v", 0) with { Outcome = HistoryOutcome.Failed }, Get("k", "v", 20)])
+                .IsLinearizable
+        );
         Assert.True(HistoryChecker.Check([Lost(1), Get("k", "v", 20)]).IsLinearizable);
         Assert.False(HistoryChecker.Check([Lost(1), .. twice]).IsLinearizable);
         Assert.True(HistoryChecker.Check([Lost(2), .. twice]).IsLinearizable);
@@ -58,7 +69,9 @@ public class HistoryTests
         Assert.True(HistoryChecker.Check([Put("k", "v", 0), swap, Get("k", "w", 30)]).IsLinearizable);
         Assert.False(HistoryChecker.Check([Put("k", "x", 0), swap]).IsLinearizable);
         Assert.False(HistoryChecker.Check([Put("k", "v", 0), swap with { Previous = "x" }]).IsLinearizable);
-        Assert.False(HistoryChecker.Check([Put("k", "v", 0), swap with { Swapped = false, Previous = null }]).IsLinearizable);
+        Assert.False(
+            HistoryChecker.Check([Put("k", "v", 0), swap with { Swapped = false, Previous = null }]).IsLinearizable
+        );
     }
 
     [Fact]
@@ -86,16 +99,26 @@ public class HistoryTests
         await File.AppendAllTextAsync(
             directory.File("one"),
             """{"at":1,"event":"invoke","op":100,"client":7,"do":"put","keys":["z"],"values":["9"]}"""
-            + "\n" + """{"at":2,"event":"lost","op":100}""" + "\n{\"at\":");
+                + "\n"
+                + """{"at":2,"event":"lost","op":100}"""
+                + "\n{\"at\":"
+        );
         var history = HistoryReader.Read([directory.File("one")]);
-        Assert.Equal(["put", "batch-put", "cas", "delete", "get", "batch-get", "scan", "get", "put"], history.Select(
-            o => HistorySplitter.NameOf(o.Kind)));
         Assert.Equal(
-            [.. Enumerable.Repeat(HistoryOutcome.Ok, 7), HistoryOutcome.Failed, HistoryOutcome.Unknown], history.Select(o => o.Outcome));
+            ["put", "batch-put", "cas", "delete", "get", "batch-get", "scan", "get", "put"],
+            history.Select(o => HistorySplitter.NameOf(o.Kind))
+        );
+        Assert.Equal(
+            [.. Enumerable.Repeat(HistoryOutcome.Ok, 7), HistoryOutcome.Failed, HistoryOutcome.Unknown],
+            history.Select(o => o.Outcome)
+        );
         Assert.Equal((@"k\x0A", @"v\\"), (history[0].Keys[0], history[0].Values[0]));
         Assert.Equal([null, "3"], history[5].Values);
         Assert.Equal(["n", "m"], history[6].Keys);
-        Assert.Equal((RegisterOperation.Never, 7, "one"), (history[8].Completed, history[8].Client, history[8].Process));
+        Assert.Equal(
+            (RegisterOperation.Never, 7, "one"),
+            (history[8].Completed, history[8].Client, history[8].Process)
+        );
         Assert.Equal(1, history[8].LostTries);
         Assert.All(history.Take(8), o => Assert.True(o.Invoked < o.Completed));
         Assert.True(HistoryChecker.Check(history).IsLinearizable);
@@ -107,12 +130,17 @@ public class HistoryTests
     [InlineData("""{"format":"tikv-actors-history","version":1,"process":"p"}""", "version 2")]
     [InlineData(
         """{"format":"tikv-actors-history","version":2,"process":"p"}|{"at":1,"event":"ok","op":1}""",
-        "operation 1 is completed, but has not begun")]
-    [InlineData("""{"format":"tikv-actors-history","version":2,"process":"p"}|{"at":1,"event":"lost","op":1}""", "not running")]
+        "operation 1 is completed, but has not begun"
+    )]
+    [InlineData(
+        """{"format":"tikv-actors-history","version":2,"process":"p"}|{"at":1,"event":"lost","op":1}""",
+        "not running"
+    )]
     [InlineData(
         """{"format":"tikv-actors-history","version":2,"process":"p"}|"""
             + """{"at":1,"event":"invoke","op":1,"client":1,"do":"increment","keys":["k"]}""",
-        "\"increment\"")]
+        "\"increment\""
+    )]
     public void Invalid_history_file_is_refused_with_file_and_line(string lines, string expected)
     {
         using var directory = new TemporaryDirectory();
@@ -132,7 +160,7 @@ public class HistoryTests
             Values = [value],
             Invoked = at,
             Completed = at + 5,
-            Outcome = HistoryOutcome.Ok
+            Outcome = HistoryOutcome.Ok,
         };
 
     private static HistoryOperation Get(string key, string? value, long at) =>
@@ -145,11 +173,18 @@ public class HistoryTests
             Values = [value],
             Invoked = at,
             Completed = at + 5,
-            Outcome = HistoryOutcome.Ok
+            Outcome = HistoryOutcome.Ok,
         };
 
     private static HistoryOperation Scan(
-        string start, string end, int limit, bool reverse, long at, params (string Key, string Value)[] found) => new()
+        string start,
+        string end,
+        int limit,
+        bool reverse,
+        long at,
+        params (string Key, string Value)[] found
+    ) =>
+        new()
         {
             Process = "p",
             Number = at,

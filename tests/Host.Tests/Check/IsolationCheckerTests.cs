@@ -16,7 +16,12 @@ public class IsolationCheckerTests
     [InlineData("nobody saw it: it was not committed", "A? x= x+1", "B x= x+2", "R x=2")]
     [InlineData("somebody saw it: it was committed", "A? x= x+1 y+2", "B x=1 x+3", "R x=1,3 y=2")]
     [InlineData("rolled back", "A- x= x+1", "B x= x+2", "R x=2")]
-    [InlineData("a locked reader that was rolled back read at two times", "A- x! y!2 z+3", "B x= y= x+1 y+2", "R x=1 y=2 z=")]
+    [InlineData(
+        "a locked reader that was rolled back read at two times",
+        "A- x! y!2 z+3",
+        "B x= y= x+1 y+2",
+        "R x=1 y=2 z="
+    )]
     [InlineData("two wrote without reading, in any order", "A x+1 y+2", "B x+3 y+4", "R x=3 y=4")]
     [InlineData("registers do not show what was there before", "A x= x+1", "B x=1 x+2", "R x=2")]
     public void Serializable_history_is_accepted(string why, params string[] history) =>
@@ -72,21 +77,36 @@ public class IsolationCheckerTests
     }
 
     [Fact]
-    public void The_explanation_is_the_shortest_cycle() => Assert.Equal(
-        "A -WriteRead y-> R, R -ReadWrite x-> A".Split(", ").Order(),
-        Check("A x= y= x+1 y+2", "B z= z+3", "C z=3 x=1 x+4", "R x= y=2 z=3")!.Explanation.Split(", ").Order());
+    public void The_explanation_is_the_shortest_cycle() =>
+        Assert.Equal(
+            "A -WriteRead y-> R, R -ReadWrite x-> A".Split(", ").Order(),
+            Check("A x= y= x+1 y+2", "B z= z+3", "C z=3 x=1 x+4", "R x= y=2 z=3")!.Explanation.Split(", ").Order()
+        );
 
-    private static IsolationFinding? Check(params string[] history) => IsolationChecker.Check([.. history.Select(Parse)]);
+    private static IsolationFinding? Check(params string[] history) =>
+        IsolationChecker.Check([.. history.Select(Parse)]);
 
     private static CheckedTransaction Parse(string line)
     {
         var words = line.Split(' ');
-        var outcome = words[0][^1] switch { '?' => HistoryOutcome.Unknown, '-' => HistoryOutcome.Failed, _ => HistoryOutcome.Ok };
+        var outcome = words[0][^1] switch
+        {
+            '?' => HistoryOutcome.Unknown,
+            '-' => HistoryOutcome.Failed,
+            _ => HistoryOutcome.Ok,
+        };
         var found = words.Where(w => w[1..].IndexOfAny(['=', '!']) == 0);
         return new CheckedTransaction(
             words[0],
             outcome,
-            [.. found.Select(w => new TxnRead(w[..1], w[2..].Split(',', StringSplitOptions.RemoveEmptyEntries), w[1] == '!'))],
-            [.. words.Where(w => w[1..].StartsWith('+')).Select(w => new TxnWrite(w[..1], w[2..]))]);
+            [
+                .. found.Select(w => new TxnRead(
+                    w[..1],
+                    w[2..].Split(',', StringSplitOptions.RemoveEmptyEntries),
+                    w[1] == '!'
+                )),
+            ],
+            [.. words.Where(w => w[1..].StartsWith('+')).Select(w => new TxnWrite(w[..1], w[2..]))]
+        );
     }
 }

@@ -62,13 +62,17 @@ internal sealed class RandomRegister(int seed)
             Effect(invoked, completed, () => _value = written);
         else if (_random.Next(2) == 0)
             Effect(invoked, completed + 1_000, () => _value = written);
-        _operations.Add(() => RegisterOperation.Write(written, invoked, isCertain ? completed : RegisterOperation.Never, name, isCertain));
+        _operations.Add(() =>
+            RegisterOperation.Write(written, invoked, isCertain ? completed : RegisterOperation.Never, name, isCertain)
+        );
         if (!isCertain || _random.Next(10) != 0)
             return;
         // Some writes had an earlier try whose response was lost. This try may have taken effect, too.
         if (_random.Next(2) == 0)
             Effect(invoked, completed, () => _value = written);
-        _operations.Add(() => RegisterOperation.Write(written, invoked, completed, name + ", lost try", isCertain: false));
+        _operations.Add(() =>
+            RegisterOperation.Write(written, invoked, completed, name + ", lost try", isCertain: false)
+        );
     }
 
     private void AddSwap(long invoked, long completed, bool isCertain, string name)
@@ -90,10 +94,18 @@ internal sealed class RandomRegister(int seed)
 
         // A swap whose response was lost states the value that it expected. If it took effect, this is the value that it found; otherwise
         // it is a value that was never written.
-        _operations.Add(() => isCertain && !swapped
-            ? RegisterOperation.Read(found, invoked, completed, name)
-            : RegisterOperation.Swap(
-                swapped ? found : "what is not there", written, invoked, isCertain ? completed : RegisterOperation.Never, name, isCertain));
+        _operations.Add(() =>
+            isCertain && !swapped
+                ? RegisterOperation.Read(found, invoked, completed, name)
+                : RegisterOperation.Swap(
+                    swapped ? found : "what is not there",
+                    written,
+                    invoked,
+                    isCertain ? completed : RegisterOperation.Never,
+                    name,
+                    isCertain
+                )
+        );
     }
 
     private void Effect(long from, long to, Action effect) => _effects.Add((_random.NextInt64(from, to + 1), effect));

@@ -15,61 +15,81 @@ public class RegisterCheckerTests
     }
 
     [Fact]
-    public void A_stale_read_is_refused() => IsRefused((history, end, random) =>
-    {
-        var reads = history.FindAll(o => o.Action == RegisterAction.Read);
-        foreach (var read in reads.OrderBy(_ => random.Next()))
-        {
-            // Find an outdated value: after its write had completed, another certain write began, which completed before the read began.
-            var later = history.Find(
-                w => w is { Action: RegisterAction.Write, IsCertain: true, Value: not null } && w.Completed < read.Invoked);
-            var earlier = later is null
-                ? null
-                : history.Find(w => w is { Action: RegisterAction.Write, IsCertain: true, Value: not null } && w.Completed < later.Invoked);
-            if (earlier is null || history.Exists(o => !o.IsCertain && o.Value == earlier.Value))
-                continue;
-            return [.. history.Select(o => o == read ? o with { Found = earlier.Value } : o)];
-        }
+    public void A_stale_read_is_refused() =>
+        IsRefused(
+            (history, end, random) =>
+            {
+                var reads = history.FindAll(o => o.Action == RegisterAction.Read);
+                foreach (var read in reads.OrderBy(_ => random.Next()))
+                {
+                    // Find an outdated value: after its write had completed, another certain write began, which completed before the read began.
+                    var later = history.Find(w =>
+                        w is { Action: RegisterAction.Write, IsCertain: true, Value: not null }
+                        && w.Completed < read.Invoked
+                    );
+                    var earlier = later is null
+                        ? null
+                        : history.Find(w =>
+                            w is { Action: RegisterAction.Write, IsCertain: true, Value: not null }
+                            && w.Completed < later.Invoked
+                        );
+                    if (earlier is null || history.Exists(o => !o.IsCertain && o.Value == earlier.Value))
+                        continue;
+                    return [.. history.Select(o => o == read ? o with { Found = earlier.Value } : o)];
+                }
 
-        return null;
-    });
-
-    [Fact]
-    public void A_lost_update_is_refused() => IsRefused((history, end, _) =>
-    {
-        history.Add(RegisterOperation.Write("before", end + 1_100, end + 1_101));
-        history.Add(RegisterOperation.Write("lost", end + 1_102, end + 1_103));
-        history.Add(RegisterOperation.Read("before", end + 1_104, end + 1_105));
-        return history;
-    });
-
-    [Fact]
-    public void Two_swaps_of_the_same_value_are_refused() => IsRefused((history, end, _) =>
-    {
-        history.Add(RegisterOperation.Write("before", end + 1_100, end + 1_101));
-        history.Add(RegisterOperation.Swap("before", "one", end + 1_102, end + 1_110));
-        history.Add(RegisterOperation.Swap("before", "two", end + 1_102, end + 1_110));
-        return history;
-    });
+                return null;
+            }
+        );
 
     [Fact]
-    public void Read_of_a_value_that_was_never_written_is_refused() => IsRefused((history, _, random) =>
-    {
-        var reads = history.FindAll(o => o.Action == RegisterAction.Read);
-        if (reads.Count == 0)
-            return null;
-        var read = reads[random.Next(reads.Count)];
-        return [.. history.Select(o => o == read ? o with { Found = "nobody wrote this" } : o)];
-    });
+    public void A_lost_update_is_refused() =>
+        IsRefused(
+            (history, end, _) =>
+            {
+                history.Add(RegisterOperation.Write("before", end + 1_100, end + 1_101));
+                history.Add(RegisterOperation.Write("lost", end + 1_102, end + 1_103));
+                history.Add(RegisterOperation.Read("before", end + 1_104, end + 1_105));
+                return history;
+            }
+        );
 
     [Fact]
-    public void Read_of_a_deleted_value_is_refused() => IsRefused((history, end, _) =>
-    {
-        history.Add(RegisterOperation.Write("dead", end + 1_100, end + 1_101));
-        history.Add(RegisterOperation.Write(null, end + 1_102, end + 1_103));
-        history.Add(RegisterOperation.Read("dead", end + 1_104, end + 1_105));
-        return history;
-    });
+    public void Two_swaps_of_the_same_value_are_refused() =>
+        IsRefused(
+            (history, end, _) =>
+            {
+                history.Add(RegisterOperation.Write("before", end + 1_100, end + 1_101));
+                history.Add(RegisterOperation.Swap("before", "one", end + 1_102, end + 1_110));
+                history.Add(RegisterOperation.Swap("before", "two", end + 1_102, end + 1_110));
+                return history;
+            }
+        );
+
+    [Fact]
+    public void Read_of_a_value_that_was_never_written_is_refused() =>
+        IsRefused(
+            (history, _, random) =>
+            {
+                var reads = history.FindAll(o => o.Action == RegisterAction.Read);
+                if (reads.Count == 0)
+                    return null;
+                var read = reads[random.Next(reads.Count)];
+                return [.. history.Select(o => o == read ? o with { Found = "nobody wrote this" } : o)];
+            }
+        );
+
+    [Fact]
+    public void Read_of_a_deleted_value_is_refused() =>
+        IsRefused(
+            (history, end, _) =>
+            {
+                history.Add(RegisterOperation.Write("dead", end + 1_100, end + 1_101));
+                history.Add(RegisterOperation.Write(null, end + 1_102, end + 1_103));
+                history.Add(RegisterOperation.Read("dead", end + 1_104, end + 1_105));
+                return history;
+            }
+        );
 
     [Fact]
     public void Write_with_an_unknown_outcome_may_take_effect_late_once_or_never()
@@ -77,7 +97,15 @@ public class RegisterCheckerTests
         var put = RegisterOperation.Write("v", 0, RegisterOperation.Never, isCertain: false);
         Assert.True(IsLinearizable(put, Read(null, 10, 11), Read("v", 20, 21)));
         Assert.True(IsLinearizable(put, Read(null, 10, 11), Read(null, 20, 21)));
-        Assert.False(IsLinearizable(put, Read("v", 10, 11), RegisterOperation.Write("w", 12, 13), Read("w", 14, 15), Read("v", 16, 17)));
+        Assert.False(
+            IsLinearizable(
+                put,
+                Read("v", 10, 11),
+                RegisterOperation.Write("w", 12, 13),
+                Read("w", 14, 15),
+                Read("v", 16, 17)
+            )
+        );
         Assert.False(IsLinearizable(put with { Invoked = 15 }, Read("v", 10, 11)));
     }
 
@@ -95,8 +123,10 @@ public class RegisterCheckerTests
             var expected = ExistsOrder(history, null);
             verdicts[expected ? 1 : 0]++;
             Assert.True(
-                RegisterChecker.Check(history).Verdict == (expected ? RegisterVerdict.Linearizable : RegisterVerdict.NotLinearizable),
-                string.Join('\n', history));
+                RegisterChecker.Check(history).Verdict
+                    == (expected ? RegisterVerdict.Linearizable : RegisterVerdict.NotLinearizable),
+                string.Join('\n', history)
+            );
         }
 
         Assert.All(verdicts, count => Assert.True(count > 10_000));
@@ -107,7 +137,10 @@ public class RegisterCheckerTests
     {
         var history = Enumerable.Range(0, 60).Select(i => RegisterOperation.Write($"v{i}", i, 1_000 + i)).ToList();
         history.AddRange(
-            Enumerable.Range(0, 40).Select(i => RegisterOperation.Write(null, 500 + i, RegisterOperation.Never, isCertain: false)));
+            Enumerable
+                .Range(0, 40)
+                .Select(i => RegisterOperation.Write(null, 500 + i, RegisterOperation.Never, isCertain: false))
+        );
         history.AddRange(Enumerable.Range(0, 20).Select(i => Read($"v{i * 3}", 100, 1_100)));
         history.AddRange(Enumerable.Range(0, 20).Select(i => Read(null, 2_000 + 10 * i, 2_005 + 10 * i)));
         Assert.Equal(RegisterVerdict.Linearizable, RegisterChecker.Check(history).Verdict);
@@ -159,7 +192,7 @@ public class RegisterCheckerTests
                 Values = ["old"],
                 Invoked = 5_000_000,
                 Completed = 6_000_000,
-                Outcome = HistoryOutcome.Ok
+                Outcome = HistoryOutcome.Ok,
             },
             new()
             {
@@ -171,7 +204,7 @@ public class RegisterCheckerTests
                 Values = ["old"],
                 Invoked = 6_100_000,
                 Completed = 6_200_000,
-                Outcome = HistoryOutcome.Ok
+                Outcome = HistoryOutcome.Ok,
             },
             new()
             {
@@ -183,7 +216,7 @@ public class RegisterCheckerTests
                 Values = ["new"],
                 Invoked = 7_000_000,
                 Completed = 8_500_000,
-                Outcome = HistoryOutcome.Ok
+                Outcome = HistoryOutcome.Ok,
             },
             new()
             {
@@ -198,7 +231,7 @@ public class RegisterCheckerTests
                 Values = ["old"],
                 Invoked = 9_000_000,
                 Completed = 9_250_000,
-                Outcome = HistoryOutcome.Ok
+                Outcome = HistoryOutcome.Ok,
             },
         ];
         var verdict = HistoryChecker.Check(history);
@@ -209,7 +242,11 @@ public class RegisterCheckerTests
                       2.000         3.500  process b, client 2, operation 1 (put): wrote "new"
                       4.000         4.250  process a, client 1, operation 3 (scan): found "old"
             """;
-        Assert.Equal(expected, Assert.Single(verdict.Findings).Describe(verdict.Start), ignoreLineEndingDifferences: true);
+        Assert.Equal(
+            expected,
+            Assert.Single(verdict.Findings).Describe(verdict.Start),
+            ignoreLineEndingDifferences: true
+        );
     }
 
     private static void IsRefused(Func<List<RegisterOperation>, long, Random, List<RegisterOperation>?> mutate)
@@ -218,7 +255,10 @@ public class RegisterCheckerTests
         for (var seed = 1; seed <= 500; seed++)
         {
             var register = new RandomRegister(seed);
-            if (mutate(register.Run(clients: 1 + seed % 8, operationsEach: 20), register.End, new Random(seed)) is not { } history)
+            if (
+                mutate(register.Run(clients: 1 + seed % 8, operationsEach: 20), register.End, new Random(seed))
+                is not { } history
+            )
                 continue;
             mutated++;
             Assert.True(RegisterChecker.Check(history).Verdict == RegisterVerdict.NotLinearizable, $"seed {seed}");
@@ -227,7 +267,8 @@ public class RegisterCheckerTests
         Assert.True(mutated > 250, $"only {mutated} histories could be mutated");
     }
 
-    private static RegisterOperation Read(string? found, long invoked, long completed) => RegisterOperation.Read(found, invoked, completed);
+    private static RegisterOperation Read(string? found, long invoked, long completed) =>
+        RegisterOperation.Read(found, invoked, completed);
 
     private static bool IsLinearizable(params RegisterOperation[] history) =>
         RegisterChecker.Check(history).Verdict == RegisterVerdict.Linearizable;
@@ -260,7 +301,8 @@ public class RegisterCheckerTests
             if (next.Action != RegisterAction.Write && next.Found != value)
                 continue;
             // Uncertain operations that completed before this one began have not taken effect.
-            var rest = left.Where(o => !ReferenceEquals(o, next) && (o.IsCertain || o.Completed >= next.Invoked)).ToList();
+            var rest = left.Where(o => !ReferenceEquals(o, next) && (o.IsCertain || o.Completed >= next.Invoked))
+                .ToList();
             if (ExistsOrder(rest, next.Action == RegisterAction.Read ? value : next.Value))
                 return true;
         }

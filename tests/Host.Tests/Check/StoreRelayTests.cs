@@ -8,7 +8,8 @@ namespace TiKvActors.Host.Tests.Check;
 /// <summary>Tests the relays in front of the stores of <c>tkv bench check</c>. This process is both the client and the store.</summary>
 public sealed class StoreRelayTests : IAsyncLifetime
 {
-    private static readonly Party _client = Party.Client(1), _store = Party.Store(1);
+    private static readonly Party _client = Party.Client(1),
+        _store = Party.Store(1);
 
     private readonly Network _network = new();
     private readonly TcpListener _target = new(IPAddress.Loopback, 0);
@@ -39,7 +40,10 @@ public sealed class StoreRelayTests : IAsyncLifetime
     public async Task Connection_stays_cut_until_all_overlapping_cuts_have_ended()
     {
         var (dialling, accepted) = await ConnectAsync();
-        var cuts = Enumerable.Range(0, 2).Select(_ => new NetworkCut((from, to) => to == _store, Resets: false)).ToArray();
+        var cuts = Enumerable
+            .Range(0, 2)
+            .Select(_ => new NetworkCut((from, to) => to == _store, Resets: false))
+            .ToArray();
         foreach (var cut in cuts)
             _network.Begin(cut);
         _network.End(cuts[0]);

@@ -23,7 +23,10 @@ internal sealed class ApplicationPod : IAsyncDisposable
     public async Task ProgressAsync()
     {
         var goal = Volatile.Read(ref _written) + 5;
-        await Eventually.TrueAsync(() => Volatile.Read(ref _written) >= goal || _writing.IsFaulted, "the application writes");
+        await Eventually.TrueAsync(
+            () => Volatile.Read(ref _written) >= goal || _writing.IsFaulted,
+            "the application writes"
+        );
         if (_writing.IsFaulted)
             await _writing;
     }
@@ -35,7 +38,10 @@ internal sealed class ApplicationPod : IAsyncDisposable
         await ProgressAsync();
         await _stop.CancelAsync();
         await _writing;
-        Assert.Equal(Enumerable.Range(0, _written).Select(KeyOf), (await _release.ExecAsync(pod, "tkv txn scan --keys-only")).Split('\n'));
+        Assert.Equal(
+            Enumerable.Range(0, _written).Select(KeyOf),
+            (await _release.ExecAsync(pod, "tkv txn scan --keys-only")).Split('\n')
+        );
     }
 
     public async ValueTask DisposeAsync()

@@ -12,8 +12,13 @@ namespace TiKvActors.Host.Tests.Deployment;
 /// <param name="Environment">The variables besides those of the image.</param>
 /// <param name="Mounts">The directories of this machine, by their paths in the container.</param>
 internal sealed record ContainerSpec(
-    string Name, int Host, string User, long MemoryBytes, IReadOnlyDictionary<string, string> Environment,
-    IReadOnlyDictionary<string, string> Mounts);
+    string Name,
+    int Host,
+    string User,
+    long MemoryBytes,
+    IReadOnlyDictionary<string, string> Environment,
+    IReadOnlyDictionary<string, string> Mounts
+);
 
 internal sealed record Container(ContainerSpec Spec, TkvProcess Process);
 
@@ -81,7 +86,17 @@ internal sealed class ContainerEngine : IAsyncDisposable
     public async Task<string> NewVolumeAsync(string owner, string mode)
     {
         var path = _directory.File(Path.GetRandomFileName());
-        await Programs.RunAsync("install", "-d", "-o", owner.Split(':')[0], "-g", owner.Split(':')[1], "-m", mode, path);
+        await Programs.RunAsync(
+            "install",
+            "-d",
+            "-o",
+            owner.Split(':')[0],
+            "-g",
+            owner.Split(':')[1],
+            "-m",
+            mode,
+            path
+        );
         return path;
     }
 
@@ -114,8 +129,10 @@ internal sealed class ContainerEngine : IAsyncDisposable
     }
 
     /// <summary>Runs a command with the network, the files and the environment of a container.</summary>
-    public Task<(int ExitCode, string Output, string Error)> TryExecAsync(ContainerSpec spec, params string[] command) =>
-        Programs.TryAsync(CommandOf(spec, command));
+    public Task<(int ExitCode, string Output, string Error)> TryExecAsync(
+        ContainerSpec spec,
+        params string[] command
+    ) => Programs.TryAsync(CommandOf(spec, command));
 
     /// <summary>Runs a command that must succeed, and returns its output.</summary>
     public async Task<string> ExecAsync(ContainerSpec spec, string command) =>
@@ -127,7 +144,8 @@ internal sealed class ContainerEngine : IAsyncDisposable
         var (spec, process) = container;
         if (!process.HasExited)
         {
-            var peak = File.ReadLines($"/proc/{process.Id}/status").Single(line => line.StartsWith("VmHWM:", StringComparison.Ordinal));
+            var peak = File.ReadLines($"/proc/{process.Id}/status")
+                .Single(line => line.StartsWith("VmHWM:", StringComparison.Ordinal));
             _print.WriteLine($"{spec.Name} {peak}");
             Assert.InRange(long.Parse(peak["VmHWM:".Length..^"kB".Length]) << 10, 1, spec.MemoryBytes);
             Assert.Equal(0, await process.TerminateAsync().WaitAsync(grace));
@@ -144,7 +162,10 @@ internal sealed class ContainerEngine : IAsyncDisposable
     public static async Task PrintsAsync(Container container, string text)
     {
         var process = container.Process;
-        await Eventually.TrueAsync(() => process.Output.Contains(text) || process.HasExited, () => $"\"{text}\" in {process.Output}");
+        await Eventually.TrueAsync(
+            () => process.Output.Contains(text) || process.HasExited,
+            () => $"\"{text}\" in {process.Output}"
+        );
         Assert.Contains(text, process.Output);
     }
 
@@ -153,7 +174,9 @@ internal sealed class ContainerEngine : IAsyncDisposable
     {
         await Task.WhenAll(_containers.Select(c => c.Process.DisposeAsync().AsTask()));
         foreach (var (spec, process) in _containers)
-            _print.WriteLine($"---- {spec.Name} at {AddressOf(spec.Host)}\n{string.Join('\n', process.Output.Split('\n').TakeLast(40))}");
+            _print.WriteLine(
+                $"---- {spec.Name} at {AddressOf(spec.Host)}\n{string.Join('\n', process.Output.Split('\n').TakeLast(40))}"
+            );
         await _network.DisposeAsync();
         _directory.Dispose();
     }
@@ -168,10 +191,20 @@ internal sealed class ContainerEngine : IAsyncDisposable
         };
         return
         [
-            .. _network.On(spec.Host).Split(' '), "unshare", "--mount", "sh", "-c", Script, "sh", _directory.File("root"), spec.User,
+            .. _network.On(spec.Host).Split(' '),
+            "unshare",
+            "--mount",
+            "sh",
+            "-c",
+            Script,
+            "sh",
+            _directory.File("root"),
+            spec.User,
             .. _system.Where(Directory.Exists).SelectMany(path => new[] { path, path }),
             .. mounts.SelectMany(mount => new[] { mount.Value, mount.Key }),
-            "--", "DOTNET_ROOT=/dotnet", $"DOTNET_GCTotalPhysicalMemory=0x{spec.MemoryBytes:x}",
+            "--",
+            "DOTNET_ROOT=/dotnet",
+            $"DOTNET_GCTotalPhysicalMemory=0x{spec.MemoryBytes:x}",
             .. Image.Environment.Concat(spec.Environment).Select(variable => $"{variable.Key}={variable.Value}"),
             .. command,
         ];

@@ -12,16 +12,39 @@ public sealed class DeploymentFileTests
     {
         string[] values =
         [
-            "image.repository=example.com/tkv", "image.tag=v9", "image.pullSecrets={registry}", "replicas=7", "pdMembers={1,2,3,4,5}",
-            "tls.allowPlaintext=true", "storage.className=fast", "env[0].name=AWS_REGION", "env[0].value=eu", "onePodPerMachine=false",
-            "nodeSelector.disk=ssd", "tolerations[0].operator=Exists", "podAnnotations.team=data", "clusterDomain=example.org",
+            "image.repository=example.com/tkv",
+            "image.tag=v9",
+            "image.pullSecrets={registry}",
+            "replicas=7",
+            "pdMembers={1,2,3,4,5}",
+            "tls.allowPlaintext=true",
+            "storage.className=fast",
+            "env[0].name=AWS_REGION",
+            "env[0].value=eu",
+            "onePodPerMachine=false",
+            "nodeSelector.disk=ssd",
+            "tolerations[0].operator=Exists",
+            "podAnnotations.team=data",
+            "clusterDomain=example.org",
         ];
-        await Programs.RunAsync(["helm", "lint", "--strict", HelmRelease.Chart, .. values.Select(value => $"--set={value}")]);
+        await Programs.RunAsync([
+            "helm",
+            "lint",
+            "--strict",
+            HelmRelease.Chart,
+            .. values.Select(value => $"--set={value}"),
+        ]);
         var objects = await HelmRelease.RenderAsync(values);
         var container = objects["StatefulSet"].At("spec/template/spec/containers/0");
-        Assert.Equal(("example.com/tkv:v9", "eu"), (container.Text("image"), container.Named("env", "AWS_REGION").Text("value")));
+        Assert.Equal(
+            ("example.com/tkv:v9", "eu"),
+            (container.Text("image"), container.Named("env", "AWS_REGION").Text("value"))
+        );
         Assert.EndsWith(",5@tkv-4.tkv.shop.svc.example.org:2551", objects["ConfigMap"].Text("data/seeds"));
-        Assert.Contains("tikv.allow-plaintext = on", objects["StatefulSet"].Text("spec/template/metadata/annotations/chart.conf"));
+        Assert.Contains(
+            "tikv.allow-plaintext = on",
+            objects["StatefulSet"].Text("spec/template/metadata/annotations/chart.conf")
+        );
     }
 
     [ProgramFact("helm")]
@@ -51,7 +74,8 @@ public sealed class DeploymentFileTests
         var pod = set.At("spec/template/spec");
         Assert.All(
             [set.At("spec/selector/matchLabels"), service.At("spec/selector"), budget.At("spec/selector/matchLabels")],
-            selector => Assert.True(JsonNode.DeepEquals(set.At("spec/template/metadata/labels"), selector)));
+            selector => Assert.True(JsonNode.DeepEquals(set.At("spec/template/metadata/labels"), selector))
+        );
         Assert.Equal("1", budget.Text("spec/maxUnavailable"));
         Assert.Equal(Image.User, $"{pod.Text("securityContext/runAsUser")}:{pod.Text("securityContext/runAsGroup")}");
         Assert.Equal("true", pod.Text("containers/0/securityContext/readOnlyRootFilesystem"));
@@ -67,7 +91,10 @@ public sealed class DeploymentFileTests
     {
         using var directory = new TemporaryDirectory();
         var unit = await File.ReadAllTextAsync(Path.Combine(Repository.Root, "deploy", "systemd", "tkv.service"));
-        await File.WriteAllTextAsync(directory.File("tkv.service"), unit.Replace("/opt/tkv/", AppContext.BaseDirectory));
+        await File.WriteAllTextAsync(
+            directory.File("tkv.service"),
+            unit.Replace("/opt/tkv/", AppContext.BaseDirectory)
+        );
         var (exitCode, _, error) = await Programs.TryAsync("systemd-analyze", "verify", directory.File("tkv.service"));
         // An unknown setting is only a warning.
         Assert.DoesNotContain("tkv.service", error);
@@ -82,16 +109,32 @@ public sealed class DeploymentFileTests
     public async Task Release_is_refused_for_a_tag_that_differs_from_the_version()
     {
         using var directory = new TemporaryDirectory();
-        var jobs = Yaml.Parse(await File.ReadAllTextAsync(Path.Combine(Repository.Root, ".github/workflows/release.yml")))[0].At("jobs");
+        var jobs = Yaml.Parse(
+                await File.ReadAllTextAsync(Path.Combine(Repository.Root, ".github/workflows/release.yml"))
+            )[0]
+            .At("jobs");
         var script = jobs.Items("test/steps").Single(step => $"{step["id"]}" == "version").Text("run");
-        var version = XDocument.Load(Path.Combine(Repository.Root, "Directory.Build.props")).Descendants("Version").Single().Value;
+        var version = XDocument
+            .Load(Path.Combine(Repository.Root, "Directory.Build.props"))
+            .Descendants("Version")
+            .Single()
+            .Value;
         Assert.Equal("test", jobs.Text("publish/needs"));
 
         Assert.Equal(1, await CheckAsync($"v{version}-rc1"));
         Assert.Equal(0, await CheckAsync($"v{version}"));
         Assert.Equal($"version={version}\n", await File.ReadAllTextAsync(directory.File("output")));
 
-        async Task<int> CheckAsync(string tag) => (await Programs.TryAsync(
-            "env", $"GITHUB_REF_NAME={tag}", $"GITHUB_OUTPUT={directory.File("output")}", "bash", "-ec", script)).ExitCode;
+        async Task<int> CheckAsync(string tag) =>
+            (
+                await Programs.TryAsync(
+                    "env",
+                    $"GITHUB_REF_NAME={tag}",
+                    $"GITHUB_OUTPUT={directory.File("output")}",
+                    "bash",
+                    "-ec",
+                    script
+                )
+            ).ExitCode;
     }
 }

@@ -18,7 +18,9 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
     /// <param name="Template">The template from which the pod was created.</param>
     private sealed record Pod(Container Container, JsonNode Template);
 
-    private readonly HttpClient _kubelet = new(new SocketsHttpHandler { UseProxy = false, PooledConnectionLifetime = TimeSpan.Zero });
+    private readonly HttpClient _kubelet = new(
+        new SocketsHttpHandler { UseProxy = false, PooledConnectionLifetime = TimeSpan.Zero }
+    );
     private readonly CertificateAuthority _authority = CertificateAuthority.Create("Cluster");
     private readonly ConcurrentDictionary<int, Pod> _pods = [];
     private readonly ConcurrentDictionary<int, string> _claims = [];
@@ -41,9 +43,19 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
     public string HostOf(int pod) => $"{NameOf(pod)}.{Domain}";
 
     /// <summary>Returns the chart's objects by their kind.</summary>
-    public static async Task<Dictionary<string, JsonNode>> RenderAsync(params IEnumerable<string> values) => Yaml
-        .Parse(await Programs.RunAsync(["helm", "template", "tkv", Chart, "--namespace", Namespace, .. values.Select(v => $"--set={v}")]))
-        .ToDictionary(document => document.Text("kind"));
+    public static async Task<Dictionary<string, JsonNode>> RenderAsync(params IEnumerable<string> values) =>
+        Yaml.Parse(
+                await Programs.RunAsync([
+                    "helm",
+                    "template",
+                    "tkv",
+                    Chart,
+                    "--namespace",
+                    Namespace,
+                    .. values.Select(v => $"--set={v}"),
+                ])
+            )
+            .ToDictionary(document => document.Text("kind"));
 
     /// <summary>Changes the chart's objects, but no pod yet.</summary>
     public async Task ChangeValuesAsync(params string[] values)
@@ -84,7 +96,10 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
     public async Task DeleteAsync(int pod)
     {
         Assert.True(_pods.TryRemove(pod, out var deleted));
-        await Engine.StopAsync(deleted.Container, TimeSpan.FromSeconds(deleted.Template.Number("spec/terminationGracePeriodSeconds")));
+        await Engine.StopAsync(
+            deleted.Container,
+            TimeSpan.FromSeconds(deleted.Template.Number("spec/terminationGracePeriodSeconds"))
+        );
     }
 
     /// <summary>Deletes a pod's volume: the next pod with that name gets an empty one.</summary>
@@ -128,38 +143,46 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
         var environment = new Dictionary<string, string>();
         foreach (var variable in container.Items("env"))
         {
-            environment[variable.Text("name")] =
-                variable["valueFrom"] is { } source ? ValueFrom(source, pod, host) : Expand(variable.Text("value"), environment);
+            environment[variable.Text("name")] = variable["valueFrom"] is { } source
+                ? ValueFrom(source, pod, host)
+                : Expand(variable.Text("value"), environment);
         }
 
         var mounts = new Dictionary<string, string>();
         foreach (var mount in container.Items("volumeMounts"))
             mounts[mount.Text("mountPath")] = await VolumeAsync(mount.Text("name"), pod, template);
-        var user = $"{template.Text("spec/securityContext/runAsUser")}:{template.Text("spec/securityContext/runAsGroup")}";
+        var user =
+            $"{template.Text("spec/securityContext/runAsUser")}:{template.Text("spec/securityContext/runAsGroup")}";
         var memory = long.Parse(container.Text("resources/limits/memory").Replace("Gi", "")) << 30;
         var arguments = container.Items("args").Select(argument => Expand($"{argument}", environment));
-        _pods[pod] = new Pod(await Engine.StartAsync(new(HostOf(pod), host, user, memory, environment, mounts), arguments), template);
+        _pods[pod] = new Pod(
+            await Engine.StartAsync(new(HostOf(pod), host, user, memory, environment, mounts), arguments),
+            template
+        );
         await PassesAsync(pod, "startupProbe");
     }
 
-    private Task PassesAsync(int pod, string probe) => Eventually.TrueAsync(
-        async () =>
-        {
-            Assert.False(this[pod].Process.HasExited, this[pod].Process.Output);
-            return await ProbeAsync(pod, probe);
-        },
-        $"the {probe} of {NameOf(pod)} succeeds");
+    private Task PassesAsync(int pod, string probe) =>
+        Eventually.TrueAsync(
+            async () =>
+            {
+                Assert.False(this[pod].Process.HasExited, this[pod].Process.Output);
+                return await ProbeAsync(pod, probe);
+            },
+            $"the {probe} of {NameOf(pod)} succeeds"
+        );
 
-    private string ValueFrom(JsonNode source, int pod, int host) => source["configMapKeyRef"] is { } key
-        ? ConfigMap(key.Text("name")).Text(key.Text("key"))
-        : source.Text("fieldRef/fieldPath") switch
-        {
-            "metadata.name" => NameOf(pod),
-            "status.podIP" => Engine.AddressOf(host),
-            "spec.nodeName" => $"machine-{pod}.example.com",
-            "metadata.labels['topology.kubernetes.io/zone']" => Zones.ElementAtOrDefault(pod) ?? "",
-            var other => throw new NotSupportedException(other),
-        };
+    private string ValueFrom(JsonNode source, int pod, int host) =>
+        source["configMapKeyRef"] is { } key
+            ? ConfigMap(key.Text("name")).Text(key.Text("key"))
+            : source.Text("fieldRef/fieldPath") switch
+            {
+                "metadata.name" => NameOf(pod),
+                "status.podIP" => Engine.AddressOf(host),
+                "spec.nodeName" => $"machine-{pod}.example.com",
+                "metadata.labels['topology.kubernetes.io/zone']" => Zones.ElementAtOrDefault(pod) ?? "",
+                var other => throw new NotSupportedException(other),
+            };
 
     private JsonNode ConfigMap(string name)
     {
@@ -174,7 +197,12 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
         if (StatefulSet.Text("spec/volumeClaimTemplates/0/metadata/name") == name)
         {
             if (!_claims.ContainsKey(pod))
-                await Programs.RunAsync("mkdir", "-m", "700", $"{_claims[pod] = await Engine.NewVolumeAsync(owner, "2775")}/lost+found");
+                await Programs.RunAsync(
+                    "mkdir",
+                    "-m",
+                    "700",
+                    $"{_claims[pod] = await Engine.NewVolumeAsync(owner, "2775")}/lost+found"
+                );
             return _claims[pod];
         }
 
@@ -187,7 +215,10 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
             foreach (var item in fields.Items("items"))
             {
                 var annotation = item.Text("fieldRef/fieldPath").Split('\'')[1];
-                await File.WriteAllTextAsync(Path.Combine(path, item.Text("path")), template.At("metadata/annotations").Text(annotation));
+                await File.WriteAllTextAsync(
+                    Path.Combine(path, item.Text("path")),
+                    template.At("metadata/annotations").Text(annotation)
+                );
             }
 
             return path;
@@ -197,8 +228,15 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
         using var certificate = _authority.Certificate("node", [$"*.{Domain}"]);
         await File.WriteAllTextAsync(Path.Combine(path, "ca.crt"), _authority.Pem);
         await File.WriteAllTextAsync(Path.Combine(path, "tls.crt"), certificate.ExportCertificatePem());
-        await File.WriteAllTextAsync(Path.Combine(path, "tls.key"), certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem());
-        await Programs.RunAsync(["chmod", Convert.ToString(volume.Number("secret/defaultMode"), 8), .. Directory.GetFiles(path)]);
+        await File.WriteAllTextAsync(
+            Path.Combine(path, "tls.key"),
+            certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem()
+        );
+        await Programs.RunAsync([
+            "chmod",
+            Convert.ToString(volume.Number("secret/defaultMode"), 8),
+            .. Directory.GetFiles(path),
+        ]);
         return path;
     }
 

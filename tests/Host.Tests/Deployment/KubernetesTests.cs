@@ -23,12 +23,16 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         var labels = (await StoresAsync(release, 3)).Single().At("labels");
         Assert.Equal(("c", "machine-3.example.com"), (labels.Text("zone"), labels.Text("host")));
         await Eventually.TrueAsync(
-            async () => (await StoresAsync(release, 3, 4)).Any(store => store.Number("regions") > 0), "a replica moves to a new zone");
+            async () => (await StoresAsync(release, 3, 4)).Any(store => store.Number("regions") > 0),
+            "a replica moves to a new zone"
+        );
 
         foreach (var store in await StoresAsync(release, 3, 4))
             await release.ExecAsync(0, $"tkv ctl store remove {store.Text("id")}");
         await Eventually.TrueAsync(
-            async () => (await StoresAsync(release, 3, 4)).All(store => store.Text("state") == "tombstone"), "the stores are empty");
+            async () => (await StoresAsync(release, 3, 4)).All(store => store.Text("state") == "tombstone"),
+            "the stores are empty"
+        );
         Assert.Equal((1, 1), (await release[3].Process.ExitAsync(), await release[4].Process.ExitAsync()));
         await release.UpgradeAsync("replicas=3");
 
@@ -138,7 +142,9 @@ public sealed class KubernetesTests(ITestOutputHelper print)
         Assert.True(await release.ProbeAsync(1, "livenessProbe"));
 
         await Eventually.TrueAsync(
-            async () => (await StoresAsync(release, 1)).Single().Text("state") == "disconnected", "PD misses the store");
+            async () => (await StoresAsync(release, 1)).Single().Text("state") == "disconnected",
+            "PD misses the store"
+        );
         await release.ExecAsync(0, $"tkv ctl store remove {lost} --force");
         await release.UpgradeAsync("pdMembers={1,4,3}");
         Assert.Equal(others, (release[0], release[2]));
@@ -156,10 +162,12 @@ public sealed class KubernetesTests(ITestOutputHelper print)
     }
 
     private static async Task<List<JsonNode>> StoresAsync(HelmRelease release, params int[] pods) =>
-    [
-        .. (await release.ExecAsync(0, "tkv ctl store list --json")).Split('\n').Select(line => JsonNode.Parse(line)!)
-            .Where(store => pods.Any(pod => store.Text("address") == $"{release.HostOf(pod)}:2551")),
-    ];
+        [
+            .. (await release.ExecAsync(0, "tkv ctl store list --json"))
+                .Split('\n')
+                .Select(line => JsonNode.Parse(line)!)
+                .Where(store => pods.Any(pod => store.Text("address") == $"{release.HostOf(pod)}:2551")),
+        ];
 
     /// <summary>Waits until all data and PD's state have three replicas that are up to date.</summary>
     private static async Task AllCanBeSparedAsync(HelmRelease release)
@@ -169,7 +177,9 @@ public sealed class KubernetesTests(ITestOutputHelper print)
             string[] command = ["tkv", "ctl", "cluster", "safe-to-stop", $"{release.HostOf(pod)}:2551"];
             (int ExitCode, string, string) last = default;
             await Eventually.TrueAsync(
-                async () => (last = await release.Engine.TryExecAsync(release[0].Spec, command)).ExitCode == 0, () => $"{last}");
+                async () => (last = await release.Engine.TryExecAsync(release[0].Spec, command)).ExitCode == 0,
+                () => $"{last}"
+            );
         }
     }
 }

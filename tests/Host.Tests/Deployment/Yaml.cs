@@ -20,15 +20,20 @@ internal static class Yaml
     }
 
     /// <summary>Returns the node at a path such as <c>spec/containers/0</c>, which must exist.</summary>
-    public static JsonNode At(this JsonNode node, string path) => path.Split('/').Aggregate(
-        node, (parent, step) => (int.TryParse(step, out var i) ? parent[i] : parent[step]) ?? throw new KeyNotFoundException(path));
+    public static JsonNode At(this JsonNode node, string path) =>
+        path.Split('/')
+            .Aggregate(node, (parent, step) =>
+                (int.TryParse(step, out var i) ? parent[i] : parent[step]) ?? throw new KeyNotFoundException(path)
+            );
 
     public static string Text(this JsonNode node, string path) => node.At(path).ToString();
 
     public static int Number(this JsonNode node, string path) => int.Parse(node.Text(path));
 
-    public static IEnumerable<JsonNode> Items(this JsonNode node, string path) => node.At(path).AsArray().OfType<JsonNode>();
+    public static IEnumerable<JsonNode> Items(this JsonNode node, string path) =>
+        node.At(path).AsArray().OfType<JsonNode>();
 
     /// <summary>Returns the item of a list that has this name.</summary>
-    public static JsonNode Named(this JsonNode node, string path, string name) => node.Items(path).Single(n => n.Text("name") == name);
+    public static JsonNode Named(this JsonNode node, string path, string name) =>
+        node.Items(path).Single(n => n.Text("name") == name);
 }

@@ -26,21 +26,36 @@ public class DiagnoseTests
             Assert.DoesNotContain(report.Findings, f => f.Severity > Severity.Note);
             return report.Regions.Regions >= 16 && report.Stores.Count(s => s.Leaders > 0) == 4;
         });
-        await ReportAsync(tikv, r => r.Nodes.Any(n => n.LockWaits.Count > 0), new NodeReportRequest { WithLockWaits = true });
+        await ReportAsync(
+            tikv,
+            r => r.Nodes.Any(n => n.LockWaits.Count > 0),
+            new NodeReportRequest { WithLockWaits = true }
+        );
 
         await playground.TypeAsync("stop 2");
         await PrintsAsync(playground, "node 2 is stopped");
         var stopped = $"127.0.0.1:{2552 + playground.PortOffset}";
         var restored = await ReportAsync(tikv, r => r.Stores.Any(s => s.Store.Address == stopped && s.Regions == 0));
-        Assert.Contains(stopped, Assert.Single(restored.Findings, f => f.Severity > Severity.Note).Problem, StringComparison.Ordinal);
+        Assert.Contains(
+            stopped,
+            Assert.Single(restored.Findings, f => f.Severity > Severity.Note).Problem,
+            StringComparison.Ordinal
+        );
         using var top = JsonDocument.Parse((await RunAsync(playground, "top", "--json", "--count", "1")).Output);
-        var rates = top.RootElement.GetProperty("nodes").EnumerateArray()
+        var rates = top
+            .RootElement.GetProperty("nodes")
+            .EnumerateArray()
             .Select(n => n.TryGetProperty("writesPerSecond", out var rate) ? rate.GetDouble() : 0);
         Assert.True(rates.Sum() > 0, $"the load has ended: {top.RootElement}");
-        Assert.True(top.RootElement.GetProperty("hotRegions").GetArrayLength() > 0, $"no region is hot: {top.RootElement}");
+        Assert.True(
+            top.RootElement.GetProperty("hotRegions").GetArrayLength() > 0,
+            $"no region is hot: {top.RootElement}"
+        );
 
         using var snapshot = await tikv.Transactions.SnapshotAsync();
-        var balances = await snapshot.ScanPrefixAsync("account:").Select(a => int.Parse(a.ValueString, CultureInfo.InvariantCulture))
+        var balances = await snapshot
+            .ScanPrefixAsync("account:")
+            .Select(a => int.Parse(a.ValueString, CultureInfo.InvariantCulture))
             .ToListAsync();
         Assert.Contains(balances, balance => balance != DemoLoad.FirstBalance);
         Assert.Equal(balances.Count * DemoLoad.FirstBalance, balances.Sum());
@@ -52,7 +67,9 @@ public class DiagnoseTests
     public async Task Killed_nodes_stay_in_the_report_even_without_PD_and_top_goes_on()
     {
         await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral --processes --stores 4", PlaygroundProcess.FreePortOffset());
+            "--ephemeral --processes --stores 4",
+            PlaygroundProcess.FreePortOffset()
+        );
         await using var tikv = new TikvClient(playground.Endpoints);
         await PrintsAsync(playground, "node 4 is process");
         await ReportAsync(tikv, r => r is { Stores.Count: 4, Findings.Count: 0 });
@@ -64,7 +81,10 @@ public class DiagnoseTests
         Assert.Equal([false, false, false, true], report.Nodes.Select(n => n.Error.Length > 0));
         var (exitCode, output, _) = await RunAsync(playground, "diagnose");
         Assert.Equal(1, exitCode);
-        Assert.Matches($@"^nodes +warning\n +Node 127.0.0.1:{2554 + playground.PortOffset} \(store \d+\) does not answer", output);
+        Assert.Matches(
+            $@"^nodes +warning\n +Node 127.0.0.1:{2554 + playground.PortOffset} \(store \d+\) does not answer",
+            output
+        );
 
         Kill(playground, 2);
         Kill(playground, 3);
@@ -72,7 +92,10 @@ public class DiagnoseTests
         Assert.All(report.Nodes, n => Assert.NotEqual(0ul, n.StoreId));
         Assert.Contains("PD has no majority", Assert.Single(report.Findings).Problem, StringComparison.Ordinal);
         using var directory = new TemporaryDirectory();
-        Assert.Contains("the bundle lacks regions.json", (await RunAsync(playground, "diagnose", "--bundle", directory.File("b"))).Error);
+        Assert.Contains(
+            "the bundle lacks regions.json",
+            (await RunAsync(playground, "diagnose", "--bundle", directory.File("b"))).Error
+        );
         await PrintsAsync(top, "\"health\":\"critical\"");
 
         Kill(playground, 1);
@@ -85,7 +108,9 @@ public class DiagnoseTests
     public async Task Small_cluster_passes_with_a_note_and_its_bundle_has_no_keys()
     {
         await using var playground = await PlaygroundProcess.StartAsync(
-            "--ephemeral --pds 1 --set tikv.monitoring.slow-threshold=1ms", PlaygroundProcess.FreePortOffset());
+            "--ephemeral --pds 1 --set tikv.monitoring.slow-threshold=1ms",
+            PlaygroundProcess.FreePortOffset()
+        );
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         await tikv.Admin.SplitRegionAsync(Secrets.Key, KeyKind.Transactional);
         await tikv.Admin.SplitRegionAsync(Secrets.Key, KeyKind.Raw);
@@ -94,9 +119,12 @@ public class DiagnoseTests
             {
                 await tikv.Raw.PutAsync(Secrets.Key, string.Concat(Enumerable.Repeat(Secrets.Key, 50_000)));
                 var report = await tikv.Monitoring.GetReportAsync(new NodeReportRequest { WithSlowRequests = true });
-                return report.Nodes.SelectMany(n => n.SlowRequests).Any(r => r.Key.ToStringUtf8().Contains(Secrets.Key));
+                return report
+                    .Nodes.SelectMany(n => n.SlowRequests)
+                    .Any(r => r.Key.ToStringUtf8().Contains(Secrets.Key));
             },
-            "the key is in the slow log");
+            "the key is in the slow log"
+        );
 
         using var directory = new TemporaryDirectory();
         var file = directory.File("bundle.zip");
@@ -121,21 +149,36 @@ public class DiagnoseTests
     }
 
     private static Task PrintsAsync(TkvProcess process, string text) =>
-        Eventually.TrueAsync(() => process.Output.Contains(text, StringComparison.Ordinal), () => $"\"{text}\" in:\n{process.Output}");
+        Eventually.TrueAsync(
+            () => process.Output.Contains(text, StringComparison.Ordinal),
+            () => $"\"{text}\" in:\n{process.Output}"
+        );
 
     /// <summary>Returns the first report that satisfies a condition.</summary>
-    private static async Task<ClusterReport> ReportAsync(TikvClient tikv, Func<ClusterReport, bool> holds, NodeReportRequest? parts = null)
+    private static async Task<ClusterReport> ReportAsync(
+        TikvClient tikv,
+        Func<ClusterReport, bool> holds,
+        NodeReportRequest? parts = null
+    )
     {
         ClusterReport report = null!;
-        await Eventually.TrueAsync(async () => holds(report = await tikv.Monitoring.GetReportAsync(parts)), () => $"not {report}");
+        await Eventually.TrueAsync(
+            async () => holds(report = await tikv.Monitoring.GetReportAsync(parts)),
+            () => $"not {report}"
+        );
         return report;
     }
 
-    private static async Task<(int ExitCode, string Output, string Error)> RunAsync(PlaygroundProcess playground, params string[] arguments)
+    private static async Task<(int ExitCode, string Output, string Error)> RunAsync(
+        PlaygroundProcess playground,
+        params string[] arguments
+    )
     {
         var (output, error) = (new StringWriter(), new StringWriter());
         var exitCode = await Tkv.RunAsync(
-            ["ctl", .. arguments, "--endpoint", playground.Endpoints], new InvocationConfiguration { Output = output, Error = error });
+            ["ctl", .. arguments, "--endpoint", playground.Endpoints],
+            new InvocationConfiguration { Output = output, Error = error }
+        );
         return (exitCode, output.ToString(), error.ToString());
     }
 }

@@ -37,6 +37,7 @@ public class FindingPrinterTests
             settings    unknown
 
             """,
-            text.ToString());
+            text.ToString()
+        );
     }
 }

@@ -48,10 +48,9 @@ public sealed class ApplicationExampleTests : IDisposable
     {
         var (builder, remotingPort) = (NewBuilder(), 2552 + _application.PortOffset);
         // begin
-        builder.Services.AddAkka("shop", akka => akka
-            .WithRemoting("localhost", remotingPort)
-            .WithClustering()
-            .WithTikv(_application.Place));
+        builder.Services.AddAkka("shop", akka =>
+            akka.WithRemoting("localhost", remotingPort).WithClustering().WithTikv(_application.Place)
+        );
         // end
         await using var app = builder.Build();
         await app.StartAsync();
@@ -94,14 +93,15 @@ public sealed class ApplicationExampleTests : IDisposable
         async Task ReplaceAsync()
         {
             // begin
-            var reason = await TikvMembership.Get(system).RestartNeeded;   // never completes if you stop the system yourself
+            var reason = await TikvMembership.Get(system).RestartNeeded; // never completes if you stop the system yourself
             await system.Terminate();
             system = ActorSystem.Create("tikv", config);
-            _ = Tikv.Get(system);                                           // on a client: TikvMembership.Get(system)
+            _ = Tikv.Get(system); // on a client: TikvMembership.Get(system)
             // end
         }
 
-        Task IsUpAsync() => Eventually.TrueAsync(() => AkkaCluster.Get(system).SelfMember.Status == MemberStatus.Up, "the node is up");
+        Task IsUpAsync() =>
+            Eventually.TrueAsync(() => AkkaCluster.Get(system).SelfMember.Status == MemberStatus.Up, "the node is up");
     }
 
     private static WebApplicationBuilder NewBuilder()

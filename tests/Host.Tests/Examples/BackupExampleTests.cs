@@ -53,7 +53,10 @@ public sealed class BackupExampleTests : IAsyncLifetime
         Assert.Equal(6, Regex.Count(await _shell.RunAsync(manage.Span("backup list")), @"\bcomplete\b"));
 
         // The cluster is not five minutes old.
-        (_shell.Replacements["5m"], _shell.Replacements["| less"]) = ($"{await client.Admin.GetTimestampAsync()}", "| cat");
+        (_shell.Replacements["5m"], _shell.Replacements["| less"]) = (
+            $"{await client.Admin.GetTimestampAsync()}",
+            "| cat"
+        );
         await PutAsync("user:1", "a mistake");
         Assert.Contains("user:1\tAda", await _shell.RunAsync(page.Section("Undo a mistake").Lines));
         Assert.Equal("Ada", await GetAsync("user:1"));
@@ -109,7 +112,14 @@ public sealed class BackupExampleTests : IAsyncLifetime
 
         // begin
         await client.BackupSchedules.AddAsync(
-            new BackupSchedule { Name = "nightly", Cron = "@daily", Location = bucket, KeepCount = 7 });
+            new BackupSchedule
+            {
+                Name = "nightly",
+                Cron = "@daily",
+                Location = bucket,
+                KeepCount = 7,
+            }
+        );
         // end
         Assert.NotNull(await client.BackupSchedules.GetAsync("nightly"));
     }
@@ -122,9 +132,11 @@ public sealed class BackupExampleTests : IAsyncLifetime
         return shop;
     }
 
-    private Task PutAsync(string key, string value) => _cluster.Client.Transactions.RunAsync(write => write.PutAsync(key, value));
+    private Task PutAsync(string key, string value) =>
+        _cluster.Client.Transactions.RunAsync(write => write.PutAsync(key, value));
 
     private Task DeleteAsync(string key) => _cluster.Client.Transactions.RunAsync(write => write.DeleteAsync(key));
 
-    private Task<string?> GetAsync(string key) => _cluster.Client.Transactions.RunAsync(read => read.GetStringAsync(key));
+    private Task<string?> GetAsync(string key) =>
+        _cluster.Client.Transactions.RunAsync(read => read.GetStringAsync(key));
 }

@@ -34,14 +34,19 @@ public sealed partial class CodeBlockTests
     private static readonly List<(string Code, string Source)> _regions =
     [
         .. from path in Repository.Files("tests", "*.cs")
-           let source = File.ReadAllText(Path.Combine(Repository.Root, path))
-           from Match region in Region().Matches(source)
-           select (Squeeze(_standIns.Aggregate(region.Groups[1].Value, (code, pair) => code.Replace(pair.Test, pair.Page))), source),
+        let source = File.ReadAllText(Path.Combine(Repository.Root, path))
+        from Match region in Region().Matches(source)
+        select (
+            Squeeze(_standIns.Aggregate(region.Groups[1].Value, (code, pair) => code.Replace(pair.Test, pair.Page))),
+            source
+        ),
     ];
 
     private static readonly List<(string Page, string Code)> _blocks =
     [
-        .. Page.All.Append(Page.Read("src/ActorProtocol/README.md")).SelectMany(page => page.Blocks, (page, b) => (page.Path, b.Code)),
+        .. Page
+            .All.Append(Page.Read("src/ActorProtocol/README.md"))
+            .SelectMany(page => page.Blocks, (page, b) => (page.Path, b.Code)),
     ];
 
     [Fact]
@@ -49,19 +54,28 @@ public sealed partial class CodeBlockTests
     {
         var untested = _blocks.Where(block => !_regions.Any(region => Shows(block.Code, region))).ToList();
         foreach (var (page, text, reason) in _exceptions)
-            Assert.True(untested.RemoveAll(block => block.Page == page && block.Code.Contains(text)) == 1, $"obsolete exception: {reason}");
-        Assert.True(untested.Count == 0, string.Join('\n', untested.Select(block => $"no test has this of {block.Page}:\n{block.Code}")));
+            Assert.True(
+                untested.RemoveAll(block => block.Page == page && block.Code.Contains(text)) == 1,
+                $"obsolete exception: {reason}"
+            );
+        Assert.True(
+            untested.Count == 0,
+            string.Join('\n', untested.Select(block => $"no test has this of {block.Page}:\n{block.Code}"))
+        );
     }
 
     [Fact]
     public void Marked_region_of_a_test_is_shown_by_a_page() =>
-        Assert.Empty(_regions.Where(region => !_blocks.Any(block => Shows(block.Code, region))).Select(region => region.Code));
+        Assert.Empty(
+            _regions.Where(region => !_blocks.Any(block => Shows(block.Code, region))).Select(region => region.Code)
+        );
 
     private static bool Shows(string block, (string Code, string Source) region) =>
         Squeeze(UsingDirective().Replace(block, "")) == region.Code
         && UsingDirective().Matches(block).All(directive => region.Source.Contains(directive.Value));
 
-    private static string Squeeze(string code) => string.Join(' ', code.Split([' ', '\n'], StringSplitOptions.RemoveEmptyEntries));
+    private static string Squeeze(string code) =>
+        string.Join(' ', code.Split([' ', '\n'], StringSplitOptions.RemoveEmptyEntries));
 
     [GeneratedRegex(@"^ *// begin\n(.*?)^ *// end$", RegexOptions.Multiline | RegexOptions.Singleline)]
     private static partial Regex Region();

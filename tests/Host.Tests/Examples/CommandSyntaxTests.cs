@@ -18,7 +18,10 @@ public sealed partial class CommandSyntaxTests
     /// <summary>A sentence may name a command without its arguments, and one of <c>ctl</c> or <c>backup</c> without the program.</summary>
     [Fact]
     public void Commands_in_sentences_exist_and_have_their_options() =>
-        AssertValid(page => page.Spans.Select(span => span.Split(' ') is ["ctl" or "backup", _, ..] ? $"tkv {span}" : span), false);
+        AssertValid(
+            page => page.Spans.Select(span => span.Split(' ') is ["ctl" or "backup", _, ..] ? $"tkv {span}" : span),
+            false
+        );
 
     [Theory]
     [InlineData("./tkv ctl stores list", false)]
@@ -32,12 +35,16 @@ public sealed partial class CommandSyntaxTests
 
     private static void AssertValid(Func<Page, IEnumerable<string>> lines, bool isComplete)
     {
-        var commands = Page.All.SelectMany(page => lines(page).SelectMany(CommandsIn), (page, words) => (page.Path, words)).ToList();
+        var commands = Page
+            .All.SelectMany(page => lines(page).SelectMany(CommandsIn), (page, words) => (page.Path, words))
+            .ToList();
         Assert.True(commands.Count > 100, $"only {commands.Count} commands were found");
-        var errors = string.Join('\n',
+        var errors = string.Join(
+            '\n',
             from command in commands
             from error in ErrorsOf(command.words, isComplete)
-            select $"{command.Path}: tkv {string.Join(' ', command.words)}: {error}");
+            select $"{command.Path}: tkv {string.Join(' ', command.words)}: {error}"
+        );
         Assert.True(errors.Length == 0, errors);
     }
 
@@ -47,23 +54,40 @@ public sealed partial class CommandSyntaxTests
         let text = Placeholder().Replace(Optional().Replace(command.Groups[1].Value, ""), "1")
         let choice = Choice().Match(text).Value
         from chosen in choice.Split('|')
-        select Word().Matches(choice.Length == 0 ? text : text.Replace(choice, chosen)).Select(w => w.Value.Trim('\'', '"')).ToArray();
+        select Word()
+            .Matches(choice.Length == 0 ? text : text.Replace(choice, chosen))
+            .Select(w => w.Value.Trim('\'', '"'))
+            .ToArray();
 
     private static IEnumerable<string> ErrorsOf(string[] words, bool isComplete)
     {
         if (_scripts.TryGetValue(words[0], out var script))
         {
             var text = File.ReadAllText(Path.Combine(Repository.Root, script));
-            return words.Where(word => word.StartsWith("--") && !text.Contains(word)).Select(word => $"{word} is unknown");
+            return words
+                .Where(word => word.StartsWith("--") && !text.Contains(word))
+                .Select(word => $"{word} is unknown");
         }
 
         var stress = StressCommands.Root();
-        var isStress = words is ["bench", var name, ..] && stress.Subcommands[0].Subcommands.Any(command => command.Name == name);
-        var parsed = (isStress ? stress : Tkv.Root()).Parse(words, new ParserConfiguration { EnablePosixBundling = false });
+        var isStress =
+            words is ["bench", var name, ..] && stress.Subcommands[0].Subcommands.Any(command => command.Name == name);
+        var parsed = (isStress ? stress : Tkv.Root()).Parse(
+            words,
+            new ParserConfiguration { EnablePosixBundling = false }
+        );
         // The parser takes an unknown option for an argument if the command has one left.
-        var unknown = parsed.Tokens.Where(token => token.Type == TokenType.Argument && token.Value.StartsWith("--")).Select(t => t.Value);
-        return unknown.Union(parsed.UnmatchedTokens).Select(word => $"{word} is unknown")
-            .Concat(parsed.Errors.Select(error => error.Message).Where(message => isComplete && !MissingFile().IsMatch(message)));
+        var unknown = parsed
+            .Tokens.Where(token => token.Type == TokenType.Argument && token.Value.StartsWith("--"))
+            .Select(t => t.Value);
+        return unknown
+            .Union(parsed.UnmatchedTokens)
+            .Select(word => $"{word} is unknown")
+            .Concat(
+                parsed
+                    .Errors.Select(error => error.Message)
+                    .Where(message => isComplete && !MissingFile().IsMatch(message))
+            );
     }
 
     /// <summary>Matches the program where a command begins, and its arguments up to a comment, a pipe or a redirection.</summary>

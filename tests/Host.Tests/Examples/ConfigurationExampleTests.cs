@@ -33,8 +33,14 @@ public sealed class ConfigurationExampleTests : IDisposable
         // end
         await using var services = builder.Services.BuildServiceProvider();
         var options = services.GetRequiredService<IOptions<TikvClientOptions>>().Value;
-        Assert.Equal(("pd1:2379,pd2:2379", "shop", TimeSpan.FromSeconds(5)), (options.Endpoints, options.Keyspace, options.CallTimeout));
-        Assert.NotSame(services.GetRequiredService<ITikvClient>(), services.GetRequiredKeyedService<ITikvClient>("archive"));
+        Assert.Equal(
+            ("pd1:2379,pd2:2379", "shop", TimeSpan.FromSeconds(5)),
+            (options.Endpoints, options.Keyspace, options.CallTimeout)
+        );
+        Assert.NotSame(
+            services.GetRequiredService<ITikvClient>(),
+            services.GetRequiredKeyedService<ITikvClient>("archive")
+        );
         var checks = services.GetRequiredService<IOptions<HealthCheckServiceOptions>>().Value.Registrations;
         Assert.Equal(["tikv", "tikv-archive"], checks.Select(check => check.Name));
     }
@@ -44,23 +50,29 @@ public sealed class ConfigurationExampleTests : IDisposable
     {
         var authority = _directory.File("ca.pem");
         await File.WriteAllTextAsync(authority, CertificateAuthority.Create("Cluster").Pem);
-        var builder = BuilderWith("""
+        var builder = BuilderWith(
+            """
             // begin
             { "Tikv": { "Endpoints": "pd1:2379,pd2:2379", "Keyspace": "shop", "Tls": { "AuthorityFile": "ca.pem" } } }
             // end
-            """.Replace("ca.pem", authority));
+            """.Replace("ca.pem", authority)
+        );
         // begin
         builder.Services.AddTikvClient(builder.Configuration.GetSection("Tikv"));
         // end
         await using var services = builder.Services.BuildServiceProvider();
         var options = services.GetRequiredService<IOptions<TikvClientOptions>>().Value;
-        Assert.Equal(("pd1:2379,pd2:2379", "shop", authority), (options.Endpoints, options.Keyspace, options.Tls?.AuthorityFile));
+        Assert.Equal(
+            ("pd1:2379,pd2:2379", "shop", authority),
+            (options.Endpoints, options.Keyspace, options.Tls?.AuthorityFile)
+        );
     }
 
     [Fact]
     public async Task Section_configures_the_first_of_three_nodes()
     {
-        var builder = BuilderWith("""
+        var builder = BuilderWith(
+            """
             // begin
             {
               "Tikv": {
@@ -72,10 +84,16 @@ public sealed class ConfigurationExampleTests : IDisposable
               }
             }
             // end
-            """);
-        await using var services = builder.Services.AddTiKvActors(builder.Configuration.GetSection("Tikv")).BuildServiceProvider();
+            """
+        );
+        await using var services = builder
+            .Services.AddTiKvActors(builder.Configuration.GetSection("Tikv"))
+            .BuildServiceProvider();
         var options = services.GetRequiredService<IOptions<TikvNodeOptions>>().Value;
-        Assert.Equal(("shop-1", 3, TimeSpan.FromSeconds(5)), (options.Host, options.Members.Count, options.Client.CallTimeout));
+        Assert.Equal(
+            ("shop-1", 3, TimeSpan.FromSeconds(5)),
+            (options.Host, options.Members.Count, options.Client.CallTimeout)
+        );
         Assert.True(options.ToConfig().GetBoolean("tikv.allow-plaintext"));
     }
 
@@ -83,8 +101,12 @@ public sealed class ConfigurationExampleTests : IDisposable
     public async Task Actor_system_outside_of_the_cluster_shows_its_certificate()
     {
         var certificate = CertificateAuthority.Create("Cluster").Certificate("application", ["127.0.0.1"]);
-        await File.WriteAllBytesAsync(_directory.File("application.pfx"), certificate.Export(X509ContentType.Pkcs12, "changeit"));
-        var config = ConfigurationFactory.ParseString("""
+        await File.WriteAllBytesAsync(
+            _directory.File("application.pfx"),
+            certificate.Export(X509ContentType.Pkcs12, "changeit")
+        );
+        var config = ConfigurationFactory.ParseString(
+            """
             // begin
             akka.remote.dot-netty.tcp {
               enable-ssl = true
@@ -93,18 +115,26 @@ public sealed class ConfigurationExampleTests : IDisposable
             }
             // end
             akka { loglevel = OFF, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
-            """.Replace("application.pfx", _directory.File("application.pfx")));
+            """.Replace("application.pfx", _directory.File("application.pfx"))
+        );
         // begin
         var system = ActorSystem.Create("shop", config.WithFallback(TikvActorProtocol.Config));
         // end
         try
         {
-            using var socket = new TcpClient("127.0.0.1", ((ExtendedActorSystem)system).Provider.DefaultAddress.Port!.Value);
+            using var socket = new TcpClient(
+                "127.0.0.1",
+                ((ExtendedActorSystem)system).Provider.DefaultAddress.Port!.Value
+            );
             string? shown = null;
-            await using var tls = new SslStream(socket.GetStream(), false, (_, remote, _, _) => (shown = remote?.Subject) is not null);
+            await using var tls = new SslStream(socket.GetStream(), false, (_, remote, _, _) =>
+                (shown = remote?.Subject) is not null
+            );
             // The system doesn't trust this authority, so it may end the handshake after it has shown its certificate.
-            await tls.AuthenticateAsClientAsync("127.0.0.1").ConfigureAwait(
-                ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+            await tls.AuthenticateAsClientAsync("127.0.0.1")
+                .ConfigureAwait(
+                    ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext
+                );
             Assert.Equal(certificate.Subject, shown);
         }
         finally

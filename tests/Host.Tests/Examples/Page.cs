@@ -8,15 +8,18 @@ internal sealed partial record Page(string Path, string Text)
 {
     /// <summary>The pages for users.</summary>
     public static IEnumerable<Page> All =>
-        new[] { "start", "concepts", "operating" }.SelectMany(folder => Repository.Files($"docs/{folder}", "*.md"))
-            .Append("README.md").Select(Read);
+        new[] { "start", "concepts", "operating" }
+            .SelectMany(folder => Repository.Files($"docs/{folder}", "*.md"))
+            .Append("README.md")
+            .Select(Read);
 
     /// <summary>The blocks between fences.</summary>
     public IEnumerable<(string Language, string Code)> Blocks =>
         Block().Matches(Text).Select(block => (block.Groups[1].Value, block.Groups[2].Value));
 
     /// <summary>The lines of the indented blocks, which are commands or their output.</summary>
-    public string[] Lines => [.. IndentedLine().Matches(Block().Replace(Text, "")).Select(line => line.Groups[1].Value)];
+    public string[] Lines =>
+        [.. IndentedLine().Matches(Block().Replace(Text, "")).Select(line => line.Groups[1].Value)];
 
     /// <summary>The code within sentences and tables.</summary>
     public IEnumerable<string> Spans =>
@@ -26,7 +29,12 @@ internal sealed partial record Page(string Path, string Text)
 
     /// <summary>Returns the text from a heading to the next heading of any level.</summary>
     public Page Section(string heading) =>
-        this with { Text = Heading().Split(Text).Single(section => section.StartsWith($"{heading}\n", StringComparison.Ordinal)) };
+        this with
+        {
+            Text = Heading()
+                .Split(Text)
+                .Single(section => section.StartsWith($"{heading}\n", StringComparison.Ordinal)),
+        };
 
     /// <summary>Returns the first inline code that has this text.</summary>
     public string Span(string text) => Spans.First(span => span.Contains(text, StringComparison.Ordinal));

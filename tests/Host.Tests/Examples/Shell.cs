@@ -50,12 +50,15 @@ internal sealed partial class Shell : IDisposable
     public void Dispose() => _directory.Dispose();
 
     private TkvProcess Launch(string line) =>
-        new(new ProcessStartInfo("bash", ["-c", string.Join('\n', ["chmod +x tkv", .. _preamble, Replace(line)])])
-        {
-            WorkingDirectory = _directory.Path,
-        });
+        new(
+            new ProcessStartInfo("bash", ["-c", string.Join('\n', ["chmod +x tkv", .. _preamble, Replace(line)])])
+            {
+                WorkingDirectory = _directory.Path,
+            }
+        );
 
-    private string Replace(string line) => Replacements.Aggregate(line, (text, pair) => text.Replace(pair.Key, pair.Value));
+    private string Replace(string line) =>
+        Replacements.Aggregate(line, (text, pair) => text.Replace(pair.Key, pair.Value));
 
     [GeneratedRegex(@"^(export )?[A-Z_]+=")]
     private static partial Regex Assignment();

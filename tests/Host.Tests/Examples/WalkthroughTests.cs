@@ -14,10 +14,16 @@ public sealed class WalkthroughTests : IDisposable
     public async Task Playground_of_getting_started_serves_while_a_node_is_stopped()
     {
         var page = Page.Read("docs/start/getting-started.md");
-        var (start, write, stop) = (page.Section("Run a cluster"), page.Section("Write and read"), page.Section("Stop a node"));
+        var (start, write, stop) = (
+            page.Section("Run a cluster"),
+            page.Section("Write and read"),
+            page.Section("Stop a node")
+        );
         await using var playground = _shell.Start($"{start.Lines[0]} --port-offset {_offset}");
         await playground.ReadyAsync();
-        await _shell.RunAsync($"export TKV_ENDPOINT=127.0.0.1:{2379 + _offset},127.0.0.1:{2380 + _offset},127.0.0.1:{2381 + _offset}");
+        await _shell.RunAsync(
+            $"export TKV_ENDPOINT=127.0.0.1:{2379 + _offset},127.0.0.1:{2380 + _offset},127.0.0.1:{2381 + _offset}"
+        );
         Assert.True(Directory.Exists(_shell.FileOf("data")));
 
         Assert.Matches(@"(?s)^Ada\n.*user:1\s+Ada\s+user:2\s+Grace\n.*1$", await _shell.RunAsync(write.Lines));
@@ -28,7 +34,10 @@ public sealed class WalkthroughTests : IDisposable
         await _shell.RunAsync(stop.Lines);
         Assert.Contains($"127.0.0.1:{2551 + _offset}", await _shell.RunAsync(1, stop.Span("diagnose")));
         await TypeAsync(stop.Span("start 1"), "node 1 is running");
-        Assert.Contains($"127.0.0.1:{2551 + _offset}", await _shell.RunAsync(stop.Span("store list"), stop.Span("region list")));
+        Assert.Contains(
+            $"127.0.0.1:{2551 + _offset}",
+            await _shell.RunAsync(stop.Span("store list"), stop.Span("region list"))
+        );
         Assert.Equal("Edsger", await _shell.RunAsync("./tkv raw get user:3"));
 
         async Task TypeAsync(string line, string answer)
@@ -68,7 +77,10 @@ public sealed class WalkthroughTests : IDisposable
         File.Copy(_shell.FileOf("certs/ca.pem"), $"{etc}/ca.pem");
         File.Copy(_shell.FileOf($"certs/db{number}.pem"), $"{etc}/node.pem");
         File.Copy(_shell.FileOf($"certs/db{number}.key"), $"{etc}/node.key");
-        File.WriteAllText($"{etc}/tls.conf", OnMachine(Page.Read("docs/operating/operations.md").Section("TLS").Blocks.Single().Code));
+        File.WriteAllText(
+            $"{etc}/tls.conf",
+            OnMachine(Page.Read("docs/operating/operations.md").Section("TLS").Blocks.Single().Code)
+        );
         // The management port listens on 127.0.0.1, which these machines share.
         return _shell.Start($"{OnMachine(line)} --port-offset {_offset} --set tikv.management.port={8557 + number}");
 

@@ -13,18 +13,18 @@ internal static partial class DeployFiles
     public static JsonNode Dashboard => JsonNode.Parse(Read("grafana/tikvactors.json"))!;
 
     public static IReadOnlyList<Query> PanelQueries =>
-    [
-        .. from panel in Dashboard["panels"]!.AsArray()
-           from target in panel["targets"]?.AsArray() ?? []
-           select new Query($"{panel["title"]}", $"{target["expr"]}", $"{target["legendFormat"]}"),
-    ];
+        [
+            .. from panel in Dashboard["panels"]!.AsArray()
+            from target in panel["targets"]?.AsArray() ?? []
+            select new Query($"{panel["title"]}", $"{target["expr"]}", $"{target["legendFormat"]}"),
+        ];
 
     public static IReadOnlyList<Query> Alerts =>
-    [
-        .. from rule in Read("prometheus/alerts.yml").Split("- alert: ").Skip(1)
-           let parts = Rule().Match(rule).Groups
-           select new Query(rule.Split('\n')[0], parts[1].Value, parts[2].Value),
-    ];
+        [
+            .. from rule in Read("prometheus/alerts.yml").Split("- alert: ").Skip(1)
+            let parts = Rule().Match(rule).Groups
+            select new Query(rule.Split('\n')[0], parts[1].Value, parts[2].Value),
+        ];
 
     public static string Read(string file) => File.ReadAllText(Path.Combine(Repository.Root, "deploy", file));
 

@@ -16,20 +16,31 @@ public partial class MetricNameTests(SharedPlayground cluster)
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoint);
         await MixedLoad.RunAsync(client);
         var scrape = await Eventually.NotNullAsync(
-            async () => await Scrape.OfAsync(cluster.Management) is var now
-                && now.Sum("pd_schedule_operators_count", "admin") > 0 && now.ByName.Contains("pd_regions_status")
-                && now.ByName.Contains("pd_backup_age_seconds") && now.ByName.Contains("pd_feed_lag_seconds") ? now : null,
-            "PD counts the operator, and has checked the regions and the backup schedule");
+            async () =>
+                await Scrape.OfAsync(cluster.Management) is var now
+                && now.Sum("pd_schedule_operators_count", "admin") > 0
+                && now.ByName.Contains("pd_regions_status")
+                && now.ByName.Contains("pd_backup_age_seconds")
+                && now.ByName.Contains("pd_feed_lag_seconds")
+                    ? now
+                    : null,
+            "PD counts the operator, and has checked the regions and the backup schedule"
+        );
         await client.Feeds.RemoveAsync("metrics");
 
         var variable = DeployFiles.Dashboard["templating"]!["list"]!.AsArray().Single(v => $"{v!["name"]}" == "node")!;
-        var queries = DeployFiles.PanelQueries.Concat(DeployFiles.Alerts).Append(new("node", $"{variable["query"]}", ""));
-        Assert.Empty(queries.SelectMany(query => Mistakes(query, scrape).Select(mistake => $"{query.Owner}: {mistake}")));
+        var queries = DeployFiles
+            .PanelQueries.Concat(DeployFiles.Alerts)
+            .Append(new("node", $"{variable["query"]}", ""));
+        Assert.Empty(
+            queries.SelectMany(query => Mistakes(query, scrape).Select(mistake => $"{query.Owner}: {mistake}"))
+        );
         Assert.Empty(
             from page in Repository.Files("docs", "*.md").Append("README.md").Append("deploy/README.md")
             from Match cited in CitedMetric().Matches(File.ReadAllText(Path.Combine(Repository.Root, page)))
             where !scrape.Types.ContainsKey(cited.Groups[1].Value)
-            select $"{page}: {cited.Groups[1].Value}");
+            select $"{page}: {cited.Groups[1].Value}"
+        );
         Assert.Equal(Describe(scrape), Documented());
         CheckValues(scrape);
     }
@@ -45,11 +56,19 @@ public partial class MetricNameTests(SharedPlayground cluster)
     {
         string[][] positive =
         [
-            ["tikv_lock_manager_task_counter"], ["tikv_lock_manager_error_counter"], ["tikv_raftstore_elections_won_total"],
-            ["tikv_raftstore_region_count", "leader"], ["tikv_store_size_bytes", "capacity"], ["tikv_store_size_bytes", "used"],
-            ["tikv_engine_flow_bytes", "kv", "wal_file_bytes"], ["tikv_engine_wal_file_synced", "raft"], ["pd_tso_timestamps_total"],
+            ["tikv_lock_manager_task_counter"],
+            ["tikv_lock_manager_error_counter"],
+            ["tikv_raftstore_elections_won_total"],
+            ["tikv_raftstore_region_count", "leader"],
+            ["tikv_store_size_bytes", "capacity"],
+            ["tikv_store_size_bytes", "used"],
+            ["tikv_engine_flow_bytes", "kv", "wal_file_bytes"],
+            ["tikv_engine_wal_file_synced", "raft"],
+            ["pd_tso_timestamps_total"],
         ];
-        Assert.Empty(positive.Where(series => scrape.Sum(series[0], series[1..]) <= 0).Select(series => string.Join(' ', series)));
+        Assert.Empty(
+            positive.Where(series => scrape.Sum(series[0], series[1..]) <= 0).Select(series => string.Join(' ', series))
+        );
         Assert.Equal(3, scrape.Sum("tikv_store_open"));
         Assert.Equal(3, scrape.Sum("pd_cluster_status", "store_up_count"));
         Assert.Equal(1, scrape.Sum("pd_tso_role"));
@@ -70,13 +89,23 @@ public partial class MetricNameTests(SharedPlayground cluster)
                 yield return $"there is no metric {name}";
             foreach (Match matcher in Matcher().Matches(selector.Groups[2].Value))
             {
-                var seen = scrape.ByName[name].Select(series => series.Labels.GetValueOrDefault(matcher.Groups[1].Value)).OfType<string>();
-                if (!matcher.Groups[2].Value.Split('|').All(value => seen.Any(found => value == found || value == "$node")))
+                var seen = scrape
+                    .ByName[name]
+                    .Select(series => series.Labels.GetValueOrDefault(matcher.Groups[1].Value))
+                    .OfType<string>();
+                if (
+                    !matcher
+                        .Groups[2]
+                        .Value.Split('|')
+                        .All(value => seen.Any(found => value == found || value == "$node"))
+                )
                     yield return $"no series of {name} has {matcher.Value}";
             }
         }
 
-        var used = Grouping().Matches(query.Expression).Concat(Placeholder().Matches(query.Text))
+        var used = Grouping()
+            .Matches(query.Expression)
+            .Concat(Placeholder().Matches(query.Text))
             .SelectMany(m => m.Groups[1].Value.Split(", "));
         foreach (var label in used.Except(labels))
             yield return $"its metrics have no label {label}";
@@ -92,9 +121,12 @@ public partial class MetricNameTests(SharedPlayground cluster)
 
     /// <inheritdoc cref="Describe"/>
     private static IEnumerable<string> Documented() =>
-        from Match row in MetricRow().Matches(File.ReadAllText(Path.Combine(Repository.Root, "docs/operating/monitoring.md")))
+        from Match row in MetricRow()
+            .Matches(File.ReadAllText(Path.Combine(Repository.Root, "docs/operating/monitoring.md")))
         let name = row.Groups[1].Value
-        let type = row.Groups[2].Value == "counter" && !name.EndsWith("_total", StringComparison.Ordinal) ? "gauge" : row.Groups[2].Value
+        let type = row.Groups[2].Value == "counter" && !name.EndsWith("_total", StringComparison.Ordinal)
+            ? "gauge"
+            : row.Groups[2].Value
         let labels = row.Groups[3].Value.Split([' ', ',', '`'], StringSplitOptions.RemoveEmptyEntries).Append("node")
         orderby name
         select $"{name} {type} {string.Join(',', labels.Order())}";

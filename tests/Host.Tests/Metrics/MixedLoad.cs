@@ -8,7 +8,14 @@ internal static class MixedLoad
     /// <summary>Adds a backup schedule and a paused feed, writes and reads, runs into a deadlock, and lets PD transfer a leader.</summary>
     public static async Task RunAsync(TikvClient client)
     {
-        await client.BackupSchedules.AddAsync(new BackupSchedule { Name = "metrics", Cron = "@yearly", Location = "/dev/null/backups" });
+        await client.BackupSchedules.AddAsync(
+            new BackupSchedule
+            {
+                Name = "metrics",
+                Cron = "@yearly",
+                Location = "/dev/null/backups",
+            }
+        );
         await client.Feeds.CreateAsync(new Feed { Name = "metrics", Location = "/dev/null/backups" });
         await client.Feeds.PauseAsync("metrics");
         await WriteAndReadAsync(client);
@@ -31,8 +38,9 @@ internal static class MixedLoad
         await using var second = await client.Transactions.BeginAsync(pessimistic);
         await first.LockAsync("metrics-a");
         await second.LockAsync("metrics-b");
-        await Assert.ThrowsAsync<DeadlockException>(
-            () => Task.WhenAll(LockAndEndAsync(first, "metrics-b"), LockAndEndAsync(second, "metrics-a")));
+        await Assert.ThrowsAsync<DeadlockException>(() =>
+            Task.WhenAll(LockAndEndAsync(first, "metrics-b"), LockAndEndAsync(second, "metrics-a"))
+        );
 
         static async Task LockAndEndAsync(ITransaction transaction, string key)
         {
@@ -44,7 +52,10 @@ internal static class MixedLoad
     private static async Task<bool> TryTransferLeaderAsync(TikvClient client)
     {
         var region = (await client.Admin.ListRegionsAsync())[0];
-        if (region.Leader is not { } leader || region.Region.Peers.FirstOrDefault(peer => peer.Id != leader.Id) is not { } follower)
+        if (
+            region.Leader is not { } leader
+            || region.Region.Peers.FirstOrDefault(peer => peer.Id != leader.Id) is not { } follower
+        )
             return false;
         await client.Admin.TransferLeaderAsync(region.Region.Id, follower.StoreId);
         return true;

@@ -12,11 +12,15 @@ internal sealed partial class Scrape(string page)
     public Dictionary<string, string> Types { get; } =
         TypeLine().Matches(page).ToDictionary(m => m.Groups[1].Value, m => m.Groups[2].Value);
 
-    public ILookup<string, Series> ByName { get; } = SeriesLine().Matches(page)
-        .Select(m => new Series(
-            m.Groups[1].Value, Label().Matches(m.Groups[2].Value).ToDictionary(l => l.Groups[1].Value, l => l.Groups[2].Value),
-            double.Parse(m.Groups[3].Value, CultureInfo.InvariantCulture)))
-        .ToLookup(series => series.Name);
+    public ILookup<string, Series> ByName { get; } =
+        SeriesLine()
+            .Matches(page)
+            .Select(m => new Series(
+                m.Groups[1].Value,
+                Label().Matches(m.Groups[2].Value).ToDictionary(l => l.Groups[1].Value, l => l.Groups[2].Value),
+                double.Parse(m.Groups[3].Value, CultureInfo.InvariantCulture)
+            ))
+            .ToLookup(series => series.Name);
 
     public static async Task<Scrape> OfAsync(string management)
     {

@@ -28,10 +28,13 @@ public sealed class AddressTests : IDisposable
         await File.WriteAllTextAsync(ca, authority.Pem);
         await File.WriteAllTextAsync(pem, certificate.ExportCertificatePem());
         await File.WriteAllTextAsync(key, certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem());
-        await File.WriteAllTextAsync(_directory.File("node.conf"), $$"""
+        await File.WriteAllTextAsync(
+            _directory.File("node.conf"),
+            $$"""
             tikv.tls { certificate-file = "{{pem}}", key-file = "{{key}}", authority-file = "{{ca}}" }
             tikv.management.host = "::1"
-            """);
+            """
+        );
         var common = $"--config \"{_directory.File("node.conf")}\" --seed ::1:{Port(2551, 0)},[0::1]:{Port(2551, 1)}";
         await using var first = new TkvProcess($"{Server(0)} --host ::1 {common}");
         await using var second = new TkvProcess($"{Server(1)} --host [0:0::1] --advertise-host ::1 {common}");
@@ -81,13 +84,23 @@ public sealed class AddressTests : IDisposable
 
     private int Port(int first, int node) => first + _offset + node;
 
-    private string Server(int node) => $"server --port-offset {_offset + node} --data \"{_directory.File($"node-{node}")}\"";
+    private string Server(int node) =>
+        $"server --port-offset {_offset + node} --data \"{_directory.File($"node-{node}")}\"";
 
     /// <summary>Overwrites the mounted file in one write. If it were truncated first, a starting node could find no names.</summary>
     private async Task WriteHostsAsync(string lines)
     {
-        using var file = File.OpenHandle(_directory.File("hosts"), FileMode.OpenOrCreate, FileAccess.Write, FileShare.ReadWrite);
-        await RandomAccess.WriteAsync(file, System.Text.Encoding.ASCII.GetBytes(lines.PadRight(256, '\n')), fileOffset: 0);
+        using var file = File.OpenHandle(
+            _directory.File("hosts"),
+            FileMode.OpenOrCreate,
+            FileAccess.Write,
+            FileShare.ReadWrite
+        );
+        await RandomAccess.WriteAsync(
+            file,
+            System.Text.Encoding.ASCII.GetBytes(lines.PadRight(256, '\n')),
+            fileOffset: 0
+        );
     }
 
     /// <summary>Runs a command in a mount namespace in which the test's file replaces /etc/hosts, and no name server is asked.</summary>
@@ -99,7 +112,10 @@ public sealed class AddressTests : IDisposable
     }
 
     private static Task SaysAsync(TkvProcess process, string text) =>
-        Eventually.TrueAsync(() => process.Output.Contains(text, StringComparison.Ordinal), () => $"\"{text}\" in {process.Output}");
+        Eventually.TrueAsync(
+            () => process.Output.Contains(text, StringComparison.Ordinal),
+            () => $"\"{text}\" in {process.Output}"
+        );
 
     private static async Task<string> RunAsync(string[] arguments)
     {

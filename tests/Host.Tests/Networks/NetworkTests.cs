@@ -92,10 +92,10 @@ public class NetworkTests(ITestOutputHelper print)
                     if (other != pd)
                         network.SetBoth(pd, other, new Way(Loss: 0.3));
                 }
-            }
-            );
+            });
             yield return ("200 ms between PD's node and another one", pd =>
-                network.SetBoth(pd, Next(pd), new Way(Delay: TimeSpan.FromMilliseconds(200))));
+                network.SetBoth(pd, Next(pd), new Way(Delay: TimeSpan.FromMilliseconds(200)))
+            );
         }
 
         static int Next(int host) => 1 + (host % 3);
@@ -114,7 +114,8 @@ public class NetworkTests(ITestOutputHelper print)
         CutInTurnAsync([(3, 1)], [(2, 1)]);
 
     [NetworkFact]
-    public Task Nodes_that_all_lose_each_other_by_one_way_cuts_form_one_cluster_again() => CutInTurnAsync([(1, 2)], [(2, 3)], [(3, 1)]);
+    public Task Nodes_that_all_lose_each_other_by_one_way_cuts_form_one_cluster_again() =>
+        CutInTurnAsync([(1, 2)], [(2, 3)], [(3, 1)]);
 
     [NetworkFact]
     public async Task Nodes_that_first_start_during_a_partition_form_one_cluster()
@@ -126,7 +127,9 @@ public class NetworkTests(ITestOutputHelper print)
         var nodes = new[] { cluster.Launch(2), cluster.Launch(0), cluster.Launch(1) };
         // Without node 1 the meta group cannot start, and no node may found a cluster without the meta group.
         await Eventually.TrueAsync(
-            () => nodes.All(n => n.Output.Contains("waiting: ", StringComparison.Ordinal)), "every node says what it waits for");
+            () => nodes.All(n => n.Output.Contains("waiting: ", StringComparison.Ordinal)),
+            "every node says what it waits for"
+        );
         Assert.All(nodes, n => Assert.False(n.Ready.IsCompleted));
         network.Heal();
         await Task.WhenAll(nodes.Select(n => n.ReadyAsync()));
@@ -134,7 +137,11 @@ public class NetworkTests(ITestOutputHelper print)
         await cluster.RunAsync("raw", "put", "key", "value");
         Assert.Equal("value", await cluster.RunAsync("raw", "get", "key"));
         Assert.Equal(
-            3, (await cluster.RunAsync("ctl", "store", "list")).Split('\n').Count(line => line.Contains("up", StringComparison.Ordinal)));
+            3,
+            (await cluster.RunAsync("ctl", "store", "list"))
+                .Split('\n')
+                .Count(line => line.Contains("up", StringComparison.Ordinal))
+        );
     }
 
     [NetworkFact]
@@ -143,10 +150,18 @@ public class NetworkTests(ITestOutputHelper print)
         await using var network = new TapNetwork(5);
         // At first, only one of the three PD nodes has a store, so the region's replicas are on nodes 0, 3 and 4. Nodes 1 and 2 get their
         // stores later.
-        await using var cluster = new ServerCluster(5, print, network) { Members = 3, Settings = "--set tikv.pd.initial-stores=3" };
+        await using var cluster = new ServerCluster(5, print, network)
+        {
+            Members = 3,
+            Settings = "--set tikv.pd.initial-stores=3",
+        };
         await Task.WhenAll(
-            cluster.Launch(0).ReadyAsync(), cluster.Launch(1, "--role pd").ReadyAsync(), cluster.Launch(2, "--role pd").ReadyAsync(),
-            cluster.Launch(3, "--role store").ReadyAsync(), cluster.Launch(4, "--role store").ReadyAsync());
+            cluster.Launch(0).ReadyAsync(),
+            cluster.Launch(1, "--role pd").ReadyAsync(),
+            cluster.Launch(2, "--role pd").ReadyAsync(),
+            cluster.Launch(3, "--role store").ReadyAsync(),
+            cluster.Launch(4, "--role store").ReadyAsync()
+        );
         await cluster.RunAsync("ctl", "config", "set", "region-schedule-limit", "0");
         await using var load = await ClusterLoad.StartAsync(cluster.Endpoints);
         foreach (var node in new[] { 1, 2 })
@@ -162,8 +177,12 @@ public class NetworkTests(ITestOutputHelper print)
         // The nodes that the cluster has removed hold the majority of the region, and keep serving it.
         await load.ProgressAsync();
         await Eventually.TrueAsync(
-            () => Enumerable.Range(3, 2).All(n => cluster[n].Output.Contains("Successfully shut down", StringComparison.Ordinal)),
-            "the two nodes know that they are no longer members");
+            () =>
+                Enumerable
+                    .Range(3, 2)
+                    .All(n => cluster[n].Output.Contains("Successfully shut down", StringComparison.Ordinal)),
+            "the two nodes know that they are no longer members"
+        );
         await load.ProgressAsync();
         network.Heal();
         await cluster.AreMembersAsync(0, 1, 2, 3, 4);
@@ -186,7 +205,9 @@ public class NetworkTests(ITestOutputHelper print)
         // A store ignores a late put if the end of the connection arrives with it. These other puts queue up between the two, and the slow
         // network below delays them. The pause keeps them out of the first put's batch.
         await Task.Delay(TimeSpan.FromMilliseconds(100));
-        var others = Task.WhenAll(Enumerable.Range(0, 8).Select(n => client.Raw.PutAsync(new[] { (byte)n }, new byte[1000])));
+        var others = Task.WhenAll(
+            Enumerable.Range(0, 8).Select(n => client.Raw.PutAsync(new[] { (byte)n }, new byte[1000]))
+        );
         // TCP retransmits less and less often. After this wait, the client's new connection reaches the store before the abandoned
         // one would.
         var attempts = new HashSet<int>();
@@ -196,17 +217,27 @@ public class NetworkTests(ITestOutputHelper print)
                 attempts.UnionWith(PortsIn(TcpState.SynSent));
                 return attempts.Count > 1;
             },
-            "the client has abandoned its connection, and tries for the second time to open another one");
+            "the client has abandoned its connection, and tries for the second time to open another one"
+        );
         network.Set(0, 1, new Way(Delay: TimeSpan.FromMilliseconds(20)));
         await Task.WhenAll(repeated, others);
         await client.Raw.PutAsync(key, "last"u8.ToArray());
 
-        await Eventually.TrueAsync(() => !PortsIn(TcpState.FinWait1, TcpState.FinWait2).Any(), "no closed connection is left");
+        await Eventually.TrueAsync(
+            () => !PortsIn(TcpState.FinWait1, TcpState.FinWait2).Any(),
+            "no closed connection is left"
+        );
         Assert.Equal("last", Encoding.UTF8.GetString((await client.Raw.GetAsync(key))!));
 
-        IEnumerable<int> PortsIn(params TcpState[] states) => IPGlobalProperties.GetIPGlobalProperties().GetActiveTcpConnections()
-            .Where(c => states.Contains(c.State) && cluster.StoreOf(0) == $"{c.RemoteEndPoint.Address.MapToIPv4()}:{c.RemoteEndPoint.Port}")
-            .Select(c => c.LocalEndPoint.Port);
+        IEnumerable<int> PortsIn(params TcpState[] states) =>
+            IPGlobalProperties
+                .GetIPGlobalProperties()
+                .GetActiveTcpConnections()
+                .Where(c =>
+                    states.Contains(c.State)
+                    && cluster.StoreOf(0) == $"{c.RemoteEndPoint.Address.MapToIPv4()}:{c.RemoteEndPoint.Port}"
+                )
+                .Select(c => c.LocalEndPoint.Port);
     }
 
     /// <summary>
@@ -270,10 +301,14 @@ public class NetworkTests(ITestOutputHelper print)
                 cut(host);
         }
 
-        Task EverybodyIsUpAsync() => Eventually.TrueAsync(
-            async () => (await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.ShowAsync))).All(
-                view => view.Up.Count == 4 && Enumerable.Range(0, 3).All(n => view.Up.Contains(cluster.AddressOf(n)))),
-            "three nodes and a client are members");
+        Task EverybodyIsUpAsync() =>
+            Eventually.TrueAsync(
+                async () =>
+                    (await Task.WhenAll(Enumerable.Range(0, 3).Select(cluster.ShowAsync))).All(view =>
+                        view.Up.Count == 4 && Enumerable.Range(0, 3).All(n => view.Up.Contains(cluster.AddressOf(n)))
+                    ),
+                "three nodes and a client are members"
+            );
     }
 
     /// <summary>Cuts directions between the hosts of three nodes, in steps that are 3 s apart. The network is back 20 s later.</summary>

@@ -21,9 +21,14 @@ internal sealed class TapNetwork : IAsyncDisposable
 
     private static int _networks;
 
-    private readonly string _name = string.Create(CultureInfo.InvariantCulture, $"tkv{Environment.ProcessId}-{_networks}");
+    private readonly string _name = string.Create(
+        CultureInfo.InvariantCulture,
+        $"tkv{Environment.ProcessId}-{_networks}"
+    );
     private readonly string _subnet = string.Create(
-        CultureInfo.InvariantCulture, $"10.{64 + (Environment.ProcessId % 64)}.{Interlocked.Increment(ref _networks) % 256}");
+        CultureInfo.InvariantCulture,
+        $"10.{64 + (Environment.ProcessId % 64)}.{Interlocked.Increment(ref _networks) % 256}"
+    );
     private readonly Tap[] _taps;
     private readonly Way[,] _ways;
     private readonly Lock _gate = new();
@@ -146,7 +151,10 @@ internal sealed class TapNetwork : IAsyncDisposable
                 return;
             if (way.Delay > TimeSpan.Zero)
             {
-                _delayed.Enqueue((to, frame.ToArray()), Stopwatch.GetTimestamp() + (long)(way.Delay.TotalSeconds * Stopwatch.Frequency));
+                _delayed.Enqueue(
+                    (to, frame.ToArray()),
+                    Stopwatch.GetTimestamp() + (long)(way.Delay.TotalSeconds * Stopwatch.Frequency)
+                );
                 return;
             }
         }
@@ -240,7 +248,9 @@ internal sealed class TapNetwork : IAsyncDisposable
         public int Read(byte[] buffer, TimeSpan patience)
         {
             var wanted = new PollRequest { File = _file, Events = PollIn };
-            return poll(ref wanted, 1, (int)patience.TotalMilliseconds) > 0 ? Math.Max(0, (int)read(_file, buffer, buffer.Length)) : 0;
+            return poll(ref wanted, 1, (int)patience.TotalMilliseconds) > 0
+                ? Math.Max(0, (int)read(_file, buffer, buffer.Length))
+                : 0;
         }
 
         /// <summary>
@@ -259,7 +269,13 @@ internal sealed class TapNetwork : IAsyncDisposable
         }
 
 #pragma warning disable IDE1006, SYSLIB1054 // libc's names
-        [DllImport("libc", SetLastError = true, CharSet = CharSet.Ansi, BestFitMapping = false, ThrowOnUnmappableChar = true)]
+        [DllImport(
+            "libc",
+            SetLastError = true,
+            CharSet = CharSet.Ansi,
+            BestFitMapping = false,
+            ThrowOnUnmappableChar = true
+        )]
         private static extern int open(string path, int flags);
 
         [DllImport("libc", SetLastError = true)]

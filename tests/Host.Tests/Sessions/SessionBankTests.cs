@@ -36,13 +36,24 @@ public sealed class SessionBankTests(ITestOutputHelper print)
         await cluster.AreMembersAsync(0, 1, 2);
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
         var client = tikv.Transactions;
-        var system = ActorSystem.Create("bank", ConfigurationFactory.ParseString("""
-            akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
-            """).WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference)));
+        var system = ActorSystem.Create(
+            "bank",
+            ConfigurationFactory
+                .ParseString(
+                    """
+                    akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
+                    """
+                )
+                .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference))
+        );
         try
         {
             _routers =
-                [.. Enumerable.Range(0, 3).Select(n => system.ActorSelection($"akka.tcp://tikv@{cluster.AddressOf(n)}/user/tikv/txn"))];
+            [
+                .. Enumerable
+                    .Range(0, 3)
+                    .Select(n => system.ActorSelection($"akka.tcp://tikv@{cluster.AddressOf(n)}/user/tikv/txn")),
+            ];
             await client.RunAsync(async opening =>
             {
                 for (var account = 0; account < Accounts; account++)
@@ -59,8 +70,9 @@ public sealed class SessionBankTests(ITestOutputHelper print)
             print.WriteLine($"{_committed} transfers committed; of {_asked} the outcome was asked for");
 
             var end = await client.SnapshotAsync();
-            var balances = await end.BatchGetAsync(
-                [.. Enumerable.Range(0, Accounts).Select(a => (TikvBytes)Key(a).ToByteArray())]);
+            var balances = await end.BatchGetAsync([
+                .. Enumerable.Range(0, Accounts).Select(a => (TikvBytes)Key(a).ToByteArray()),
+            ]);
             Assert.Equal(_told, balances.Select(balance => BitConverter.ToInt64(balance)));
             Assert.True(_asked > 0);
         }
@@ -72,7 +84,9 @@ public sealed class SessionBankTests(ITestOutputHelper print)
 
     private Task HaveCommittedAsync(int count) =>
         Eventually.TrueAsync(
-            () => Volatile.Read(ref _committed) >= count, () => $"{count} transfers are committed, there are {_committed}");
+            () => Volatile.Read(ref _committed) >= count,
+            () => $"{count} transfers are committed, there are {_committed}"
+        );
 
     private async Task WorkAsync(Random random, CancellationToken closing)
     {
@@ -94,21 +108,36 @@ public sealed class SessionBankTests(ITestOutputHelper print)
         var question = new TxnOutcomeRequest();
         try
         {
-            var begun = await AskAsync<TxnBeginResponse>(random, new TxnBeginRequest { Pessimistic = random.Next(2) == 0 }, _patience);
+            var begun = await AskAsync<TxnBeginResponse>(
+                random,
+                new TxnBeginRequest { Pessimistic = random.Next(2) == 0 },
+                _patience
+            );
             var read = await AskAsync<TxnLockResponse>(
-                random, new TxnLockRequest { Session = begun.Session, Keys = { Key(from), Key(to) } }, _patience);
+                random,
+                new TxnLockRequest { Session = begun.Session, Keys = { Key(from), Key(to) } },
+                _patience
+            );
             if (read.Error is not null)
                 return false;
-            var put = await AskAsync<TxnPutResponse>(random, new TxnPutRequest
-            {
-                Session = begun.Session,
-                Values = { Changed(read.Values[0], -amount), Changed(read.Values[1], amount) },
-            }, _patience);
+            var put = await AskAsync<TxnPutResponse>(
+                random,
+                new TxnPutRequest
+                {
+                    Session = begun.Session,
+                    Values = { Changed(read.Values[0], -amount), Changed(read.Values[1], amount) },
+                },
+                _patience
+            );
             if (put.Error is not null)
                 return false;
             (question.StartTimestamp, question.PrimaryKey) = (put.StartTimestamp, put.PrimaryKey);
             var patience = random.Next(8) == 0 ? TimeSpan.FromMilliseconds(random.Next(1, 10)) : _patience;
-            var commit = await AskAsync<TxnCommitResponse>(random, new TxnCommitRequest { Session = begun.Session, Writes = 2 }, patience);
+            var commit = await AskAsync<TxnCommitResponse>(
+                random,
+                new TxnCommitRequest { Session = begun.Session, Writes = 2 },
+                patience
+            );
             if (commit.Error is not { Kind: Kind.Undetermined })
                 return commit.Error is null;
         }
@@ -123,7 +152,9 @@ public sealed class SessionBankTests(ITestOutputHelper print)
 
         Interlocked.Increment(ref _asked);
         var outcome = await Eventually.NotNullAsync(
-            () => TryAskAsync(random, question), $"the outcome of {question.StartTimestamp} is told");
+            () => TryAskAsync(random, question),
+            $"the outcome of {question.StartTimestamp} is told"
+        );
         return outcome.CommitTimestamp > 0;
     }
 
@@ -131,7 +162,9 @@ public sealed class SessionBankTests(ITestOutputHelper print)
     {
         try
         {
-            return await AskAsync<TxnOutcomeResponse>(random, question, _patience) is { Error: null } outcome ? outcome : null;
+            return await AskAsync<TxnOutcomeResponse>(random, question, _patience) is { Error: null } outcome
+                ? outcome
+                : null;
         }
         catch (AskTimeoutException)
         {
@@ -147,7 +180,11 @@ public sealed class SessionBankTests(ITestOutputHelper print)
     }
 
     private static TxnValue Changed(TxnValue account, long by) =>
-        new() { Key = account.Key, Value = ByteString.CopyFrom(BitConverter.GetBytes(BitConverter.ToInt64(account.Value.Span) + by)) };
+        new()
+        {
+            Key = account.Key,
+            Value = ByteString.CopyFrom(BitConverter.GetBytes(BitConverter.ToInt64(account.Value.Span) + by)),
+        };
 
     private static ByteString Key(int account) =>
         ByteString.CopyFromUtf8(string.Create(CultureInfo.InvariantCulture, $"bank:{account:d2}"));

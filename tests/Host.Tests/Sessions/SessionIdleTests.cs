@@ -20,13 +20,15 @@ public sealed class SessionIdleTests
     {
         using var data = new TemporaryDirectory();
         var port = 2551 + PlaygroundProcess.FreePortOffset();
-        await using var host = await TikvHost.StartAsync(new TikvNodeOptions
-        {
-            DataDirectory = data.Path,
-            Port = port,
-            ClientPortOffset = port - 2551,
-            Config = ConfigurationFactory.ParseString("tikv.txn { idle-timeout = 2s, owner-lease = 1h }"),
-        }.ToConfig());
+        await using var host = await TikvHost.StartAsync(
+            new TikvNodeOptions
+            {
+                DataDirectory = data.Path,
+                Port = port,
+                ClientPortOffset = port - 2551,
+                Config = ConfigurationFactory.ParseString("tikv.txn { idle-timeout = 2s, owner-lease = 1h }"),
+            }.ToConfig()
+        );
         var endpoint = string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{port}");
         await host.Clients!.Serving;
         await using var tikv = await TikvClient.ConnectAsync(host.Clients.PdAddress);
@@ -34,7 +36,15 @@ public sealed class SessionIdleTests
         var owner = new SessionOwner(host.System, endpoint);
         await owner.BeginAsync(new TxnBeginRequest { Pessimistic = true });
         var key = ByteString.CopyFromUtf8("idle");
-        await owner.DoAsync<TxnPutResponse>(new TxnPutRequest { Values = { new TxnValue { Key = key, Value = key } } });
+        await owner.DoAsync<TxnPutResponse>(
+            new TxnPutRequest
+            {
+                Values =
+                {
+                    new TxnValue { Key = key, Value = key },
+                },
+            }
+        );
         // The session keeps its locks alive, so this waits until the session has ended.
         await client.RunAsync(next => next.LockAsync(key.Memory), new TransactionOptions { Pessimistic = true });
         Assert.Equal(Kind.Aborted, (await owner.AskAsync<TxnKeepAliveResponse>(new TxnKeepAliveRequest())).Error.Kind);

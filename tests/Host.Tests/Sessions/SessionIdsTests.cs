@@ -20,11 +20,18 @@ public class SessionIdsTests
     [Fact]
     public void Other_sessions_are_spread_over_a_few_shards()
     {
-        var shards = Enumerable.Range(0, 10_000).Select(i => SessionIds.ShardOf(SessionIds.OnAnyNode($"{i}"))!).Distinct().ToList();
+        var shards = Enumerable
+            .Range(0, 10_000)
+            .Select(i => SessionIds.ShardOf(SessionIds.OnAnyNode($"{i}"))!)
+            .Distinct()
+            .ToList();
         Assert.Equal(64, shards.Count);
         Assert.DoesNotContain(shards, PlacementShards.IsShardId);
         Assert.Equal(SessionIds.OnAnyNode("ada"), SessionIds.OnAnyNode("ada"));
-        Assert.NotEqual(SessionIds.ShardOf(SessionIds.OnAnyNode("ada")), SessionIds.ShardOf(SessionIds.OnAnyNode("ada", attempt: 1)));
+        Assert.NotEqual(
+            SessionIds.ShardOf(SessionIds.OnAnyNode("ada")),
+            SessionIds.ShardOf(SessionIds.OnAnyNode("ada", attempt: 1))
+        );
     }
 
     [Theory]
@@ -40,8 +47,9 @@ public class SessionIdsTests
     public void Session_settings_have_defaults_and_refuse_invalid_values()
     {
         Assert.Equal(TimeSpan.FromSeconds(10), SessionSettings.Read(Config.Empty).OwnerLease);
-        var wrong = Assert.Throws<ArgumentException>(
-            () => SessionSettings.Read(ConfigurationFactory.ParseString("tikv.txn.owner-lease = 0s")));
+        var wrong = Assert.Throws<ArgumentException>(() =>
+            SessionSettings.Read(ConfigurationFactory.ParseString("tikv.txn.owner-lease = 0s"))
+        );
         Assert.Contains("tikv.txn.owner-lease", wrong.Message, StringComparison.Ordinal);
     }
 }

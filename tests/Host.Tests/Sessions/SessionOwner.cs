@@ -21,7 +21,8 @@ internal sealed class SessionOwner
     {
         _system = system;
         _self = system.ActorOf(
-            Props.Create(() => new Mouth(system.ActorSelection($"akka.tcp://tikv@{node}/user/tikv/txn"), _heard.Writer)));
+            Props.Create(() => new Mouth(system.ActorSelection($"akka.tcp://tikv@{node}/user/tikv/txn"), _heard.Writer))
+        );
     }
 
     public string Session { get; private set; } = "";
@@ -32,7 +33,8 @@ internal sealed class SessionOwner
     /// <summary>The request for the outcome of the transaction, with the timestamp and primary key from the latest response.</summary>
     public TxnOutcomeRequest Question { get; private set; } = new();
 
-    public async Task BeginAsync(TxnBeginRequest? begin = null) => Session = Done(await AskAsync<TxnBeginResponse>(begin ?? new())).Session;
+    public async Task BeginAsync(TxnBeginRequest? begin = null) =>
+        Session = Done(await AskAsync<TxnBeginResponse>(begin ?? new())).Session;
 
     /// <summary>Sends a request that must succeed, and returns the response.</summary>
     public async Task<T> DoAsync<T>(ITxnSessionRequest request)
@@ -61,7 +63,11 @@ internal sealed class SessionOwner
         if (response is ITxnSessionResponse { StartTimestamp: > 0 } ofSession)
         {
             Node = $"{node.Host}:{node.Port}";
-            Question = new TxnOutcomeRequest { StartTimestamp = ofSession.StartTimestamp, PrimaryKey = ofSession.PrimaryKey };
+            Question = new TxnOutcomeRequest
+            {
+                StartTimestamp = ofSession.StartTimestamp,
+                PrimaryKey = ofSession.PrimaryKey,
+            };
         }
 
         return Assert.IsType<T>(response);

@@ -24,13 +24,21 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
 
     private readonly ServerCluster _cluster = new(3, print)
     {
-        Settings = $"--set tikv.txn.drain-timeout=8s --set tikv.txn.max-session-size=64KiB --set tikv.txn.max-sessions={MaxSessions}",
+        Settings =
+            $"--set tikv.txn.drain-timeout=8s --set tikv.txn.max-session-size=64KiB --set tikv.txn.max-sessions={MaxSessions}",
     };
 
     /// <summary>The actor system of an application that is not a member of the cluster.</summary>
-    private readonly ActorSystem _stranger = ActorSystem.Create("shop", ConfigurationFactory.ParseString("""
-        akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
-        """).WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference)));
+    private readonly ActorSystem _stranger = ActorSystem.Create(
+        "shop",
+        ConfigurationFactory
+            .ParseString(
+                """
+                akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
+                """
+            )
+            .WithFallback(ConfigurationFactory.ParseString(ProtocolHocon.Reference))
+    );
 
     private TikvClient _tikv = null!;
 
@@ -55,14 +63,18 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await WhatIsWrongIsSaidAsync();
 
         // The cluster notices when an actor on one of its members stops, so the transaction ends long before the idle timeout.
-        await using var member = await TikvHost.StartAsync(new TikvNodeOptions
-        {
-            Roles = [TikvRoles.Client],
-            Port = 0,
-            Members = [.. Enumerable.Range(0, 3).Select(n => $"{n + 1}@{_cluster.AddressOf(n)}")],
-        }.ToConfig());
+        await using var member = await TikvHost.StartAsync(
+            new TikvNodeOptions
+            {
+                Roles = [TikvRoles.Client],
+                Port = 0,
+                Members = [.. Enumerable.Range(0, 3).Select(n => $"{n + 1}@{_cluster.AddressOf(n)}")],
+            }.ToConfig()
+        );
         await Eventually.TrueAsync(
-            () => Cluster.Get(member.System).State.Members.Count(m => m.Status == MemberStatus.Up) == 4, "the application is a member");
+            () => Cluster.Get(member.System).State.Members.Count(m => m.Status == MemberStatus.Up) == 4,
+            "the application is a member"
+        );
         var owner = new SessionOwner(member.System, _cluster.AddressOf(0));
         await owner.BeginAsync(new TxnBeginRequest { Pessimistic = true });
         await owner.DoAsync<TxnPutResponse>(Put(("watched", "new")));
@@ -103,7 +115,8 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
                 await next.BeginAsync(new TxnBeginRequest { Id = SameShardAs("patient", Guid.NewGuid().ToString()) });
                 return next.Node != owner.Node;
             },
-            "another node takes what begins");
+            "another node takes what begins"
+        );
         await owner.DoAsync<TxnPutResponse>(Put(("drained", "yes")));
         await owner.DoAsync<TxnCommitResponse>(new TxnCommitRequest { Writes = 1 });
         // The node waits for this idle transaction only until tikv.txn.drain-timeout.
@@ -134,7 +147,10 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await _cluster[dying].KillAsync();
 
         // Ask another node than the one to which the connection has just been lost.
-        var asking = new SessionOwner(_stranger, _cluster.AddressOf(Enumerable.Range(0, 3).First(n => n != dying && n != leaving)));
+        var asking = new SessionOwner(
+            _stranger,
+            _cluster.AddressOf(Enumerable.Range(0, 3).First(n => n != dying && n != leaving))
+        );
         var committed = await OutcomeAsync(asking, done.Question);
         Assert.True(committed > done.Question.StartTimestamp);
         Assert.Equal(0ul, await OutcomeAsync(asking, half.Question));
@@ -151,13 +167,19 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
     {
         var router = _stranger.ActorSelection($"akka.tcp://tikv@{_cluster.AddressOf(leaving)}/user/tikv/txn");
         var begin = new TxnBeginRequest { Id = "late", PlacementKey = Bytes("drained") };
-        for (var exit = _cluster[leaving].ExitAsync(); !exit.IsCompleted;)
+        for (var exit = _cluster[leaving].ExitAsync(); !exit.IsCompleted; )
         {
             try
             {
                 var patience = TimeSpan.FromSeconds(1);
-                Assert.NotEqual(Kind.Refused, (await router.Ask<TxnOutcomeResponse>(outcome.Clone(), patience)).Error?.Kind);
-                Assert.NotEqual(Kind.Refused, (await router.Ask<TxnBeginResponse>(begin.Clone(), patience)).Error?.Kind);
+                Assert.NotEqual(
+                    Kind.Refused,
+                    (await router.Ask<TxnOutcomeResponse>(outcome.Clone(), patience)).Error?.Kind
+                );
+                Assert.NotEqual(
+                    Kind.Refused,
+                    (await router.Ask<TxnBeginResponse>(begin.Clone(), patience)).Error?.Kind
+                );
             }
             catch (AskTimeoutException)
             {
@@ -188,7 +210,14 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         owner.Tell(Put(("account:ada", "50")));
         owner.Tell(Put(("account:grace", "100")));
         owner.Tell(new TxnDeleteRequest { Keys = { Bytes("account:none") } });
-        owner.Tell(new TxnScanRequest { StartKey = Bytes("account:"), EndKey = Bytes("account;"), Limit = 1 });
+        owner.Tell(
+            new TxnScanRequest
+            {
+                StartKey = Bytes("account:"),
+                EndKey = Bytes("account;"),
+                Limit = 1,
+            }
+        );
         owner.Tell(new TxnCommitRequest { Writes = 4 });
         var locked = await owner.HearAsync<TxnLockResponse>();
         Assert.Equal(["150", ""], locked.Values.Select(v => v.Value.ToStringUtf8()));
@@ -231,9 +260,17 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         Assert.Equal(Kind.TooLarge, large.Error.Kind);
         await owner.BeginAsync(new TxnBeginRequest { MaxResponseBytes = 100 });
         await owner.DoAsync<TxnPutResponse>(Put(("large", new string('x', 1_000))));
-        Assert.Equal(Kind.Invalid, (await owner.AskAsync<TxnGetResponse>(new TxnGetRequest { Keys = { Bytes("large") } })).Error.Kind);
-        Assert.Equal(Kind.Invalid, (await owner.AskAsync<TxnGetResponse>(new TxnGetRequest { Keys = { ByteString.Empty } })).Error.Kind);
-        var unread = await owner.AskAsync<TxnLockResponse>(new TxnLockRequest { Keys = { Bytes("large") }, WaitTimeout = long.MaxValue });
+        Assert.Equal(
+            Kind.Invalid,
+            (await owner.AskAsync<TxnGetResponse>(new TxnGetRequest { Keys = { Bytes("large") } })).Error.Kind
+        );
+        Assert.Equal(
+            Kind.Invalid,
+            (await owner.AskAsync<TxnGetResponse>(new TxnGetRequest { Keys = { ByteString.Empty } })).Error.Kind
+        );
+        var unread = await owner.AskAsync<TxnLockResponse>(
+            new TxnLockRequest { Keys = { Bytes("large") }, WaitTimeout = long.MaxValue }
+        );
         Assert.Equal(Kind.Invalid, unread.Error.Kind);
         // Refused requests do not count as writes.
         await owner.DoAsync<TxnCommitResponse>(new TxnCommitRequest { Writes = 1 });
@@ -267,7 +304,9 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await using var tikv = await TikvClient.ConnectAsync(_cluster.Endpoints);
         var admin = tikv.Admin;
         var start = new TxnKeySpace(APIVersion.V2, KeyspaceId.Default).ToRegionKey(ByteString.CopyFrom("x\0\0\0"u8));
-        var leader = (await admin.ListRegionsAsync()).Last(r => r.Region.StartKey.Span.SequenceCompareTo(start.Span) <= 0).Leader!;
+        var leader = (await admin.ListRegionsAsync())
+            .Last(r => r.Region.StartKey.Span.SequenceCompareTo(start.Span) <= 0)
+            .Leader!;
         return _cluster.AddressOfStore((await admin.ListStoresAsync()).Single(s => s.Id == leader.StoreId).Address);
     }
 
@@ -308,10 +347,13 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         }
     }
 
-    private Task IsFreeAsync(string key) => Eventually.TrueAsync(async () => !await IsLockedAsync(key), $"\"{key}\" is locked by nobody");
+    private Task IsFreeAsync(string key) =>
+        Eventually.TrueAsync(async () => !await IsLockedAsync(key), $"\"{key}\" is locked by nobody");
 
     private async Task<string?> ReadAsync(string key) =>
-        await (await _tikv.Transactions.SnapshotAsync()).GetAsync(Key(key)) is { } value ? Encoding.UTF8.GetString(value) : null;
+        await (await _tikv.Transactions.SnapshotAsync()).GetAsync(Key(key)) is { } value
+            ? Encoding.UTF8.GetString(value)
+            : null;
 
     private static TxnPutRequest Put(params (string Key, string Value)[] pairs) =>
         new() { Values = { pairs.Select(p => new TxnValue { Key = Bytes(p.Key), Value = Bytes(p.Value) }) } };

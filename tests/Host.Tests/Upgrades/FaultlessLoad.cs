@@ -29,8 +29,11 @@ internal sealed class FaultlessLoad : IAsyncDisposable
     {
         var goals = _counts.Select(count => count + 20).ToList();
         await Eventually.TrueAsync(
-            () => _running.Any(task => task.IsFaulted) || goals.Index().All(goal => Volatile.Read(ref _counts[goal.Index]) >= goal.Item),
-            () => $"{string.Join(", ", goals)} writes, so far {string.Join(", ", _counts)}");
+            () =>
+                _running.Any(task => task.IsFaulted)
+                || goals.Index().All(goal => Volatile.Read(ref _counts[goal.Index]) >= goal.Item),
+            () => $"{string.Join(", ", goals)} writes, so far {string.Join(", ", _counts)}"
+        );
         await Task.WhenAll(_running.Where(task => task.IsFaulted));
     }
 
@@ -85,7 +88,11 @@ internal sealed class FaultlessLoad : IAsyncDisposable
         await CheckCountersAsync(writer, number + 1);
     }
 
-    private Task CheckCountersAsync(int writer, int expected) => _client.Transactions.RunAsync(async transaction => Assert.Equal(
-        ($"{expected}", $"{expected}"),
-        (await transaction.GetStringAsync($"a/{writer}"), await transaction.GetStringAsync($"z/{writer}"))));
+    private Task CheckCountersAsync(int writer, int expected) =>
+        _client.Transactions.RunAsync(async transaction =>
+            Assert.Equal(
+                ($"{expected}", $"{expected}"),
+                (await transaction.GetStringAsync($"a/{writer}"), await transaction.GetStringAsync($"z/{writer}"))
+            )
+        );
 }

@@ -17,11 +17,12 @@ public sealed class Greetings : ExtensionIdProvider<Greetings>, IExtension
     private const string Name = "greetings";
 
     /// <summary>The settings that add the feature to a node.</summary>
-    public static string Hocon => $$"""
-        akka.extensions = ["{{NameOf<Greetings>()}}"]
-        akka.actor.serializers.greeting = "{{NameOf<GreetingSerializer>()}}"
-        akka.actor.serialization-bindings { "{{NameOf<Greeting>()}}" = greeting }
-        """;
+    public static string Hocon =>
+        $$"""
+            akka.extensions = ["{{NameOf<Greetings>()}}"]
+            akka.actor.serializers.greeting = "{{NameOf<GreetingSerializer>()}}"
+            akka.actor.serialization-bindings { "{{NameOf<Greeting>()}}" = greeting }
+            """;
 
     public override Greetings CreateExtension(ExtendedActorSystem system)
     {
@@ -50,13 +51,16 @@ public sealed class Greetings : ExtensionIdProvider<Greetings>, IExtension
 
         public ITimerScheduler Timers { get; set; } = null!;
 
-        protected override void PreStart() => Timers.StartPeriodicTimer("greet", "greet", TimeSpan.FromMilliseconds(200));
+        protected override void PreStart() =>
+            Timers.StartPeriodicTimer("greet", "greet", TimeSpan.FromMilliseconds(200));
 
         protected override void OnReceive(object message)
         {
             if (message is Greeting)
             {
-                var from = Sender.Path.Address.HasLocalScope ? Cluster.Get(Context.System).SelfAddress : Sender.Path.Address;
+                var from = Sender.Path.Address.HasLocalScope
+                    ? Cluster.Get(Context.System).SelfAddress
+                    : Sender.Path.Address;
                 PrintOnce($"{GreetedBy} {from.Host}:{from.Port}");
             }
             else if (ClusterVersionGate.Get(Context.System).Current < SimulatedRelease.Next.Newest)

@@ -18,16 +18,23 @@ internal static class SimulatedRelease
     public static ProgramVersion AfterNext { get; } = new("after-next", Next.Newest, Next.Newest + 1);
 
     /// <summary>Returns the variables that make a process the release.</summary>
-    public static Dictionary<string, string> EnvironmentOf(ProgramVersion release) => new()
-    {
-        ["DOTNET_STARTUP_HOOKS"] = typeof(SimulatedRelease).Assembly.Location,
-        [Variable] = string.Create(CultureInfo.InvariantCulture, $"{release.Release} {release.Oldest} {release.Newest}"),
-    };
+    public static Dictionary<string, string> EnvironmentOf(ProgramVersion release) =>
+        new()
+        {
+            ["DOTNET_STARTUP_HOOKS"] = typeof(SimulatedRelease).Assembly.Location,
+            [Variable] = string.Create(
+                CultureInfo.InvariantCulture,
+                $"{release.Release} {release.Oldest} {release.Newest}"
+            ),
+        };
 
     public static void Install()
     {
         var words = Environment.GetEnvironmentVariable(Variable)!.Split(' ');
         ProgramVersion.Current = new ProgramVersion(
-            words[0], uint.Parse(words[1], CultureInfo.InvariantCulture), uint.Parse(words[2], CultureInfo.InvariantCulture));
+            words[0],
+            uint.Parse(words[1], CultureInfo.InvariantCulture),
+            uint.Parse(words[2], CultureInfo.InvariantCulture)
+        );
     }
 }

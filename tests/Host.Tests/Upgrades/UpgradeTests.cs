@@ -44,7 +44,10 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
         await _cluster.RunAsync("ctl", "region", "split", "2");
         await using var load = new FaultlessLoad(_cluster.Endpoints);
         await load.ProgressAsync();
-        await IsRefusedAsync(Launch(3, SimulatedRelease.AfterNext, "--role store"), $"too new: the cluster has cluster version {Old}");
+        await IsRefusedAsync(
+            Launch(3, SimulatedRelease.AfterNext, "--role store"),
+            $"too new: the cluster has cluster version {Old}"
+        );
 
         foreach (var node in new[] { 0, 1 })
         {
@@ -56,12 +59,21 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
 
         await WaitsForAsync(_cluster.AddressOf(2), isSilent: false);
         Assert.Contains(
-            $"cluster version {Old}; version {New} waits for {_cluster.AddressOf(2)}", await _cluster.RunAsync("ctl", "cluster", "show"),
-            StringComparison.Ordinal);
-        Assert.Contains($"{New} waits for {_cluster.AddressOf(2)} (runs", await DiagnoseAsync(), StringComparison.Ordinal);
+            $"cluster version {Old}; version {New} waits for {_cluster.AddressOf(2)}",
+            await _cluster.RunAsync("ctl", "cluster", "show"),
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            $"{New} waits for {_cluster.AddressOf(2)} (runs",
+            await DiagnoseAsync(),
+            StringComparison.Ordinal
+        );
         await StopAsync(2);
         await WaitsForAsync(_cluster.AddressOf(2), isSilent: true);
-        await IsRefusedAsync(Launch(2, SimulatedRelease.AfterNext), $"too new: directory {DirectoryOf(2)} has cluster version {Old}");
+        await IsRefusedAsync(
+            Launch(2, SimulatedRelease.AfterNext),
+            $"too new: directory {DirectoryOf(2)} has cluster version {Old}"
+        );
         await load.ProgressAsync();
         await FeatureIsOffAsync(0, 1);
 
@@ -80,7 +92,10 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
         await _cluster[1].KillAsync();
         await IsRefusedAsync(Launch(2, null), $"too old: the cluster has cluster version {New}");
 
-        await Task.WhenAll(Launch(1, SimulatedRelease.Next).ReadyAsync(), Launch(2, SimulatedRelease.Next).ReadyAsync());
+        await Task.WhenAll(
+            Launch(1, SimulatedRelease.Next).ReadyAsync(),
+            Launch(2, SimulatedRelease.Next).ReadyAsync()
+        );
         await FeatureIsOnAsync(1, 2);
         await load.VerifyAsync();
         await _cluster.RunAsync("ctl", "region", "verify");
@@ -96,7 +111,9 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
         await RestartAsync(1, SimulatedRelease.Next, "--role store");
         await WaitsForAsync(_cluster.AddressOf(0), isSilent: false);
         await RestartAsync(0, SimulatedRelease.Next, "--role pd");
-        await VersionsAsync(status => status is { Version: Old, IsHeld: true, Next: New } && !status.Nodes.Any(n => n.HoldsBack));
+        await VersionsAsync(status =>
+            status is { Version: Old, IsHeld: true, Next: New } && !status.Nodes.Any(n => n.HoldsBack)
+        );
         Assert.Contains("./tkv ctl cluster release-version", await DiagnoseAsync(), StringComparison.Ordinal);
         await FeatureIsOffAsync(0, 1);
 
@@ -110,10 +127,17 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
             await node.ReadyAsync().WaitAsync(TestApplication.Patience);
             var address = Actors.Nodes.Tikv.Get(node.System).Address;
             await WaitsForAsync(address, isSilent: false);
-            using var released = JsonDocument.Parse(await _cluster.RunAsync("ctl", "cluster", "release-version", "--json"));
+            using var released = JsonDocument.Parse(
+                await _cluster.RunAsync("ctl", "cluster", "release-version", "--json")
+            );
             var status = released.RootElement;
-            Assert.Equal((Old, false), (status.GetProperty("clusterVersion").GetUInt32(), status.GetProperty("held").GetBoolean()));
-            var late = Assert.Single(status.GetProperty("nodes").EnumerateArray(), n => n.GetProperty("holdsBack").GetBoolean());
+            Assert.Equal(
+                (Old, false),
+                (status.GetProperty("clusterVersion").GetUInt32(), status.GetProperty("held").GetBoolean())
+            );
+            var late = Assert.Single(status.GetProperty("nodes").EnumerateArray(), n =>
+                n.GetProperty("holdsBack").GetBoolean()
+            );
             Assert.Equal(address, late.GetProperty("address").GetString());
             await FeatureIsOffAsync(0, 1);
             await application.StopAsync();
@@ -121,33 +145,40 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
 
         await FeatureIsOnAsync(0, 1);
         using var old = await StartApplicationAsync();
-        var refusal = await Assert.ThrowsAsync<StorageException>(
-            () => old.Services.GetRequiredService<TikvService>().ReadyAsync().WaitAsync(TestApplication.Patience));
+        var refusal = await Assert.ThrowsAsync<StorageException>(() =>
+            old.Services.GetRequiredService<TikvService>().ReadyAsync().WaitAsync(TestApplication.Patience)
+        );
         Assert.Contains($"too old: the cluster has cluster version {New}", refusal.Message, StringComparison.Ordinal);
         await old.WaitForShutdownAsync().WaitAsync(TestApplication.Patience);
         Assert.Equal(1, Environment.ExitCode);
     }
 
-    private void CreateCluster(int nodes, int members) => _cluster = new ServerCluster(nodes, print)
-    {
-        Members = members,
-        Root = _root.Path,
-        Environment = _ => _release is null ? null : SimulatedRelease.EnvironmentOf(_release),
-    };
+    private void CreateCluster(int nodes, int members) =>
+        _cluster = new ServerCluster(nodes, print)
+        {
+            Members = members,
+            Root = _root.Path,
+            Environment = _ => _release is null ? null : SimulatedRelease.EnvironmentOf(_release),
+        };
 
     private string DirectoryOf(int node) => _root.File($"node-{node}");
 
     private TkvProcess Launch(int node, ProgramVersion? release, string arguments = "")
     {
         _release = release;
-        return _cluster.Launch(node, release is null ? arguments : $"{arguments} --config \"{_root.File("next.conf")}\"");
+        return _cluster.Launch(
+            node,
+            release is null ? arguments : $"{arguments} --config \"{_root.File("next.conf")}\""
+        );
     }
 
     private async Task StopAsync(int node)
     {
         await Eventually.TrueAsync(
-            async () => (await _cluster.TryAsync("ctl", "cluster", "safe-to-stop", _cluster.AddressOf(node))).ExitCode == 0,
-            $"node {node} is safe to stop");
+            async () =>
+                (await _cluster.TryAsync("ctl", "cluster", "safe-to-stop", _cluster.AddressOf(node))).ExitCode == 0,
+            $"node {node} is safe to stop"
+        );
         Assert.Equal(0, await _cluster[node].TerminateAsync());
     }
 
@@ -161,8 +192,11 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
     /// <summary>Starts an application of this release, whose node has the role client.</summary>
     private async Task<IHost> StartApplicationAsync()
     {
-        var host = _application.Build(services => services.AddTiKvActors(
-            node => (node.Roles, node.Port, node.Members) = ([TikvRoles.Client], 0, [$"1@{_cluster.AddressOf(0)}"])));
+        var host = _application.Build(services =>
+            services.AddTiKvActors(node =>
+                (node.Roles, node.Port, node.Members) = ([TikvRoles.Client], 0, [$"1@{_cluster.AddressOf(0)}"])
+            )
+        );
         await host.StartAsync();
         return host;
     }
@@ -176,7 +210,13 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
     }
 
     private async Task<string> DiagnoseAsync() =>
-        string.Join(' ', (await _cluster.TryAsync("ctl", "diagnose")).Output.Split([' ', '\n'], StringSplitOptions.RemoveEmptyEntries));
+        string.Join(
+            ' ',
+            (await _cluster.TryAsync("ctl", "diagnose")).Output.Split(
+                [' ', '\n'],
+                StringSplitOptions.RemoveEmptyEntries
+            )
+        );
 
     private static async Task IsRefusedAsync(TkvProcess node, string reason)
     {
@@ -186,9 +226,12 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
     }
 
     /// <summary>Waits until PD has heard that all nodes but one support the new version.</summary>
-    private Task WaitsForAsync(string address, bool isSilent) => VersionsAsync(status =>
-        status is { Version: Old, Next: New } && status.Nodes.Where(n => n.HoldsBack).ToList() is [var late]
-        && (late.Address, late.IsSilent) == (address, isSilent));
+    private Task WaitsForAsync(string address, bool isSilent) =>
+        VersionsAsync(status =>
+            status is { Version: Old, Next: New }
+            && status.Nodes.Where(n => n.HoldsBack).ToList() is [var late]
+            && (late.Address, late.IsSilent) == (address, isSilent)
+        );
 
     /// <summary>Waits until all running PD nodes show such versions.</summary>
     private async Task VersionsAsync(Func<ClusterVersionStatus, bool> condition)
@@ -199,7 +242,8 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
             ClusterVersionStatus? last = null;
             await Eventually.TrueAsync(
                 async () => (last = (await client.Admin.GetNodesAsync()).Versions) is not null && condition(last),
-                () => $"node {node} shows other versions than {last}");
+                () => $"node {node} shows other versions than {last}"
+            );
         }
     }
 
@@ -213,8 +257,15 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
     }
 
     private Task FeatureIsOnAsync(params int[] nodes) =>
-        Task.WhenAll(from node in nodes from other in nodes select PrintsAsync(node, $"{Greetings.GreetedBy} {_cluster.AddressOf(other)}"));
+        Task.WhenAll(
+            from node in nodes
+            from other in nodes
+            select PrintsAsync(node, $"{Greetings.GreetedBy} {_cluster.AddressOf(other)}")
+        );
 
-    private Task PrintsAsync(int node, string text) => Eventually.TrueAsync(
-        () => _cluster[node].Output.Contains(text, StringComparison.Ordinal), $"node {node} prints \"{text}\"");
+    private Task PrintsAsync(int node, string text) =>
+        Eventually.TrueAsync(
+            () => _cluster[node].Output.Contains(text, StringComparison.Ordinal),
+            $"node {node} prints \"{text}\""
+        );
 }

@@ -16,9 +16,16 @@ public sealed class ActorWatchTests(SharedPlayground cluster)
     public async Task Subscription_delivers_more_than_a_frame_holds_and_ends_with_its_subscriber()
     {
         await using var client = new TikvClient(cluster.Endpoint);
-        using var system = ActorSystem.Create("shop", ConfigurationFactory.ParseString("""
-            akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
-            """).WithFallback(TikvActorProtocol.Config));
+        using var system = ActorSystem.Create(
+            "shop",
+            ConfigurationFactory
+                .ParseString(
+                    """
+                    akka { loglevel = ERROR, actor.provider = remote, remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0 } }
+                    """
+                )
+                .WithFallback(TikvActorProtocol.Config)
+        );
         var inbox = Inbox.Create(system);
         var props = Props.Create(() => new WatchExamples.Settings(cluster.ActorAddress, inbox.Receiver));
         await PutAsync(1, "setting:a");
@@ -33,20 +40,27 @@ public sealed class ActorWatchTests(SharedPlayground cluster)
 
         await PutAsync(200_000, "setting:a");
         system.ActorOf(props);
-        Assert.Contains("max_response_bytes", Assert.IsType<SubscriptionEnded>(await inbox.ReceiveAsync(_patience)).Message);
+        Assert.Contains(
+            "max_response_bytes",
+            Assert.IsType<SubscriptionEnded>(await inbox.ReceiveAsync(_patience)).Message
+        );
 
         async Task<double> CountAsync() => (await Scrape.OfAsync(cluster.Management)).Sum("tikv_watch_subscriptions");
 
-        Task PutAsync(int bytes, params string[] keys) => client.Transactions.RunAsync(async transaction =>
-        {
-            foreach (var key in keys)
-                await transaction.PutAsync(key, new string('v', bytes));
-        });
+        Task PutAsync(int bytes, params string[] keys) =>
+            client.Transactions.RunAsync(async transaction =>
+            {
+                foreach (var key in keys)
+                    await transaction.PutAsync(key, new string('v', bytes));
+            });
 
         async Task ExpectAsync(params string[] keys)
         {
             foreach (var key in keys)
-                Assert.Equal(key, Assert.IsType<ChangeBatch.Types.Change>(await inbox.ReceiveAsync(_patience)).Key.ToStringUtf8());
+                Assert.Equal(
+                    key,
+                    Assert.IsType<ChangeBatch.Types.Change>(await inbox.ReceiveAsync(_patience)).Key.ToStringUtf8()
+                );
         }
     }
 
@@ -69,8 +83,14 @@ public sealed class ActorWatchTests(SharedPlayground cluster)
         await stop.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => example);
 
-        Task PageShowsAsync(string text) => Eventually.TrueAsync(
-            async () => (await http.GetStringAsync($"{cluster.Management}/watch?kind=transactional&prefix=setting:")).Contains(text), text);
+        Task PageShowsAsync(string text) =>
+            Eventually.TrueAsync(
+                async () =>
+                    (
+                        await http.GetStringAsync($"{cluster.Management}/watch?kind=transactional&prefix=setting:")
+                    ).Contains(text),
+                text
+            );
 
         bool IsPrinted()
         {

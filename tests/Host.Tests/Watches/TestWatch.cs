@@ -17,7 +17,11 @@ internal sealed class TestWatch : IAsyncDisposable
     public IEnumerable<KeyChange> Changes => Seen.SelectMany(update => update.Changes);
 
     /// <summary>Starts a watch, and reads up to its first progress mark.</summary>
-    public static async Task<TestWatch> BeginAsync(TikvClient client, WatchOptions? options = null, WatchRange range = default)
+    public static async Task<TestWatch> BeginAsync(
+        TikvClient client,
+        WatchOptions? options = null,
+        WatchRange range = default
+    )
     {
         var watch = new TestWatch(client, options, range);
         await watch.UntilAsync(update => update.Kind == UpdateKind.Progress);
@@ -25,7 +29,8 @@ internal sealed class TestWatch : IAsyncDisposable
     }
 
     public static string TextOf(KeyChange change) =>
-        $"{change.Kind} {change.Key} {change.Value}{change.EndKey}".TrimEnd() + (change.PreviousValue is { } was ? $" was {was}" : "");
+        $"{change.Kind} {change.Key} {change.Value}{change.EndKey}".TrimEnd()
+        + (change.PreviousValue is { } was ? $" was {was}" : "");
 
     public async Task<WatchUpdate> UntilAsync(Func<WatchUpdate, bool> isLast)
     {
@@ -34,8 +39,7 @@ internal sealed class TestWatch : IAsyncDisposable
             Assert.True(await _updates.MoveNextAsync());
             if (_updates.Current.Kind == UpdateKind.Changes)
                 Seen.Add(_updates.Current);
-        }
-        while (!isLast(_updates.Current));
+        } while (!isLast(_updates.Current));
         return _updates.Current;
     }
 

@@ -22,15 +22,21 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
     {
         var ((_, client), large) = (await cluster.CreateKeyspaceAsync(), new string('x', 1000));
         await CommitAsync(client, ("a", "0"), ("k1", large));
-        await using var watch =
-            await TestWatch.BeginAsync(client, new() { CurrentValues = true, PreviousValues = true }, WatchRange.Prefix("k"));
+        await using var watch = await TestWatch.BeginAsync(
+            client,
+            new() { CurrentValues = true, PreviousValues = true },
+            WatchRange.Prefix("k")
+        );
         await using var key = await TestWatch.BeginAsync(client, new() { KeysOnly = true }, WatchRange.Key("k1"));
 
         await CommitAsync(client, ("k1", ""), ("l", "0"));
         await CommitAsync(client, ("k10", large));
         await CommitAsync(client, ("k1", null));
 
-        Assert.Equal([$"Put k1 {large}", $"Put k1 was {large}", $"Put k10 {large}", "Delete k1 was "], await watch.CatchUpAsync(client));
+        Assert.Equal(
+            [$"Put k1 {large}", $"Put k1 was {large}", $"Put k10 {large}", "Delete k1 was "],
+            await watch.CatchUpAsync(client)
+        );
         Assert.Equal(["Put k1", "Delete k1"], await key.CatchUpAsync(client));
     }
 
@@ -52,7 +58,12 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
         Assert.Equal(all, await watch.CatchUpAsync(client));
         Assert.All(watch.Seen, update => Assert.Equal(2, update.Changes.Count));
         Assert.Equal(all.OrderBy(text => text[4]), (await immediate.CatchUpAsync(client)).OrderBy(text => text[4]));
-        var options = new WatchOptions { Ordered = true, From = WatchCursor.Parse($"{watch.Seen[2].Cursor}"), MaxBufferBytes = 2000 };
+        var options = new WatchOptions
+        {
+            Ordered = true,
+            From = WatchCursor.Parse($"{watch.Seen[2].Cursor}"),
+            MaxBufferBytes = 2000,
+        };
         await using var resumed = new TestWatch(client, options);
         Assert.Equal(all[6..], await resumed.CatchUpAsync(client));
     }
@@ -71,7 +82,10 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
             await quick.UntilAsync(update => update.Changes.Count > 0);
         }
 
-        Assert.Equal(Enumerable.Range(0, 40).Select(i => $"Put k {i:00}"), (await slow.CatchUpAsync(client)).Select(text => text[..8]));
+        Assert.Equal(
+            Enumerable.Range(0, 40).Select(i => $"Put k {i:00}"),
+            (await slow.CatchUpAsync(client)).Select(text => text[..8])
+        );
     }
 
     [Fact]
@@ -103,7 +117,10 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
         await client.Imports.LoadAsync(RowsToLoad, new() { Transactional = true });
         await client.Backups.FlashbackAsync("k000", "k002", empty);
 
-        Assert.Equal([.. Rows.Select(row => $"Put {row.Key} {row.Value}"), "Delete k000", "Delete k001"], await watch.CatchUpAsync(client));
+        Assert.Equal(
+            [.. Rows.Select(row => $"Put {row.Key} {row.Value}"), "Delete k000", "Delete k001"],
+            await watch.CatchUpAsync(client)
+        );
         Assert.Equal([true, false, false], watch.Seen.Select(update => update.IsPartial));
     }
 
@@ -121,7 +138,10 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
         await client.Admin.SplitRegionsAsync(["m"], KeyKind.Raw);
         await watch.UntilAsync(update => update.Kind == UpdateKind.Progress);
 
-        Assert.Equal(["Put b 1", "Delete c", "DeleteRange d f", "Reset b f", "Put b 1"], watch.Changes.Select(TestWatch.TextOf));
+        Assert.Equal(
+            ["Put b 1", "Delete c", "DeleteRange d f", "Reset b f", "Put b 1"],
+            watch.Changes.Select(TestWatch.TextOf)
+        );
         Assert.InRange((watch.Changes.First().ExpiresAt!.Value - DateTimeOffset.UtcNow).TotalMinutes, 58, 61);
     }
 
@@ -131,11 +151,18 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await using var watch = await TestWatch.BeginAsync(client, new() { Ordered = true });
         var (held, startTs) = (await KeyInAsync(client, name, "held"), await client.Admin.GetTimestampAsync());
-        var prewrite = new PrewriteRequest { PrimaryLock = held, StartVersion = startTs, LockTtl = 600_000 };
+        var prewrite = new PrewriteRequest
+        {
+            PrimaryLock = held,
+            StartVersion = startTs,
+            LockTtl = 600_000,
+        };
 
         await SendAsync(client, held, new PrewriteRequest(prewrite) { Mutations = { new Mutation { Key = held } } });
         await AbandonAsync(client, await KeyInAsync(client, name, "a"), await KeyInAsync(client, name, "b"));
-        await watch.UntilAsync(update => update.WaitingFor?.Contains($"transaction {startTs} with primary key") == true);
+        await watch.UntilAsync(update =>
+            update.WaitingFor?.Contains($"transaction {startTs} with primary key") == true
+        );
         await SendAsync(client, held, new BatchRollbackRequest { StartVersion = startTs, Keys = { held } });
 
         Assert.Equal(["Delete a", "Put b left"], await watch.CatchUpAsync(client));
@@ -150,11 +177,17 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
         await CommitAsync(client, ("k\t1", null));
         using var system = ActorSystem.Create("watcher");
 
-        var changes = await client.WatchSource(WatchRange.All, new() { From = WatchCursor.At(start) }).SelectMany(update => update.Changes)
-            .Take(2).RunWith(Sink.Seq<KeyChange>(), system.Materializer());
+        var changes = await client
+            .WatchSource(WatchRange.All, new() { From = WatchCursor.At(start) })
+            .SelectMany(update => update.Changes)
+            .Take(2)
+            .RunWith(Sink.Seq<KeyChange>(), system.Materializer());
         string[] command = ["watch", "k", "--prefix", "--keyspace", name, "--ordered", "--limit", "1", "--from"];
         var (first, message) = await cluster.RunAsync(0, [.. command, $"{start}"]);
-        var (second, _) = await cluster.RunAsync(0, [.. command, message.Trim().Split(' ')[^1], "--json", "--previous"]);
+        var (second, _) = await cluster.RunAsync(
+            0,
+            [.. command, message.Trim().Split(' ')[^1], "--json", "--previous"]
+        );
 
         Assert.Equal([ChangeKind.Put, ChangeKind.Delete], changes.Select(change => change.Kind));
         Assert.EndsWith("Z\tput\tk\\x091\ta\n", first);
@@ -170,7 +203,10 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
 
         var (_, message) = await cluster.RunAsync(0, "watch", "--keyspace", name, "--limit", "1", "--from", $"{start}");
 
-        Assert.True(WatchCursor.TryParse(message.Trim().Split(' ')[^1], out var cursor) && cursor.Timestamp > start, message);
+        Assert.True(
+            WatchCursor.TryParse(message.Trim().Split(' ')[^1], out var cursor) && cursor.Timestamp > start,
+            message
+        );
     }
 
     [Fact]
@@ -207,18 +243,37 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
         await CommitAsync(client, ("k", "v"));
         var start = Protocol.Keys.RegionKeys.FromTxnKey(await KeyInAsync(client, name, "a"));
         var found = await Eventually.NotNullAsync(
-            async () => (await client.Admin.ListRegionsAsync()).FirstOrDefault(r => r.Region.StartKey == start && r.Leader is not null),
-            "PD knows the leader");
+            async () =>
+                (await client.Admin.ListRegionsAsync()).FirstOrDefault(r =>
+                    r.Region.StartKey == start && r.Leader is not null
+                ),
+            "PD knows the leader"
+        );
         var (region, leader) = (found.Region, found.Leader!);
-        using var channel =
-            GrpcChannel.ForAddress($"http://{(await client.Admin.ListStoresAsync()).Single(s => s.Id == leader.StoreId).Address}");
+        using var channel = GrpcChannel.ForAddress(
+            $"http://{(await client.Admin.ListStoresAsync()).Single(s => s.Id == leader.StoreId).Address}"
+        );
         using var call = new ChangeData.ChangeDataClient(channel).EventFeedV2(
-            new Metadata { { "features", "stream-multiplexing" } }, DateTime.UtcNow.AddMinutes(1));
-        var request =
-            new ChangeDataRequest { Header = new() { TicdcVersion = "8.5.0" }, RegionId = region.Id, RegionEpoch = region.RegionEpoch };
+            new Metadata { { "features", "stream-multiplexing" } },
+            DateTime.UtcNow.AddMinutes(1)
+        );
+        var request = new ChangeDataRequest
+        {
+            Header = new() { TicdcVersion = "8.5.0" },
+            RegionId = region.Id,
+            RegionEpoch = region.RegionEpoch,
+        };
         request.CheckpointTs = region.GcSafePoint;
 
-        foreach (var sent in new[] { request, request, new(request) { RequestId = 1, RegionEpoch = new() }, new() { RegionId = 1 << 30 } })
+        foreach (
+            var sent in new[]
+            {
+                request,
+                request,
+                new(request) { RequestId = 1, RegionEpoch = new() },
+                new() { RegionId = 1 << 30 },
+            }
+        )
             await call.RequestStream.WriteAsync(sent);
         var (events, isResolved) = (new List<Event>(), false);
         while ((!isResolved || events.Count(e => e.Error is not null) < 3) && await call.ResponseStream.MoveNext())
@@ -227,9 +282,13 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
             isResolved |= call.ResponseStream.Current.ResolvedTs?.Regions.Single() == region.Id;
         }
 
-        Assert.Equal(["Committed v", "Initialized "],
-            events.SelectMany(e => e.Entries?.Entries_ ?? []).Select(r => $"{r.Type} {r.Value.ToStringUtf8()}"));
-        Assert.Equal(["duplicateRequest", "epochNotMatch", "regionNotFound"],
-            events.Where(e => e.Error is not null).Select(e => $"{e.Error}".Split('"')[1]));
+        Assert.Equal(
+            ["Committed v", "Initialized "],
+            events.SelectMany(e => e.Entries?.Entries_ ?? []).Select(r => $"{r.Type} {r.Value.ToStringUtf8()}")
+        );
+        Assert.Equal(
+            ["duplicateRequest", "epochNotMatch", "regionNotFound"],
+            events.Where(e => e.Error is not null).Select(e => $"{e.Error}".Split('"')[1])
+        );
     }
 }

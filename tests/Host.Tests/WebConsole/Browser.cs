@@ -12,8 +12,11 @@ internal sealed class Browser(IPlaywright playwright, IBrowser browser, IPage pa
     private readonly ConcurrentQueue<string> _errors = new();
 
     /// <summary>The path of the browser; null if it is not installed.</summary>
-    public static string? Program { get; } = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(Path.PathSeparator)
-        .Select(folder => Path.Combine(folder, "chromium")).FirstOrDefault(File.Exists);
+    public static string? Program { get; } =
+        (Environment.GetEnvironmentVariable("PATH") ?? "")
+            .Split(Path.PathSeparator)
+            .Select(folder => Path.Combine(folder, "chromium"))
+            .FirstOrDefault(File.Exists);
 
     public IPage Page => page;
 
@@ -21,7 +24,13 @@ internal sealed class Browser(IPlaywright playwright, IBrowser browser, IPage pa
     {
         var playwright = await Playwright.CreateAsync();
         var chromium = await playwright.Chromium.LaunchAsync(new() { ExecutablePath = Program });
-        var context = await chromium.NewContextAsync(new() { BaseURL = url, ViewportSize = new() { Width = 1400, Height = 1000 } });
+        var context = await chromium.NewContextAsync(
+            new()
+            {
+                BaseURL = url,
+                ViewportSize = new() { Width = 1400, Height = 1000 },
+            }
+        );
         var browser = new Browser(playwright, chromium, await context.NewPageAsync());
         browser.Page.SetDefaultTimeout(PatienceMillis);
         Assertions.SetDefaultExpectTimeout(PatienceMillis);
@@ -31,12 +40,14 @@ internal sealed class Browser(IPlaywright playwright, IBrowser browser, IPage pa
     }
 
     /// <summary>Follows a link of the navigation.</summary>
-    public Task GoToAsync(string section) => Link(page.GetByRole(AriaRole.Navigation, new() { Name = "Pages" }), section).ClickAsync();
+    public Task GoToAsync(string section) =>
+        Link(page.GetByRole(AriaRole.Navigation, new() { Name = "Pages" }), section).ClickAsync();
 
     public ILocator Link(string name) => Link(page.GetByRole(AriaRole.Main), name);
 
     /// <summary>Returns the rows of a card's table.</summary>
-    public ILocator Rows(string card) => page.GetByRole(AriaRole.Region, new() { Name = card, Exact = true }).Locator("tbody tr");
+    public ILocator Rows(string card) =>
+        page.GetByRole(AriaRole.Region, new() { Name = card, Exact = true }).Locator("tbody tr");
 
     /// <summary>Checks what the open dialog announces, confirms it by keyboard, and closes it.</summary>
     public async Task ConfirmAsync(string announcement)
@@ -57,7 +68,8 @@ internal sealed class Browser(IPlaywright playwright, IBrowser browser, IPage pa
         Assert.Empty(_errors);
     }
 
-    private static ILocator Link(ILocator within, string name) => within.GetByRole(AriaRole.Link, new() { Name = name, Exact = true });
+    private static ILocator Link(ILocator within, string name) =>
+        within.GetByRole(AriaRole.Link, new() { Name = name, Exact = true });
 }
 
 /// <summary>A test that is skipped without Chromium.</summary>

@@ -55,19 +55,25 @@ public sealed class ConsoleBrowserTests
         using var blocker = await client.Transactions.BeginAsync(pessimistic);
         await blocker.LockAsync("account:ada");
         // Each of these holds a key of its own, and waits for the blocker's.
-        var waiters = Enumerable.Range(0, 2).Select(async i =>
-        {
-            using var waiter = await client.Transactions.BeginAsync(pessimistic);
-            await waiter.LockAsync($"account:{i}");
-            await waiter.LockAsync("account:ada", wait: TimeSpan.FromMinutes(2));
-        }).ToList();
+        var waiters = Enumerable
+            .Range(0, 2)
+            .Select(async i =>
+            {
+                using var waiter = await client.Transactions.BeginAsync(pessimistic);
+                await waiter.LockAsync($"account:{i}");
+                await waiter.LockAsync("account:ada", wait: TimeSpan.FromMinutes(2));
+            })
+            .ToList();
 
         await browser.GoToAsync("Transactions");
         await Expect(browser.Rows("Blocking transactions").First)
-            .ToContainTextAsync(new Regex($@"{blocker.StartTimestamp}.*Blocks.*account:ada.*txn\s*2", RegexOptions.Singleline));
+            .ToContainTextAsync(
+                new Regex($@"{blocker.StartTimestamp}.*Blocks.*account:ada.*txn\s*2", RegexOptions.Singleline)
+            );
         await Expect(browser.Rows("Oldest locks").First).ToContainTextAsync($"{blocker.StartTimestamp}");
         await browser.Link("account:ada").First.ClickAsync();
-        await Expect(browser.Page.Locator("#versions")).ToContainTextAsync($"Transaction {blocker.StartTimestamp} holds a lock");
+        await Expect(browser.Page.Locator("#versions"))
+            .ToContainTextAsync($"Transaction {blocker.StartTimestamp} holds a lock");
         await Expect(browser.Page.Locator(".value")).ToHaveTextAsync("100");
 
         blocker.RollBack();
@@ -89,9 +95,15 @@ public sealed class ConsoleBrowserTests
         var console = new UriBuilder(playground.Management);
         console.Port += (index + 1) % 3;
         await using var browser = await Browser.OpenAsync($"{console}");
-        var (verdict, store) = (browser.Page.Locator("#verdict"), browser.Rows("Stores").Filter(new() { HasText = victim.Address }));
+        var (verdict, store) = (
+            browser.Page.Locator("#verdict"),
+            browser.Rows("Stores").Filter(new() { HasText = victim.Address })
+        );
         await Expect(verdict).ToHaveTextAsync("The cluster is healthy");
-        await Eventually.TrueAsync(async () => (await client.Admin.GetStoreStatusAsync(victim.StoreId))!.Leaders > 0, "it leads regions");
+        await Eventually.TrueAsync(
+            async () => (await client.Admin.GetStoreStatusAsync(victim.StoreId))!.Leaders > 0,
+            "it leads regions"
+        );
 
         using (var process = Process.GetProcessById((int)victim.Resources.ProcessId))
             process.Kill();
@@ -112,7 +124,8 @@ public sealed class ConsoleBrowserTests
         await Process.Start("kill", ["-STOP", own]).WaitForExitAsync();
         try
         {
-            await Expect(browser.Page.Locator("#offline")).ToContainTextAsync("The page is as it was at", new() { Timeout = 15_000 });
+            await Expect(browser.Page.Locator("#offline"))
+                .ToContainTextAsync("The page is as it was at", new() { Timeout = 15_000 });
         }
         finally
         {
@@ -145,7 +158,8 @@ public sealed class ConsoleBrowserTests
         await Expect(store).ToHaveCountAsync(0);
         await browser.GoToAsync("Events");
         await browser.Link("Actions").ClickAsync();
-        await Expect(browser.Rows("Events")).ToContainTextAsync([$"Remove store {id}: requested by 127.0.0.1", $"Drain store {id}"]);
+        await Expect(browser.Rows("Events"))
+            .ToContainTextAsync([$"Remove store {id}: requested by 127.0.0.1", $"Drain store {id}"]);
     }
 
     [BrowserFact]
@@ -157,7 +171,8 @@ public sealed class ConsoleBrowserTests
         await using var browser = await Browser.OpenAsync($"{playground.Management}/stores");
         await browser.Link("Pause balance-leader").ClickAsync();
         await browser.ConfirmAsync("for 10 minutes");
-        await Expect(browser.Rows("Schedulers").Filter(new() { HasText = "balance-leader" })).ToContainTextAsync("Paused");
+        await Expect(browser.Rows("Schedulers").Filter(new() { HasText = "balance-leader" }))
+            .ToContainTextAsync("Paused");
 
         await browser.GoToAsync("Regions");
         await browser.Page.GetByLabel("Key", new() { Exact = true }).FillAsync("key:03:x");
@@ -168,7 +183,8 @@ public sealed class ConsoleBrowserTests
         var node = await follower.Locator("td").Nth(1).InnerTextAsync();
         await follower.GetByText("Make leader").ClickAsync();
         await browser.ConfirmAsync("No data moves");
-        await Expect(browser.Rows("Replicas").Filter(new() { HasText = node }).Locator("td").Nth(3)).ToHaveTextAsync("leader");
+        await Expect(browser.Rows("Replicas").Filter(new() { HasText = node }).Locator("td").Nth(3))
+            .ToHaveTextAsync("leader");
         await browser.Page.GetByLabel("First key of the second part").FillAsync("key:03:x");
         await browser.Page.Keyboard.PressAsync("Enter");
         await browser.ConfirmAsync("The region becomes two");
@@ -190,12 +206,25 @@ public sealed class ConsoleBrowserTests
         await using var playground = await StartAsync("--demo");
         await using var browser = await Browser.OpenAsync(playground.Management);
         var foreign = new List<string>();
-        browser.Page.Request += (_, request) => foreign.AddRange(request.Url.StartsWith(playground.Management) ? [] : [request.Url]);
+        browser.Page.Request += (_, request) =>
+            foreign.AddRange(request.Url.StartsWith(playground.Management) ? [] : [request.Url]);
         string[] urls =
         [
-            "/", "/cluster", "/stores", "/regions", "/heat", "/transactions", "/data", "/key?key=k", "/backups", "/events", "/settings",
-            "/watch?prefix=", "/access",
-            "/nowhere", "/actions/pause-scheduler?scheduler=balance-leader",
+            "/",
+            "/cluster",
+            "/stores",
+            "/regions",
+            "/heat",
+            "/transactions",
+            "/data",
+            "/key?key=k",
+            "/backups",
+            "/events",
+            "/settings",
+            "/watch?prefix=",
+            "/access",
+            "/nowhere",
+            "/actions/pause-scheduler?scheduler=balance-leader",
         ];
         foreach (var (scheme, width) in new[] { (ColorScheme.Light, 1400), (ColorScheme.Dark, 390) })
         {
@@ -204,12 +233,23 @@ public sealed class ConsoleBrowserTests
             foreach (var url in urls)
             {
                 await browser.Page.GotoAsync(url);
-                var violations = (await browser.Page.RunAxe()).Violations.Select(v => $"{v.Help}: {v.Nodes[0].Html}").ToList();
+                var violations = (await browser.Page.RunAxe())
+                    .Violations.Select(v => $"{v.Help}: {v.Nodes[0].Html}")
+                    .ToList();
                 Assert.True(violations.Count == 0, $"{url}, {scheme}:\n{string.Join('\n', violations)}");
-                Assert.True(await browser.Page.EvaluateAsync<int>("document.documentElement.scrollWidth") <= width, $"{url} is too wide");
-                var hidden = await browser.Page.Locator(".records td").EvaluateAllAsync<string[]>(
-                    "cells => cells.filter(cell => cell.getBoundingClientRect().right > innerWidth).map(cell => cell.innerText)");
-                Assert.True(hidden.Length == 0, $"{url} hides cells at a width of {width}: {string.Join(", ", hidden)}");
+                Assert.True(
+                    await browser.Page.EvaluateAsync<int>("document.documentElement.scrollWidth") <= width,
+                    $"{url} is too wide"
+                );
+                var hidden = await browser
+                    .Page.Locator(".records td")
+                    .EvaluateAllAsync<string[]>(
+                        "cells => cells.filter(cell => cell.getBoundingClientRect().right > innerWidth).map(cell => cell.innerText)"
+                    );
+                Assert.True(
+                    hidden.Length == 0,
+                    $"{url} hides cells at a width of {width}: {string.Join(", ", hidden)}"
+                );
             }
         }
 
@@ -222,10 +262,14 @@ public sealed class ConsoleBrowserTests
         await using var playground = await StartAsync("--stores 1");
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
         await client.Raw.PutAsync("k099", "first-after-the-stop");
-        await client.Admin.SplitRegionsAsync([.. Enumerable.Range(0, 120).Select(i => (TikvBytes)$"k{i:000}")], Protocol.KeyKind.Raw);
+        await client.Admin.SplitRegionsAsync(
+            [.. Enumerable.Range(0, 120).Select(i => (TikvBytes)$"k{i:000}")],
+            Protocol.KeyKind.Raw
+        );
         await Eventually.TrueAsync(
             async () => (await client.Monitoring.GetReportAsync()).Regions is { Regions: > 120, CoversAllKeys: true },
-            "PD knows all regions");
+            "PD knows all regions"
+        );
         using var http = new HttpClient { BaseAddress = new Uri(playground.Management) };
 
         var first = await http.GetStringAsync("/data");
@@ -241,8 +285,13 @@ public sealed class ConsoleBrowserTests
     public async Task Console_is_loaded_by_its_first_request_and_obeys_its_settings()
     {
         await using var playground = await StartAsync(
-            "--stores 1 --set tikv.management.allow-changes=off --set tikv.management.data=off --set tikv.allowed-hosts=[db]");
-        using var http = new HttpClient { BaseAddress = new Uri(playground.Management), DefaultRequestHeaders = { Host = "db" } };
+            "--stores 1 --set tikv.management.allow-changes=off --set tikv.management.data=off --set tikv.allowed-hosts=[db]"
+        );
+        using var http = new HttpClient
+        {
+            BaseAddress = new Uri(playground.Management),
+            DefaultRequestHeaders = { Host = "db" },
+        };
         await http.GetStringAsync("/metrics");
         Assert.False(IsLoaded());
         Assert.Contains("Actions are off", await http.GetStringAsync("/stores"));
@@ -251,12 +300,16 @@ public sealed class ConsoleBrowserTests
         using var data = await http.GetAsync("/data");
         Assert.Equal((403, 403), ((int)action.StatusCode, (int)data.StatusCode));
 
-        bool IsLoaded() => File.ReadAllText($"/proc/{playground.Id}/maps").Contains("TiKvActors.WebConsole", StringComparison.Ordinal);
+        bool IsLoaded() =>
+            File.ReadAllText($"/proc/{playground.Id}/maps").Contains("TiKvActors.WebConsole", StringComparison.Ordinal);
     }
 
     private static Task<PlaygroundProcess> StartAsync(string arguments) =>
         PlaygroundProcess.StartAsync($"--ephemeral {arguments}", PlaygroundProcess.FreePortOffset());
 
     private static Task SplitAsync(TikvClient client) =>
-        client.Admin.SplitRegionsAsync([.. Enumerable.Range(0, 12).Select(i => (TikvBytes)$"key:{i:00}")], Protocol.KeyKind.Raw);
+        client.Admin.SplitRegionsAsync(
+            [.. Enumerable.Range(0, 12).Select(i => (TikvBytes)$"key:{i:00}")],
+            Protocol.KeyKind.Raw
+        );
 }

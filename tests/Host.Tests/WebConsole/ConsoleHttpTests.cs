@@ -26,7 +26,8 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     [InlineData("/settings", "tikv.pd.replica-schedule-limit")]
     [InlineData("/assets/echarts.js", "echarts")]
     [InlineData("/assets/bootstrap.css", "Bootstrap")]
-    public async Task Page_shows_the_cluster(string url, string expected) => Assert.Contains(expected, await _http.GetStringAsync(url));
+    public async Task Page_shows_the_cluster(string url, string expected) =>
+        Assert.Contains(expected, await _http.GetStringAsync(url));
 
     [Fact]
     public async Task Bad_input_gets_its_reason_and_changes_nothing()
@@ -95,7 +96,10 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
         foreach (var (request, status, reason) in calls)
         {
             var answer = await SendAsync(request);
-            Assert.True(answer.Status == status && answer.Text.Contains(reason, StringComparison.Ordinal), $"{request}: {answer}");
+            Assert.True(
+                answer.Status == status && answer.Text.Contains(reason, StringComparison.Ordinal),
+                $"{request}: {answer}"
+            );
         }
 
         // Asking for the confirmation is no change either.
@@ -120,8 +124,12 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     {
         string[] requests =
         [
-            "GET /data", "GET /config", "POST /actions/pause-scheduler?scheduler=balance-leader", "DELETE /cluster/members/127.0.0.1:1",
-            $"GET http://{cluster.Endpoint}/pd/api/v1/regions", $"GET http://127.0.0.1:{20180 + cluster.PortOffset}/config",
+            "GET /data",
+            "GET /config",
+            "POST /actions/pause-scheduler?scheduler=balance-leader",
+            "DELETE /cluster/members/127.0.0.1:1",
+            $"GET http://{cluster.Endpoint}/pd/api/v1/regions",
+            $"GET http://127.0.0.1:{20180 + cluster.PortOffset}/config",
         ];
         foreach (var request in requests)
         {
@@ -142,13 +150,24 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
         await client.Raw.PutAsync(Markup, Value);
         var key = Uri.EscapeDataString(Markup);
         _http.DefaultRequestHeaders.Accept.ParseAdd("text/html");
-        foreach (var url in new[] { $"/data?prefix={key}", $"/key?key={key}", $"/regions?key={key}", $"/data?keyspace={key}" })
+        foreach (
+            var url in new[]
+            {
+                $"/data?prefix={key}",
+                $"/key?key={key}",
+                $"/regions?key={key}",
+                $"/data?keyspace={key}",
+            }
+        )
         {
             using var response = await _http.GetAsync(url);
             var page = await response.Content.ReadAsStringAsync();
             Assert.Contains(Markup, WebUtility.HtmlDecode(page));
             Assert.DoesNotContain("<img src=x", page);
-            if (url.StartsWith("/data?prefix", StringComparison.Ordinal) || url.StartsWith("/key", StringComparison.Ordinal))
+            if (
+                url.StartsWith("/data?prefix", StringComparison.Ordinal)
+                || url.StartsWith("/key", StringComparison.Ordinal)
+            )
                 Assert.Contains(Value, WebUtility.HtmlDecode(page));
             Assert.StartsWith("default-src 'self'", response.Headers.GetValues("Content-Security-Policy").Single());
         }
@@ -177,11 +196,17 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
         await client.Raw.DeleteAsync("  ");
     }
 
-    private static async Task<string> StateAsync(TikvClient client) => string.Join('\n', [
-        .. (await client.Admin.ListStoreStatusAsync()).Select(store => $"{store.Condition}"),
-        .. (await client.Admin.ListSchedulersAsync()).Schedulers.Select(s => $"{s.Scheduler} {s.PausedMillis > 0}"),
-        $"{await client.Raw.GetStringAsync("from-console")}",
-    ]);
+    private static async Task<string> StateAsync(TikvClient client) =>
+        string.Join(
+            '\n',
+            [
+                .. (await client.Admin.ListStoreStatusAsync()).Select(store => $"{store.Condition}"),
+                .. (await client.Admin.ListSchedulersAsync()).Schedulers.Select(s =>
+                    $"{s.Scheduler} {s.PausedMillis > 0}"
+                ),
+                $"{await client.Raw.GetStringAsync("from-console")}",
+            ]
+        );
 
     /// <param name="line">The method and the URL.</param>
     private async Task<(int Status, string Text)> SendAsync(string line, params (string Name, string Value)[] headers)

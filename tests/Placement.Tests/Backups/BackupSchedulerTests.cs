@@ -13,7 +13,8 @@ public sealed class BackupSchedulerTests
 
     public BackupSchedulerTests() => Assert.Null(Add(s => s.Name = "hourly"));
 
-    private BackupScheduleStatus Status => _pd.Ask<ListBackupSchedulesResponse>(new ListBackupSchedulesRequest()).Schedules[0];
+    private BackupScheduleStatus Status =>
+        _pd.Ask<ListBackupSchedulesResponse>(new ListBackupSchedulesRequest()).Schedules[0];
 
     [Fact]
     public void Backup_begins_when_it_is_due_and_one_makes_up_for_all_that_were_missed()
@@ -54,14 +55,19 @@ public sealed class BackupSchedulerTests
         foreach (var pause in new[] { 5, 10, 20, 40, 80, 160, 320, 600, 600 })
         {
             Fail(names[^1]);
-            Assert.Equal((State.Failing, "disk full", _pd.Wall + (pause * 1000)), (Status.State, Status.Record.LastError, Status.NextAt));
+            Assert.Equal(
+                (State.Failing, "disk full", _pd.Wall + (pause * 1000)),
+                (Status.State, Status.Record.LastError, Status.NextAt)
+            );
             Assert.Empty(After(seconds: pause - 1));
             names.Add(Started(After(seconds: 1)));
         }
 
         Assert.Equal([5, 5], names.CountBy(name => name).Select(attempts => attempts.Value));
         Complete(names[^1]);
-        Assert.True(Status.Record is { Failures: 0, LastError: "", LastGood.Error: "", History: [_, { Error: "disk full" }] });
+        Assert.True(
+            Status.Record is { Failures: 0, LastError: "", LastGood.Error: "", History: [_, { Error: "disk full" }] }
+        );
     }
 
     [Fact]
@@ -137,7 +143,8 @@ public sealed class BackupSchedulerTests
     [InlineData("s3://bucket")]
     [InlineData("s3://my.bucket/a/b?region=eu-1&endpoint=http://[::1]:8333")]
     [InlineData("s3://bucket?endpoint=https%3A%2F%2Fhost")]
-    public void Location_may_have_an_endpoint_and_a_region(string location) => Assert.Null(Add(s => s.Location = location));
+    public void Location_may_have_an_endpoint_and_a_region(string location) =>
+        Assert.Null(Add(s => s.Location = location));
 
     [Theory]
     [InlineData("SECRET/relative")]
@@ -157,7 +164,8 @@ public sealed class BackupSchedulerTests
     {
         Assert.All(
             ["", " ", "daily", "@", "* * * *", "* * * * * *", "61 * * * *", "*/0 * * * *", "H * * * *", "0 0 30 2 *"],
-            cron => Assert.Contains("cron expression", Add(s => s.Cron = cron)));
+            cron => Assert.Contains("cron expression", Add(s => s.Cron = cron))
+        );
         Assert.All(["", "../a", "a\n"], name => Assert.Contains("the name of", Add(s => s.Name = name)));
         Assert.Contains("no keyspace", Add(s => s.Keyspace = "shop"));
         Assert.Contains("negative", Add(s => s.KeepCount = -1));
@@ -182,25 +190,38 @@ public sealed class BackupSchedulerTests
         Complete(second.Name);
 
         Assert.Empty(second.Series.Expired([first], [], second.Name));
-        Assert.Equal((oneOClock, oneOClock + TimeSpan.MillisecondsPerHour), (Status.Record.LastGood.StartedAt, Status.NextAt));
+        Assert.Equal(
+            (oneOClock, oneOClock + TimeSpan.MillisecondsPerHour),
+            (Status.Record.LastGood.StartedAt, Status.NextAt)
+        );
         Assert.Empty(After(minutes: 59));
         Complete(Started(After(minutes: 1)));
         var nextDay = Assert.IsType<StartBackup>(Assert.Single(After(minutes: 24 * 60)));
         Assert.Equal([first], nextDay.Series.Expired([first], [], nextDay.Name));
     }
 
-    private static string Started(IReadOnlyList<BackupOrder> orders) => Assert.IsType<StartBackup>(Assert.Single(orders)).Name;
+    private static string Started(IReadOnlyList<BackupOrder> orders) =>
+        Assert.IsType<StartBackup>(Assert.Single(orders)).Name;
 
     /// <returns>The refusal, or null.</returns>
     private string? Add(Action<BackupScheduleSpec> change)
     {
-        var spec = new BackupScheduleSpec { Name = "other", Cron = "@hourly", Location = "s3://backups" };
+        var spec = new BackupScheduleSpec
+        {
+            Name = "other",
+            Cron = "@hourly",
+            Location = "s3://backups",
+        };
         change(spec);
         return _pd.Ask<BackupScheduleResponse>(new AddBackupScheduleRequest { Spec = spec }).Header.Error?.Message;
     }
 
     private void Send(Change change) =>
-        Assert.Null(_pd.Ask<BackupScheduleResponse>(new ChangeBackupScheduleRequest { Name = "hourly", Change = change }).Header.Error);
+        Assert.Null(
+            _pd.Ask<BackupScheduleResponse>(
+                new ChangeBackupScheduleRequest { Name = "hourly", Change = change }
+            ).Header.Error
+        );
 
     private IReadOnlyList<BackupOrder> After(int minutes = 0, int seconds = 0)
     {
@@ -209,7 +230,9 @@ public sealed class BackupSchedulerTests
         return _pd.State.TakeBackupOrders(_pd.Wall);
     }
 
-    private void Complete(string name) => _pd.Process<ResponseHeader>(new BackupEnded(name, new BackupRun { IsComplete = true, Keys = 7 }));
+    private void Complete(string name) =>
+        _pd.Process<ResponseHeader>(new BackupEnded(name, new BackupRun { IsComplete = true, Keys = 7 }));
 
-    private void Fail(string name) => _pd.Process<ResponseHeader>(new BackupEnded(name, new BackupRun { Error = "disk full" }));
+    private void Fail(string name) =>
+        _pd.Process<ResponseHeader>(new BackupEnded(name, new BackupRun { Error = "disk full" }));
 }

@@ -9,7 +9,8 @@ public sealed class BackupSeriesTests
 
     /// <summary>A later version must recognize the backups of this one.</summary>
     [Fact]
-    public void Name_has_the_schedule_the_time_and_a_tag() => Assert.Equal("daily-19700102-000001-3f3f81cf", Series().NameAt(Day + 1999));
+    public void Name_has_the_schedule_the_time_and_a_tag() =>
+        Assert.Equal("daily-19700102-000001-3f3f81cf", Series().NameAt(Day + 1999));
 
     [Theory]
     [InlineData(0, 0)]
@@ -36,8 +37,16 @@ public sealed class BackupSeriesTests
         var (old, previous, current) = (series.NameAt(Day), series.NameAt(2 * Day), series.NameAt(5 * Day));
         string[] names =
         [
-            old, previous, current, series.NameAt(6 * Day), "daily", "daily-19700101-000000", $"{old}.copy",
-            Series(cluster: 43).NameAt(3 * Day), Series(keyspace: "shop").NameAt(0), Series(name: "daily-2").NameAt(0),
+            old,
+            previous,
+            current,
+            series.NameAt(6 * Day),
+            "daily",
+            "daily-19700101-000000",
+            $"{old}.copy",
+            Series(cluster: 43).NameAt(3 * Day),
+            Series(keyspace: "shop").NameAt(0),
+            Series(name: "daily-2").NameAt(0),
             Series(name: "Daily").NameAt(0),
         ];
         Assert.Equal([old], series.Expired(names, [], current));
@@ -49,9 +58,27 @@ public sealed class BackupSeriesTests
     {
         var series = Series(count: 2);
         var names = Enumerable.Range(0, 4).Select(day => series.NameAt(day * Day)).ToList();
-        Assert.Equal([names[0]], series.Expired(complete: [names[1]], damaged: [names[0], names[2]], current: names[3]));
+        Assert.Equal(
+            [names[0]],
+            series.Expired(complete: [names[1]], damaged: [names[0], names[2]], current: names[3])
+        );
     }
 
-    private static BackupSeries Series(int count = 0, int days = 0, ulong cluster = 42, string name = "daily", string keyspace = "") =>
-        new(cluster, new BackupScheduleSpec { Name = name, Keyspace = keyspace, KeepCount = count, KeepMillis = days * Day });
+    private static BackupSeries Series(
+        int count = 0,
+        int days = 0,
+        ulong cluster = 42,
+        string name = "daily",
+        string keyspace = ""
+    ) =>
+        new(
+            cluster,
+            new BackupScheduleSpec
+            {
+                Name = name,
+                Keyspace = keyspace,
+                KeepCount = count,
+                KeepMillis = days * Day,
+            }
+        );
 }

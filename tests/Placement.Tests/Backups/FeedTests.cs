@@ -8,7 +8,13 @@ namespace TiKvActors.Placement.Tests.Backups;
 public sealed class FeedTests
 {
     private readonly JournaledPd _pd = new();
-    private readonly FeedSpec _spec = new() { Name = "log", Location = "s3://backups", KeepMillis = 60_000, MaxGcLagMillis = 3_600_000 };
+    private readonly FeedSpec _spec = new()
+    {
+        Name = "log",
+        Location = "s3://backups",
+        KeepMillis = 60_000,
+        MaxGcLagMillis = 3_600_000,
+    };
 
     public FeedTests()
     {
@@ -18,7 +24,8 @@ public sealed class FeedTests
 
     private FeedStatus Status => Assert.Single(_pd.Ask<ListFeedsResponse>(new ListFeedsRequest()).Feeds);
 
-    private IEnumerable<ulong> Barriers => _pd.Ask<GetGCStateResponse>(new GetGCStateRequest()).GcState.GcBarriers.Select(b => b.BarrierTs);
+    private IEnumerable<ulong> Barriers =>
+        _pd.Ask<GetGCStateResponse>(new GetGCStateRequest()).GcState.GcBarriers.Select(b => b.BarrierTs);
 
     [Theory]
     [InlineData(true)]
@@ -72,7 +79,8 @@ public sealed class FeedTests
         Assert.Equal(_spec, Status.Record.Spec);
     }
 
-    private string? Create(FeedSpec spec) => _pd.Ask<FeedResponse>(new CreateFeedRequest { Spec = spec }).Header.Error?.Message;
+    private string? Create(FeedSpec spec) =>
+        _pd.Ask<FeedResponse>(new CreateFeedRequest { Spec = spec }).Header.Error?.Message;
 
     private IReadOnlyList<BackupOrder> Orders() => _pd.State.TakeBackupOrders(_pd.Wall);
 

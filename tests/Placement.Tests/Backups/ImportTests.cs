@@ -29,8 +29,13 @@ public sealed class ImportTests
         [
             _pd.Ask<ImportResponse>(new BeginImportRequest()),
             _pd.Ask<ImportResponse>(new BeginImportRequest { Import = new Import { Id = 2 } }),
-            Begin(0, "a", "b"), Begin(2, "b", "b"), Begin(2, "a", "b", KeyKind.Unknown), Begin(2, new string('a', 1 << 20), "b"),
-            Advance((ImportState)9), Advance(Writing, commitTs: 0), End(),
+            Begin(0, "a", "b"),
+            Begin(2, "b", "b"),
+            Begin(2, "a", "b", KeyKind.Unknown),
+            Begin(2, new string('a', 1 << 20), "b"),
+            Advance((ImportState)9),
+            Advance(Writing, commitTs: 0),
+            End(),
         ];
         Assert.All(responses, r => Assert.Equal(ErrorType.InvalidValue, r.Header.Error.Type));
         Assert.Equal(Closing, Assert.Single(List()).State);
@@ -56,7 +61,10 @@ public sealed class ImportTests
         Begin(1, "a", "b");
         Advance(Writing, commitTs: 7);
         var import = Advance(Writing, commitTs: 8, pieces: 5).Import;
-        Assert.Equal((7ul, 5ul, 50ul, _pd.Wall), (import.CommitTs, import.DonePieces, import.DoneBytes, import.ChangedAt));
+        Assert.Equal(
+            (7ul, 5ul, 50ul, _pd.Wall),
+            (import.CommitTs, import.DonePieces, import.DoneBytes, import.ChangedAt)
+        );
         _pd.Restart(fromSnapshot);
         _pd.Time += TimeSpan.FromMinutes(1);
         Assert.Equal(import, Advance(Writing, pieces: 3).Import);
@@ -102,12 +110,31 @@ public sealed class ImportTests
 
     private ImportResponse Begin(ulong id, string start, string end, KeyKind kind = KeyKind.Transactional)
     {
-        var range = new ImportRange { Kind = kind, StartKey = ByteString.CopyFromUtf8(start), EndKey = ByteString.CopyFromUtf8(end) };
-        return _pd.Ask<ImportResponse>(new BeginImportRequest { Import = new Import { Id = id, Ranges = { range } } });
+        var range = new ImportRange
+        {
+            Kind = kind,
+            StartKey = ByteString.CopyFromUtf8(start),
+            EndKey = ByteString.CopyFromUtf8(end),
+        };
+        return _pd.Ask<ImportResponse>(
+            new BeginImportRequest
+            {
+                Import = new Import { Id = id, Ranges = { range } },
+            }
+        );
     }
 
-    private ImportResponse Advance(ImportState state, ulong commitTs = 7, ulong pieces = 0) => _pd.Ask<ImportResponse>(
-        new AdvanceImportRequest { Id = 1, State = state, CommitTs = commitTs, DonePieces = pieces, DoneBytes = pieces * 10 });
+    private ImportResponse Advance(ImportState state, ulong commitTs = 7, ulong pieces = 0) =>
+        _pd.Ask<ImportResponse>(
+            new AdvanceImportRequest
+            {
+                Id = 1,
+                State = state,
+                CommitTs = commitTs,
+                DonePieces = pieces,
+                DoneBytes = pieces * 10,
+            }
+        );
 
     private ImportResponse End() => _pd.Ask<ImportResponse>(new EndImportRequest { Id = 1 });
 

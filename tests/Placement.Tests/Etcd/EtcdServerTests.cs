@@ -30,7 +30,8 @@ public sealed class EtcdServerTests
         Assert.False(_server.TryBeginRound(_now, out _));
         Assert.Equal(
             [EtcdError.Undetermined, EtcdError.Undetermined, EtcdError.NotServing],
-            _server.Stop().OrderBy(a => a.Caller).Select(a => a.Response.Error));
+            _server.Stop().OrderBy(a => a.Caller).Select(a => a.Response.Error)
+        );
     }
 
     [Fact]
@@ -85,7 +86,10 @@ public sealed class EtcdServerTests
         Run(Put("a"), Delete("a"), Compact(3));
         _watches.Handle(WatchAll(from: 2), Header);
         _watches.Handle(WatchAll(from: 3), Header);
-        Assert.Equal([(0, true, 3, 0), (1, false, 0, 1)], Poll().Select(r => (r.WatchId, r.Canceled, r.CompactRevision, r.Events.Count)));
+        Assert.Equal(
+            [(0, true, 3, 0), (1, false, 0, 1)],
+            Poll().Select(r => (r.WatchId, r.Canceled, r.CompactRevision, r.Events.Count))
+        );
     }
 
     [Fact]

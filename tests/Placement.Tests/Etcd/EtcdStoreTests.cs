@@ -27,7 +27,9 @@ public sealed class EtcdStoreTests
     public void Transaction_creates_a_key_only_if_it_is_absent()
     {
         var create = Txn(Put("owner"));
-        create.Operation.RequestTxn.Compare.Add(new Compare { Key = Text("owner"), Target = Compare.Types.CompareTarget.Create });
+        create.Operation.RequestTxn.Compare.Add(
+            new Compare { Key = Text("owner"), Target = Compare.Types.CompareTarget.Create }
+        );
         Assert.True(_store.Execute(create).Operation.ResponseTxn.Succeeded);
         Assert.False(_store.Execute(create).Operation.ResponseTxn.Succeeded);
         Assert.Equal(2, _store.Keys.Revision);
@@ -69,8 +71,14 @@ public sealed class EtcdStoreTests
         store.Execute(Put("a", new string('x', 1 << 20)));
         Assert.Equal(EtcdError.ReadsTooMuch, store.Execute(Txn(Enumerable.Repeat(GetAll(), 10))).Error);
         Assert.Equal(EtcdError.TooManyOperations, ErrorOf(Txn(Enumerable.Repeat(GetAll(), 129))));
-        Assert.Equal(EtcdError.TooManyOperations, ErrorOf(Enumerable.Range(0, 17).Aggregate(GetAll(), (inner, _) => Txn(inner))));
-        Assert.Equal(EtcdError.TooManyOperations, ErrorOf(Txn(Enumerable.Repeat(Txn(Enumerable.Repeat(GetAll(), 60)), 60))));
+        Assert.Equal(
+            EtcdError.TooManyOperations,
+            ErrorOf(Enumerable.Range(0, 17).Aggregate(GetAll(), (inner, _) => Txn(inner)))
+        );
+        Assert.Equal(
+            EtcdError.TooManyOperations,
+            ErrorOf(Txn(Enumerable.Repeat(Txn(Enumerable.Repeat(GetAll(), 60)), 60)))
+        );
     }
 
     [Fact]
@@ -82,8 +90,10 @@ public sealed class EtcdStoreTests
         {
             var before = _store.ToSnapshot();
             requests.Revision = before.Revision;
-            var request = i % 100 == 0 ? requests.Compaction()
-                : i % 10 == 0 ? (EtcdRequest)Filled.Message(EtcdRequest.Descriptor, random) : requests.Next();
+            var request =
+                i % 100 == 0 ? requests.Compaction()
+                : i % 10 == 0 ? (EtcdRequest)Filled.Message(EtcdRequest.Descriptor, random)
+                : requests.Next();
             if (ErrorOf(request) != EtcdError.None)
                 Assert.Equal(before, _store.ToSnapshot());
             if (request.Grant is { ID: < 0 } hostile)
@@ -103,8 +113,14 @@ public sealed class EtcdStoreTests
 
     private EtcdError ErrorOf(EtcdRequest request) => _store.Execute(request).Error;
 
-    private void Run(params EtcdRequest[] requests) => Assert.All(requests, request => Assert.Equal(EtcdError.None, ErrorOf(request)));
+    private void Run(params EtcdRequest[] requests) =>
+        Assert.All(requests, request => Assert.Equal(EtcdError.None, ErrorOf(request)));
 
-    private string Read(long revision = 0) => string.Join(
-        ' ', _store.Execute(GetAll(revision)).Operation.ResponseRange.Kvs.Select(p => $"{p.Key.ToStringUtf8()}={p.Value.ToStringUtf8()}"));
+    private string Read(long revision = 0) =>
+        string.Join(
+            ' ',
+            _store
+                .Execute(GetAll(revision))
+                .Operation.ResponseRange.Kvs.Select(p => $"{p.Key.ToStringUtf8()}={p.Value.ToStringUtf8()}")
+        );
 }

@@ -34,12 +34,15 @@ public sealed partial class RecoveryPlanTests
         }
 
         Assert.Equal("plan", words[0]);
-        var plan = RecoveryPlan.Make(_stores, words.Skip(1).Select(ulong.Parse).Contains, learnerIndex: (store, _) => 100 - store);
+        var plan = RecoveryPlan.Make(_stores, words.Skip(1).Select(ulong.Parse).Contains, learnerIndex: (store, _) =>
+            100 - store
+        );
         _stores.Clear();
         var output = new StringBuilder();
         foreach (var region in plan.Regions)
             output.Append(
-                $"recover {region.Id}:{Range(region.StartKey, region.EndKey)}@{region.RegionEpoch.Version}.{region.RegionEpoch.ConfVer}\n");
+                $"recover {region.Id}:{Range(region.StartKey, region.EndKey)}@{region.RegionEpoch.Version}.{region.RegionEpoch.ConfVer}\n"
+            );
         foreach (var region in plan.Regions.Where(r => plan.Heirs.ContainsKey(r.Id)))
             output.Append($"the learner on store {plan.Heirs[region.Id]} takes over {region.Id}\n");
         foreach (var range in plan.LostRanges)
@@ -61,10 +64,17 @@ public sealed partial class RecoveryPlanTests
             Id = id,
             StartKey = ByteString.CopyFromUtf8(match.Groups[2].Value),
             EndKey = ByteString.CopyFromUtf8(match.Groups[3].Value),
-            RegionEpoch = new RegionEpoch { Version = ulong.Parse(match.Groups[4].Value), ConfVer = ulong.Parse(match.Groups[5].Value) },
+            RegionEpoch = new RegionEpoch
+            {
+                Version = ulong.Parse(match.Groups[4].Value),
+                ConfVer = ulong.Parse(match.Groups[5].Value),
+            },
             Peers =
             {
-                match.Groups[6].Value.Split(',').Select(p => (Store: ulong.Parse(p.TrimEnd('l', 'i', 'd')), Role: p[^1]))
+                match
+                    .Groups[6]
+                    .Value.Split(',')
+                    .Select(p => (Store: ulong.Parse(p.TrimEnd('l', 'i', 'd')), Role: p[^1]))
                     .Select(p => new Peer
                     {
                         Id = 100 * id + p.Store,

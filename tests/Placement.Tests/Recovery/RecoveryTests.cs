@@ -15,7 +15,12 @@ public sealed class RecoveryTests
     private readonly List<IMessage> _journal = [];
 
     /// <summary>The regions of each remaining store.</summary>
-    private readonly Dictionary<ulong, List<Region>> _stores = new() { [1] = [], [2] = [], [3] = [] };
+    private readonly Dictionary<ulong, List<Region>> _stores = new()
+    {
+        [1] = [],
+        [2] = [],
+        [3] = [],
+    };
     private readonly Region _region;
     private PdState _pd;
     private byte _incarnations;
@@ -26,8 +31,15 @@ public sealed class RecoveryTests
         _pd = New();
         Persist(_pd.Start(Founding.New(Config, Cluster)));
         foreach (var id in new ulong[] { 1, 4, 5, 2, 3 })
-            Assert.Null(Ask<PutStoreResponse>(
-                new PutStoreRequest { Header = Header(), Store = new Store { Id = id, Address = $"host:{id}" } }).Header.Error);
+            Assert.Null(
+                Ask<PutStoreResponse>(
+                    new PutStoreRequest
+                    {
+                        Header = Header(),
+                        Store = new Store { Id = id, Address = $"host:{id}" },
+                    }
+                ).Header.Error
+            );
         _region = Ask<IsBootstrappedResponse>(new IsBootstrappedRequest { Header = Header() }).FirstRegion;
         Assert.Equal([1ul, 4, 5], _region.Peers.Select(p => p.StoreId).Order().ToList());
         _stores[1].Add(_region);
@@ -54,12 +66,33 @@ public sealed class RecoveryTests
     public void Removal_by_force_names_this_way_out()
     {
         Assert.Null(
-            Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = Header(), StoreId = 4, PhysicallyDestroyed = true }).Header.Error);
+            Ask<RemoveStoreResponse>(
+                new RemoveStoreRequest
+                {
+                    Header = Header(),
+                    StoreId = 4,
+                    PhysicallyDestroyed = true,
+                }
+            ).Header.Error
+        );
         var refused = Ask<RemoveStoreResponse>(
-            new RemoveStoreRequest { Header = Header(), StoreId = 5, PhysicallyDestroyed = true }).Header.Error;
-        Assert.Contains("AdminApi.RecoverRegionsAsync([5], isConfirmed: true)", refused.Message, StringComparison.Ordinal);
+            new RemoveStoreRequest
+            {
+                Header = Header(),
+                StoreId = 5,
+                PhysicallyDestroyed = true,
+            }
+        ).Header.Error;
+        Assert.Contains(
+            "AdminApi.RecoverRegionsAsync([5], isConfirmed: true)",
+            refused.Message,
+            StringComparison.Ordinal
+        );
         // Store 4 need not be named again.
-        Assert.Equal([_region.Id], Until(a => a.WaitsForStoreIds.Count == 0, confirmed: false, false, 5).Regions.Select(r => r.Id));
+        Assert.Equal(
+            [_region.Id],
+            Until(a => a.WaitsForStoreIds.Count == 0, confirmed: false, false, 5).Regions.Select(r => r.Id)
+        );
     }
 
     [Fact]
@@ -93,7 +126,13 @@ public sealed class RecoveryTests
         Assert.Equal(0ul, _minVersion);
         Assert.Single(answer.Regions);
         // The lost stores cannot return.
-        var returning = Ask<PutStoreResponse>(new PutStoreRequest { Header = Header(), Store = new Store { Id = 4, Address = "host:4" } });
+        var returning = Ask<PutStoreResponse>(
+            new PutStoreRequest
+            {
+                Header = Header(),
+                Store = new Store { Id = 4, Address = "host:4" },
+            }
+        );
         Assert.Equal(ErrorType.StoreTombstone, returning.Header.Error.Type);
 
         // The region will get back the replicas that it had.
@@ -113,7 +152,10 @@ public sealed class RecoveryTests
         // Its term is below that of the lost leader.
         Lead(recovered, storeId: 1, term: 8);
         Assert.Equal(0u, Recover(confirmed: true, false, 4, 5).RegionsWithoutLeader);
-        Assert.Equal((recovered, 1ul), (_pd.Regions.Find(_region.Id)!.Region, _pd.Regions.Find(_region.Id)!.Leader!.StoreId));
+        Assert.Equal(
+            (recovered, 1ul),
+            (_pd.Regions.Find(_region.Id)!.Region, _pd.Regions.Find(_region.Id)!.Leader!.StoreId)
+        );
     }
 
     /// <summary>Store 1 has missed a split. PD knows it, and so may clients.</summary>
@@ -142,14 +184,18 @@ public sealed class RecoveryTests
         Lead(Healthy(2000, "", "", version: 4), storeId: 1, term: 8);
         Assert.Equal(0u, Until(a => a.WaitsForStoreIds.Count == 0, confirmed: false, false, 4, 5).RegionsWithoutLeader);
 
-        static Region Healthy(ulong id, string start, string end, ulong version) => new()
-        {
-            Id = id,
-            StartKey = ByteString.CopyFromUtf8(start),
-            EndKey = ByteString.CopyFromUtf8(end),
-            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = version },
-            Peers = { new Peer { Id = id + 1, StoreId = 1 } },
-        };
+        static Region Healthy(ulong id, string start, string end, ulong version) =>
+            new()
+            {
+                Id = id,
+                StartKey = ByteString.CopyFromUtf8(start),
+                EndKey = ByteString.CopyFromUtf8(end),
+                RegionEpoch = new RegionEpoch { ConfVer = 1, Version = version },
+                Peers =
+                {
+                    new Peer { Id = id + 1, StoreId = 1 },
+                },
+            };
     }
 
     [Fact]
@@ -193,7 +239,11 @@ public sealed class RecoveryTests
     [Fact]
     public void Learner_is_given_up_when_its_range_has_a_new_region_elsewhere()
     {
-        (_stores[1], _stores[2], _stores[3]) = ([Left(1, "", "", PeerRole.Learner, 1)], [Left(2, "t", "", PeerRole.Voter, 2)], []);
+        (_stores[1], _stores[2], _stores[3]) = (
+            [Left(1, "", "", PeerRole.Learner, 1)],
+            [Left(2, "t", "", PeerRole.Voter, 2)],
+            []
+        );
         Until(_ => _created.Count > 0, confirmed: true, true, 4, 5);
         Assert.Single(_stores[1]);
         var (store, created) = _created[0];
@@ -205,31 +255,50 @@ public sealed class RecoveryTests
     }
 
     /// <summary>Returns a region with voters, or an older one with learners whose voter was on store 4.</summary>
-    private static Region Left(ulong number, string start, string end, PeerRole role, params ulong[] stores) => new()
-    {
-        Id = 100_000 + number,
-        StartKey = ByteString.CopyFromUtf8(start),
-        EndKey = ByteString.CopyFromUtf8(end),
-        RegionEpoch = new RegionEpoch { ConfVer = 1, Version = role == PeerRole.Voter ? 3u : 2 },
-        Peers =
+    private static Region Left(ulong number, string start, string end, PeerRole role, params ulong[] stores) =>
+        new()
         {
-            stores.Select(store => new Peer { Id = 200_000 + 10 * number + store, StoreId = store, Role = role }),
-            role == PeerRole.Voter ? [] : new[] { new Peer { Id = 300_000 + number, StoreId = 4 } },
-        },
-    };
+            Id = 100_000 + number,
+            StartKey = ByteString.CopyFromUtf8(start),
+            EndKey = ByteString.CopyFromUtf8(end),
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = role == PeerRole.Voter ? 3u : 2 },
+            Peers =
+            {
+                stores.Select(store => new Peer
+                {
+                    Id = 200_000 + 10 * number + store,
+                    StoreId = store,
+                    Role = role,
+                }),
+                role == PeerRole.Voter
+                    ? []
+                    : new[]
+                    {
+                        new Peer { Id = 300_000 + number, StoreId = 4 },
+                    },
+            },
+        };
 
     [Fact]
     public void Many_lost_ranges_get_their_regions_in_several_steps()
     {
         // Every second range is lost.
-        _stores[1] = [.. Enumerable.Range(0, 600).Select(i => new Region
-        {
-            Id = 100_000 + (ulong)i,
-            StartKey = ByteString.CopyFromUtf8($"{i:000}a"),
-            EndKey = ByteString.CopyFromUtf8($"{i:000}b"),
-            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 2 },
-            Peers = { new Peer { Id = 200_000 + (ulong)i, StoreId = 1 } },
-        })];
+        _stores[1] =
+        [
+            .. Enumerable
+                .Range(0, 600)
+                .Select(i => new Region
+                {
+                    Id = 100_000 + (ulong)i,
+                    StartKey = ByteString.CopyFromUtf8($"{i:000}a"),
+                    EndKey = ByteString.CopyFromUtf8($"{i:000}b"),
+                    RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 2 },
+                    Peers =
+                    {
+                        new Peer { Id = 200_000 + (ulong)i, StoreId = 1 },
+                    },
+                }),
+        ];
         Until(_ => _created.Count > 0, confirmed: true, true, 4, 5);
         Assert.Equal(500, _created.Count);
         Until(
@@ -240,7 +309,12 @@ public sealed class RecoveryTests
                     _stores[id].Add(region);
                 _created.Clear();
                 return a is { WaitsForStoreIds.Count: 0, LostRanges.Count: 0 };
-            }, confirmed: true, true, 4, 5);
+            },
+            confirmed: true,
+            true,
+            4,
+            5
+        );
         Assert.Equal(1201, _stores.Values.Sum(s => s.Count));
     }
 
@@ -263,7 +337,10 @@ public sealed class RecoveryTests
 
     private void Take(StoreCall call)
     {
-        var (id, wanted) = (ulong.Parse(call.Address["host:".Length..]), Assert.IsType<StorePeersResponse>(call.Message));
+        var (id, wanted) = (
+            ulong.Parse(call.Address["host:".Length..]),
+            Assert.IsType<StorePeersResponse>(call.Message)
+        );
         foreach (var region in wanted.Regions)
         {
             Assert.Equal([4ul, 5], wanted.LostStoreIds.Order().ToList());
@@ -282,7 +359,10 @@ public sealed class RecoveryTests
     private void Report(ulong id, ulong number)
     {
         // Each region has a message of its own, and the first one arrives twice.
-        var parts = _stores[id].Select(r => new StorePeersRequest { Regions = { r } }).DefaultIfEmpty(new StorePeersRequest()).ToList();
+        var parts = _stores[id]
+            .Select(r => new StorePeersRequest { Regions = { r } })
+            .DefaultIfEmpty(new StorePeersRequest())
+            .ToList();
         foreach (var part in parts.Prepend(parts[0]))
         {
             (part.Header, part.Number, part.Total) = (Header(id), number, (uint)_stores[id].Count);
@@ -290,13 +370,18 @@ public sealed class RecoveryTests
         }
     }
 
-    private void Lead(Region region, ulong storeId, ulong term) => Assert.Null(Ask<RegionHeartbeatResponse>(new RegionHeartbeatRequest
-    {
-        Header = Header(),
-        Region = region,
-        Leader = region.Peers.Single(p => p.StoreId == storeId),
-        Term = term,
-    }).Header.Error);
+    private void Lead(Region region, ulong storeId, ulong term) =>
+        Assert.Null(
+            Ask<RegionHeartbeatResponse>(
+                new RegionHeartbeatRequest
+                {
+                    Header = Header(),
+                    Region = region,
+                    Leader = region.Peers.Single(p => p.StoreId == storeId),
+                    Term = term,
+                }
+            ).Header.Error
+        );
 
     private void Pass(TimeSpan time)
     {
@@ -308,12 +393,23 @@ public sealed class RecoveryTests
         }
 
         foreach (var id in _stores.Keys)
-            Ask<StoreHeartbeatResponse>(new StoreHeartbeatRequest { Header = Header(), Stats = new StoreStats { StoreId = id } });
+            Ask<StoreHeartbeatResponse>(
+                new StoreHeartbeatRequest
+                {
+                    Header = Header(),
+                    Stats = new StoreStats { StoreId = id },
+                }
+            );
     }
 
     // ---- PD
 
-    private RecoverRegionsResponse Until(Func<RecoverRegionsResponse, bool> isReached, bool confirmed, bool fills, params ulong[] lost)
+    private RecoverRegionsResponse Until(
+        Func<RecoverRegionsResponse, bool> isReached,
+        bool confirmed,
+        bool fills,
+        params ulong[] lost
+    )
     {
         for (var i = 0; i < 100; i++)
         {
@@ -327,8 +423,16 @@ public sealed class RecoveryTests
         throw new TimeoutException();
     }
 
-    private RecoverRegionsResponse Recover(bool confirmed, bool fills, params ulong[] lost) => Ask<RecoverRegionsResponse>(
-        new RecoverRegionsRequest { Header = Header(), StoreIds = { lost }, Confirmed = confirmed, FillsLostRanges = fills });
+    private RecoverRegionsResponse Recover(bool confirmed, bool fills, params ulong[] lost) =>
+        Ask<RecoverRegionsResponse>(
+            new RecoverRegionsRequest
+            {
+                Header = Header(),
+                StoreIds = { lost },
+                Confirmed = confirmed,
+                FillsLostRanges = fills,
+            }
+        );
 
     private string Refusal(params ulong[] lost) => Recover(confirmed: true, false, lost).Header.Error.Message;
 

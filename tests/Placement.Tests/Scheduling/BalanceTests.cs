@@ -17,7 +17,10 @@ public sealed class BalanceTests
             store 3
             region 1 2 3 size=96 times=400
             """,
-            new SchedulingConfig { StoreLimit = 1000 }, "balance-leader", "balance-region");
+            new SchedulingConfig { StoreLimit = 1000 },
+            "balance-leader",
+            "balance-region"
+        );
         for (var id = 4; id < 4 + added; id++)
             cluster.StartStore((ulong)id);
         cluster.Run(TimeSpan.FromMinutes(20));
@@ -47,7 +50,9 @@ public sealed class BalanceTests
             region 3 4 1 times=10
             region 4 1 2 times=10
             """,
-            new SchedulingConfig { MergeScheduleLimit = 0 }, "balance-region");
+            new SchedulingConfig { MergeScheduleLimit = 0 },
+            "balance-region"
+        );
         cluster.Run(TimeSpan.FromMinutes(5));
         Assert.Equal(0, cluster.Steps);
 
@@ -61,7 +66,10 @@ public sealed class BalanceTests
     public void Moves_that_are_half_done_cause_no_further_moves()
     {
         var cluster = new SimulatedCluster(
-            "store 1\nstore 2\nstore 3\nregion 1 2 3 times=50", new SchedulingConfig { MergeScheduleLimit = 0 }, "balance-region")
+            "store 1\nstore 2\nstore 3\nregion 1 2 3 times=50",
+            new SchedulingConfig { MergeScheduleLimit = 0 },
+            "balance-region"
+        )
         {
             StepsTakeTime = true,
         };

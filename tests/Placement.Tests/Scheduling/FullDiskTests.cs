@@ -21,10 +21,19 @@ public sealed class FullDiskTests
         region 1 2 4 size=50
         """;
 
-    private const string Reason = "the disk of store 4 is full, so it takes no new replicas: free some space there, or use another store";
+    private const string Reason =
+        "the disk of store 4 is full, so it takes no new replicas: free some space there, or use another store";
 
     private static void SetAvailable(SimulatedCluster cluster, ulong available, ulong storeId = 4) =>
-        cluster.Set(storeId, new StoreStats { StoreId = storeId, Capacity = 1000, Available = available });
+        cluster.Set(
+            storeId,
+            new StoreStats
+            {
+                StoreId = storeId,
+                Capacity = 1000,
+                Available = available,
+            }
+        );
 
     private static string? Refusal(SimulatedCluster cluster, AddOperatorRequest request)
     {
@@ -33,8 +42,12 @@ public sealed class FullDiskTests
     }
 
     private static string Why(SimulatedCluster cluster, string kind) =>
-        cluster.Ask<ExplainRegionResponse>(new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0] })
-            .Findings.Single(f => f.Kind == kind).Conclusion;
+        cluster
+            .Ask<ExplainRegionResponse>(
+                new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0] }
+            )
+            .Findings.Single(f => f.Kind == kind)
+            .Conclusion;
 
     [Fact]
     public void Repair_waits_until_the_only_free_store_has_space()
@@ -53,7 +66,10 @@ public sealed class FullDiskTests
     [Fact]
     public void Merge_waits_until_the_stores_of_the_neighbour_have_space()
     {
-        var cluster = new SimulatedCluster(SmallAndLargeRegion, new SchedulingConfig { SplitMergeInterval = TimeSpan.Zero });
+        var cluster = new SimulatedCluster(
+            SmallAndLargeRegion,
+            new SchedulingConfig { SplitMergeInterval = TimeSpan.Zero }
+        );
         SetAvailable(cluster, 0);
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Empty(cluster.Operators);
@@ -66,7 +82,10 @@ public sealed class FullDiskTests
     [Fact]
     public void Regions_merge_on_a_full_store_that_has_both_of_them()
     {
-        var cluster = new SimulatedCluster(SmallAndLargeRegion, new SchedulingConfig { SplitMergeInterval = TimeSpan.Zero });
+        var cluster = new SimulatedCluster(
+            SmallAndLargeRegion,
+            new SchedulingConfig { SplitMergeInterval = TimeSpan.Zero }
+        );
         SetAvailable(cluster, 0, storeId: 2);
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("1 2 4", cluster.Regions);
@@ -87,9 +106,14 @@ public sealed class FullDiskTests
     [InlineData(500, true)]
     public void Scatter_skips_a_full_store_whatever_the_low_space_ratio(ulong available, bool getsPeers)
     {
-        var cluster = new SimulatedCluster($"{FourStores} region 1 2 3 times=4", new SchedulingConfig { LowSpaceRatio = 1 });
+        var cluster = new SimulatedCluster(
+            $"{FourStores} region 1 2 3 times=4",
+            new SchedulingConfig { LowSpaceRatio = 1 }
+        );
         SetAvailable(cluster, available);
-        cluster.Ask<ScatterRegionResponse>(new ScatterRegionRequest { Header = cluster.Header, RegionsId = { cluster.RegionIds } });
+        cluster.Ask<ScatterRegionResponse>(
+            new ScatterRegionRequest { Header = cluster.Header, RegionsId = { cluster.RegionIds } }
+        );
         Assert.Equal(getsPeers, cluster.Regions.Contains('4'));
         Assert.Equal(4, cluster.Operators.Count(o => o.Status == OperatorStatus.Success));
     }
@@ -101,7 +125,11 @@ public sealed class FullDiskTests
     {
         var cluster = new SimulatedCluster(SmallAndLargeRegion) { LosesSteps = true };
         Assert.Null(
-            Refusal(cluster, merges ? new() { MergeIntoRegionId = cluster.RegionIds[1] } : new() { FromStoreId = 3, ToStoreId = 4 }));
+            Refusal(
+                cluster,
+                merges ? new() { MergeIntoRegionId = cluster.RegionIds[1] } : new() { FromStoreId = 3, ToStoreId = 4 }
+            )
+        );
         SetAvailable(cluster, 0);
         cluster.LosesSteps = false;
         cluster.Run(TimeSpan.FromMinutes(1));

@@ -11,11 +11,13 @@ public sealed class LargeClusterTests
     public void Cluster_with_twice_the_stores_is_balanced_without_needless_moves()
     {
         const int Regions = 6_000;
-        var cluster = new LargeCluster(new LargeClusterOptions(Regions, Stores: 6, Seed: 1)
-        {
-            Scheduling = new SchedulingConfig { StoreLimit = 2000, LeaderScheduleLimit = 64 },
-            RegionHeartbeatInterval = _minute,
-        });
+        var cluster = new LargeCluster(
+            new LargeClusterOptions(Regions, Stores: 6, Seed: 1)
+            {
+                Scheduling = new SchedulingConfig { StoreLimit = 2000, LeaderScheduleLimit = 64 },
+                RegionHeartbeatInterval = _minute,
+            }
+        );
         cluster.ReportAllRegions();
         cluster.Run(2 * _minute);
         var (peers, leaders) = (cluster.PeerMoves, cluster.LeaderMoves);

@@ -17,16 +17,30 @@ public sealed class MergingTests
     private static readonly SchedulingConfig _atOnce = new() { SplitMergeInterval = TimeSpan.Zero };
 
     private static string Why(SimulatedCluster cluster, int region) =>
-        cluster.Ask<ExplainRegionResponse>(new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[region] })
-            .Findings.Single(f => f.Kind == "merge-region").Conclusion;
+        cluster
+            .Ask<ExplainRegionResponse>(
+                new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[region] }
+            )
+            .Findings.Single(f => f.Kind == "merge-region")
+            .Conclusion;
 
     [Fact]
     public void Split_regions_stay_apart_for_the_interval()
     {
         var cluster = new SimulatedCluster($"{ThreeStores} region 1 2 3 times=2");
         cluster.Run(TimeSpan.FromMinutes(50));
-        var region = cluster.Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header }).Regions[1].Region;
-        cluster.Ask<AskBatchSplitResponse>(new AskBatchSplitRequest { Header = cluster.Header, Region = region, SplitCount = 1 });
+        var region = cluster
+            .Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header })
+            .Regions[1]
+            .Region;
+        cluster.Ask<AskBatchSplitResponse>(
+            new AskBatchSplitRequest
+            {
+                Header = cluster.Header,
+                Region = region,
+                SplitCount = 1,
+            }
+        );
         cluster.Run(TimeSpan.FromMinutes(59));
         Assert.Equal(2, cluster.RegionIds.Length);
         Assert.Contains("it was split, or could not merge, less than split-merge-interval ago", Why(cluster, 0));
@@ -38,7 +52,9 @@ public sealed class MergingTests
     public void Merge_that_was_rolled_back_is_not_tried_again_at_once()
     {
         var cluster = new SimulatedCluster(
-            $"{ThreeStores} region 1 2 3 times=2", new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(5) })
+            $"{ThreeStores} region 1 2 3 times=2",
+            new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(5) }
+        )
         {
             RollsBackMerges = true,
         };

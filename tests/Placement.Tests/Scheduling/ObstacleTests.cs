@@ -22,7 +22,12 @@ public sealed class ObstacleTests
     [InlineData("grant-leader", 2, 40, "2:6")]
     [InlineData("balance-leader", 0, 40, "1:3 2:3")]
     [InlineData("scatter-range", 0, 40, "1:3 2:3")]
-    public void Leaders_move_while_another_store_is_silent(string scheduler, ulong storeId, int silentMinutes, string leaders)
+    public void Leaders_move_while_another_store_is_silent(
+        string scheduler,
+        ulong storeId,
+        int silentMinutes,
+        string leaders
+    )
     {
         var cluster = WithoutStore3("region 1 2 3 times=6", silentMinutes);
         Add(cluster, scheduler, storeId);
@@ -51,7 +56,9 @@ public sealed class ObstacleTests
     {
         var cluster = WithoutStore3("region 1 2 3 times=6", 1);
         foreach (var id in cluster.RegionIds)
-            Assert.Null(Refusal<AddOperatorResponse>(cluster, new AddOperatorRequest { RegionId = id, Scatter = true }));
+            Assert.Null(
+                Refusal<AddOperatorResponse>(cluster, new AddOperatorRequest { RegionId = id, Scatter = true })
+            );
         Assert.Equal("1:3 2:3", cluster.Leaders);
     }
 
@@ -70,7 +77,11 @@ public sealed class ObstacleTests
     [Fact]
     public void Only_balance_waits_for_the_reports_of_other_leaders()
     {
-        var cluster = new SimulatedCluster($"{FourStores}region 1 2 3 times=2\nregion 4 2 3 times=2", null, "balance-leader");
+        var cluster = new SimulatedCluster(
+            $"{FourStores}region 1 2 3 times=2\nregion 4 2 3 times=2",
+            null,
+            "balance-leader"
+        );
         cluster.Silence(4);
         cluster.RestartPd();
         Add(cluster, "evict-leader", 1);
@@ -84,7 +95,10 @@ public sealed class ObstacleTests
         var cluster = WithoutStore3("region 1 2 3", 1);
         cluster.Lagging.Add(2);
         Add(cluster.Run(_minute), "evict-leader", 1);
-        Assert.EndsWith("store 2: its peer has not caught up; store 3: it is not up", Finding(cluster.Run(_minute), "evict-leader"));
+        Assert.EndsWith(
+            "store 2: its peer has not caught up; store 3: it is not up",
+            Finding(cluster.Run(_minute), "evict-leader")
+        );
         cluster.Lagging.Remove(2);
         Assert.Equal("store 1 leads no region", Finding(cluster.Run(_minute), "evict-leader"));
     }
@@ -94,7 +108,10 @@ public sealed class ObstacleTests
     [Theory]
     [InlineData("balance-leader", "not balanced: store 1 .* Region \\d+: store 2: its peer has not caught up")]
     [InlineData("balance-region", "not balanced: store 1 .* Region \\d+: its peer on store 2 has not caught up")]
-    [InlineData("scatter-range", "6 of the 6 regions of the range cannot move now. Region \\d+: its peer on store 2 has not caught up")]
+    [InlineData(
+        "scatter-range",
+        "6 of the 6 regions of the range cannot move now. Region \\d+: its peer on store 2 has not caught up"
+    )]
     [InlineData("hot-read", "^no region is busy$")]
     public void Scheduler_says_why_it_does_nothing(string scheduler, string finding)
     {
@@ -107,16 +124,25 @@ public sealed class ObstacleTests
     public void Balance_names_the_store_limit()
     {
         var cluster = new SimulatedCluster(
-            $"{FourStores}region 1 2 3 size=50 times=20", new SchedulingConfig { StoreLimit = 1 }, "balance-region");
+            $"{FourStores}region 1 2 3 size=50 times=20",
+            new SchedulingConfig { StoreLimit = 1 },
+            "balance-region"
+        );
         Assert.EndsWith("store 4 gets only 1 new peers a minute", Finding(cluster.Run(_minute / 2), "balance-region"));
     }
 
     [Fact]
     public void Scheduler_names_the_limit_that_turns_it_off()
     {
-        var cluster = new SimulatedCluster($"{ThreeStores}region 1 2 3", new SchedulingConfig { LeaderScheduleLimit = 0 });
+        var cluster = new SimulatedCluster(
+            $"{ThreeStores}region 1 2 3",
+            new SchedulingConfig { LeaderScheduleLimit = 0 }
+        );
         Add(cluster, "evict-leader", 1);
-        Assert.Equal("it moves nothing, because leader-schedule-limit is 0", Finding(cluster.Run(_minute), "evict-leader"));
+        Assert.Equal(
+            "it moves nothing, because leader-schedule-limit is 0",
+            Finding(cluster.Run(_minute), "evict-leader")
+        );
     }
 
     [Fact]
@@ -133,10 +159,17 @@ public sealed class ObstacleTests
     {
         var cluster = new SimulatedCluster(
             $"{ThreeStores}region 1 2 3\nregion 1 2",
-            new SchedulingConfig { SplitMergeInterval = TimeSpan.Zero, ReplicaScheduleLimit = 0 });
-        var why = cluster.Run(_minute).Ask<ExplainRegionResponse>(
-            new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[1] });
-        Assert.Equal("the region does not merge: it has 2 of 3 voters", why.Findings.Single(f => f.Kind == "merge-region").Conclusion);
+            new SchedulingConfig { SplitMergeInterval = TimeSpan.Zero, ReplicaScheduleLimit = 0 }
+        );
+        var why = cluster
+            .Run(_minute)
+            .Ask<ExplainRegionResponse>(
+                new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[1] }
+            );
+        Assert.Equal(
+            "the region does not merge: it has 2 of 3 voters",
+            why.Findings.Single(f => f.Kind == "merge-region").Conclusion
+        );
     }
 
     // ---- Removals
@@ -160,14 +193,22 @@ public sealed class ObstacleTests
         // The region could not use this store even if it had space.
         cluster.Set(4, new StoreStats { StoreId = 4, Capacity = 1000 });
         Assert.Null(Remove(cluster.Run(_minute), 3));
-        Assert.EndsWith("allows only one in each zone: start a store in a zone that has none", WaitsFor(cluster.Run(_minute), 3));
+        Assert.EndsWith(
+            "allows only one in each zone: start a store in a zone that has none",
+            WaitsFor(cluster.Run(_minute), 3)
+        );
     }
 
     [Fact]
     public void Administrator_cannot_move_a_replica_into_the_zone_of_another()
     {
         var cluster = new SimulatedCluster(ThreeZones, _isolated);
-        var move = new AddOperatorRequest { RegionId = cluster.RegionIds[0], FromStoreId = 3, ToStoreId = 4 };
+        var move = new AddOperatorRequest
+        {
+            RegionId = cluster.RegionIds[0],
+            FromStoreId = 3,
+            ToStoreId = 4,
+        };
         Assert.Contains("isolation-level allows only one in each zone", Refusal<AddOperatorResponse>(cluster, move));
         move.FromStoreId = 2;
         Assert.Null(Refusal<AddOperatorResponse>(cluster, move));
@@ -180,7 +221,8 @@ public sealed class ObstacleTests
     {
         var cluster = new SimulatedCluster(
             $"{FourStores}region 1 2 3 size=50 times=5",
-            new SchedulingConfig { ReplicaScheduleLimit = operators, StoreLimit = peersPerMinute });
+            new SchedulingConfig { ReplicaScheduleLimit = operators, StoreLimit = peersPerMinute }
+        );
         Assert.Null(Remove(cluster, 3));
         Assert.EndsWith(reason, WaitsFor(cluster.Run(_minute / 2), 3));
     }
@@ -203,7 +245,9 @@ public sealed class ObstacleTests
     public void Regions_do_not_merge_during_a_recovery(string? scheduler)
     {
         var cluster = new SimulatedCluster(
-            $"{FourStores}region 1 2 3 times=2", new SchedulingConfig { SplitMergeInterval = _minute * (scheduler is null ? 1.5 : 60) });
+            $"{FourStores}region 1 2 3 times=2",
+            new SchedulingConfig { SplitMergeInterval = _minute * (scheduler is null ? 1.5 : 60) }
+        );
         cluster.Kill(4);
         cluster.Run(_minute);
         if (scheduler is not null)
@@ -232,17 +276,29 @@ public sealed class ObstacleTests
         return cluster.Ask<T>(request).Header.Error?.Message;
     }
 
-    private static void Add(SimulatedCluster cluster, string scheduler, ulong storeId = 0) => Assert.Null(
-        Refusal<ChangeSchedulerResponse>(
-            cluster, new ChangeSchedulerRequest { Scheduler = new() { Name = scheduler, StoreId = storeId } }));
+    private static void Add(SimulatedCluster cluster, string scheduler, ulong storeId = 0) =>
+        Assert.Null(
+            Refusal<ChangeSchedulerResponse>(
+                cluster,
+                new ChangeSchedulerRequest
+                {
+                    Scheduler = new() { Name = scheduler, StoreId = storeId },
+                }
+            )
+        );
 
     private static string? Remove(SimulatedCluster cluster, ulong storeId) =>
         Refusal<RemoveStoreResponse>(cluster, new RemoveStoreRequest { StoreId = storeId });
 
     private static string Finding(SimulatedCluster cluster, string scheduler) =>
-        cluster.Ask<ListSchedulersResponse>(new ListSchedulersRequest { Header = cluster.Header })
-            .Schedulers.Single(s => s.Scheduler.Name == scheduler).Finding;
+        cluster
+            .Ask<ListSchedulersResponse>(new ListSchedulersRequest { Header = cluster.Header })
+            .Schedulers.Single(s => s.Scheduler.Name == scheduler)
+            .Finding;
 
     private static string WaitsFor(SimulatedCluster cluster, ulong storeId) =>
-        cluster.Ask<GetStoreStatusResponse>(new GetStoreStatusRequest { Header = cluster.Header, StoreId = storeId }).Stores[0].WaitsFor;
+        cluster
+            .Ask<GetStoreStatusResponse>(new GetStoreStatusRequest { Header = cluster.Header, StoreId = storeId })
+            .Stores[0]
+            .WaitsFor;
 }

@@ -19,7 +19,13 @@ public sealed class PlacementRulesTests
 
         """;
 
-    private static PlacementRule Rule(string id, string range, uint? count = null, PeerRole role = PeerRole.Voter, params string[] labels)
+    private static PlacementRule Rule(
+        string id,
+        string range,
+        uint? count = null,
+        PeerRole role = PeerRole.Voter,
+        params string[] labels
+    )
     {
         var rule = new PlacementRule
         {
@@ -29,8 +35,14 @@ public sealed class PlacementRulesTests
             Role = role,
             Constraints =
             {
-                labels.Select(l => l.Split('='))
-                    .Select(l => new LabelConstraint { Key = l[0], Operator = LabelOperator.In, Values = { l[1].Split('|') } }),
+                labels
+                    .Select(l => l.Split('='))
+                    .Select(l => new LabelConstraint
+                    {
+                        Key = l[0],
+                        Operator = LabelOperator.In,
+                        Values = { l[1].Split('|') },
+                    }),
             },
         };
         if (count is { } wanted)
@@ -38,20 +50,31 @@ public sealed class PlacementRulesTests
         return rule;
     }
 
-    private static string Set(SimulatedCluster cluster, PlacementRule rule, bool remove = false) => cluster.ChangeRules([rule], remove);
+    private static string Set(SimulatedCluster cluster, PlacementRule rule, bool remove = false) =>
+        cluster.ChangeRules([rule], remove);
 
     /// <summary>Returns each region's start key and stores, for example <c>k 1 2 3+4</c> if store 4 has a learner.</summary>
-    private static string Show(SimulatedCluster cluster) => string.Join(", ", cluster.Ask<ListRegionsResponse>(
-        new ListRegionsRequest { Header = cluster.Header }).Regions.Select(
-            r => $"{r.Region.StartKey.ToStringUtf8()} {Stores(r.Region)}".Trim()));
+    private static string Show(SimulatedCluster cluster) =>
+        string.Join(
+            ", ",
+            cluster
+                .Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header })
+                .Regions.Select(r => $"{r.Region.StartKey.ToStringUtf8()} {Stores(r.Region)}".Trim())
+        );
 
     private static string Stores(Protocol.Metapb.Region region) =>
         string.Join(' ', region.Peers.Where(p => p.Role == PeerRole.Voter).Select(p => p.StoreId).Order())
-        + string.Concat(region.Peers.Where(p => p.Role == PeerRole.Learner).Select(p => p.StoreId).Order().Select(id => $"+{id}"));
+        + string.Concat(
+            region.Peers.Where(p => p.Role == PeerRole.Learner).Select(p => p.StoreId).Order().Select(id => $"+{id}")
+        );
 
     private static string Why(SimulatedCluster cluster, int region) =>
-        cluster.Ask<ExplainRegionResponse>(new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[region] })
-            .Findings.Single(f => f.Kind == "replicas").Conclusion;
+        cluster
+            .Ask<ExplainRegionResponse>(
+                new ExplainRegionRequest { Header = cluster.Header, RegionId = cluster.RegionIds[region] }
+            )
+            .Findings.Single(f => f.Kind == "replicas")
+            .Conclusion;
 
     private static PlacementRule InZone(string zone, string role, uint count) =>
         new(Rule($"{role}-{zone}", "-", count, labels: $"zone={zone}"))
@@ -65,8 +88,15 @@ public sealed class PlacementRulesTests
     private static SimulatedCluster OverThreeZones(params string[] schedulers)
     {
         var cluster = new SimulatedCluster($"{SixStores} region 5 6 3 size=60 times=12", null, schedulers);
-        Assert.Equal("", cluster.ChangeRules(
-            [InZone("a", "leader", 1), InZone("a", "voter", 1), InZone("b", "voter", 2), InZone("c", "follower", 1)]));
+        Assert.Equal(
+            "",
+            cluster.ChangeRules([
+                InZone("a", "leader", 1),
+                InZone("a", "voter", 1),
+                InZone("b", "voter", 2),
+                InZone("c", "follower", 1),
+            ])
+        );
         return cluster.Run(TimeSpan.FromMinutes(10));
     }
 
@@ -104,7 +134,10 @@ public sealed class PlacementRulesTests
     {
         var cluster = OverThreeZones();
         Assert.Contains("would both want the leader", Set(cluster, new(InZone("c", "leader", 1)) { Override = false }));
-        Assert.Contains("takes 7 stores, but only 6 fit", cluster.ChangeRules([InZone("c", "learner", 1), InZone("b", "learner", 1)]));
+        Assert.Contains(
+            "takes 7 stores, but only 6 fit",
+            cluster.ChangeRules([InZone("c", "learner", 1), InZone("b", "learner", 1)])
+        );
         Assert.DoesNotContain("learner", Why(cluster, 0));
     }
 
@@ -112,7 +145,10 @@ public sealed class PlacementRulesTests
     public void Rule_has_its_own_isolation_level()
     {
         var cluster = new SimulatedCluster($"{SixStores} region 1 2 3");
-        Assert.Equal("", Set(cluster, new(Rule("apart", "k-", 3)) { LocationLabels = { "zone" }, IsolationLevel = "zone" }));
+        Assert.Equal(
+            "",
+            Set(cluster, new(Rule("apart", "k-", 3)) { LocationLabels = { "zone" }, IsolationLevel = "zone" })
+        );
         Assert.Matches("^1 2 3, k [12] 3 [56]$", Show(cluster.Run(TimeSpan.FromMinutes(2))));
     }
 
@@ -120,8 +156,14 @@ public sealed class PlacementRulesTests
     public void Learners_are_balanced()
     {
         var cluster = new SimulatedCluster(
-            "store 1 zone=a\nstore 2 zone=a\nstore 3 zone=a\nstore 4 zone=b\nregion 1 2 3 size=60 times=40", null, "balance-region");
-        Assert.Equal("", cluster.ChangeRules([InZone("a", "leader", 1), InZone("a", "voter", 2), InZone("b", "learner", 1)]));
+            "store 1 zone=a\nstore 2 zone=a\nstore 3 zone=a\nstore 4 zone=b\nregion 1 2 3 size=60 times=40",
+            null,
+            "balance-region"
+        );
+        Assert.Equal(
+            "",
+            cluster.ChangeRules([InZone("a", "leader", 1), InZone("a", "voter", 2), InZone("b", "learner", 1)])
+        );
         cluster.Run(TimeSpan.FromMinutes(10)).StartStore(5, "zone=b");
         var regions = Show(cluster.Run(TimeSpan.FromMinutes(10))).Split(", ");
         Assert.All(regions, region => Assert.Matches(@"1 2 3\+[45]$", region));
@@ -147,7 +189,12 @@ public sealed class PlacementRulesTests
     public void Range_moves_to_the_stores_that_its_rule_allows_and_stays_there()
     {
         var cluster = new SimulatedCluster(
-            $"{SixStores} region 1 2 3 size=60 times=12", null, "balance-region", "balance-leader", "shuffle-region");
+            $"{SixStores} region 1 2 3 size=60 times=12",
+            null,
+            "balance-region",
+            "balance-leader",
+            "shuffle-region"
+        );
         Assert.Equal("", Set(cluster, Rule("fast", "000003-000007", labels: "disk=ssd")));
         cluster.Run(TimeSpan.FromMinutes(20));
         var regions = Show(cluster).Split(", ");
@@ -160,18 +207,28 @@ public sealed class PlacementRulesTests
     public void Region_gets_an_extra_learner_and_keeps_it_when_voters_move()
     {
         var cluster = new SimulatedCluster(
-            $"{SixStores} region 1 2 3", new SchedulingConfig { MaxStoreDownTime = TimeSpan.FromMinutes(1) });
+            $"{SixStores} region 1 2 3",
+            new SchedulingConfig { MaxStoreDownTime = TimeSpan.FromMinutes(1) }
+        );
         Assert.Equal("", Set(cluster, Rule("copy", "-", 1, PeerRole.Learner, "zone=c")));
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("1 2 3+5", Show(cluster));
         Assert.DoesNotContain(
             RegionProblem.LearnerPeer,
-            cluster.Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header }).Regions[0].Problems);
+            cluster.Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header }).Regions[0].Problems
+        );
         cluster.Kill(2);
         cluster.Run(TimeSpan.FromMinutes(3));
         Assert.Equal("1 3 4+5", Show(cluster));
         cluster.Ask<AddOperatorResponse>(
-            new AddOperatorRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0], FromStoreId = 1, ToStoreId = 6 });
+            new AddOperatorRequest
+            {
+                Header = cluster.Header,
+                RegionId = cluster.RegionIds[0],
+                FromStoreId = 1,
+                ToStoreId = 6,
+            }
+        );
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("3 4 6+5", Show(cluster));
         cluster.Kill(5);
@@ -190,7 +247,14 @@ public sealed class PlacementRulesTests
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("1 2 3+4", Show(cluster));
         cluster.Ask<AddOperatorResponse>(
-            new AddOperatorRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0], FromStoreId = 1, ToStoreId = 6 });
+            new AddOperatorRequest
+            {
+                Header = cluster.Header,
+                RegionId = cluster.RegionIds[0],
+                FromStoreId = 1,
+                ToStoreId = 6,
+            }
+        );
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("2 3 6+4", Show(cluster));
     }
@@ -205,7 +269,8 @@ public sealed class PlacementRulesTests
             store 3 zone=b
             store 4 zone=a
             region 3 1 2 times=2
-            """);
+            """
+        );
         Assert.Equal("", Set(cluster, Rule("copy", "-", 1, PeerRole.Learner, "zone=b")));
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("1 2 4+3, 000000 1 2 4+3", Show(cluster));
@@ -221,7 +286,8 @@ public sealed class PlacementRulesTests
             store 3 disk=ssd
             store 4 disk=hdd
             region 1 2
-            """);
+            """
+        );
         Set(cluster, Rule("copy", "-", 1, PeerRole.Learner, "disk=ssd"));
         cluster.Run(TimeSpan.FromMinutes(1));
         Assert.Equal("1 2+3", Show(cluster));
@@ -251,7 +317,9 @@ public sealed class PlacementRulesTests
     public void Regions_with_different_rules_do_not_merge()
     {
         var cluster = new SimulatedCluster(
-            $"{SixStores} region 1 2 3 times=4", new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(5) });
+            $"{SixStores} region 1 2 3 times=4",
+            new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(5) }
+        );
         Assert.Equal("", Set(cluster, Rule("copy", "000001-", 1, PeerRole.Learner)));
         cluster.Run(TimeSpan.FromMinutes(20));
         var regions = Show(cluster).Split(", ");
@@ -267,7 +335,8 @@ public sealed class PlacementRulesTests
     {
         var cluster = new SimulatedCluster(
             $"{SixStores} region 1 2 3 times=2",
-            new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(30), RemoveExtraReplica = false });
+            new SchedulingConfig { SplitMergeInterval = TimeSpan.FromMinutes(30), RemoveExtraReplica = false }
+        );
         Set(cluster, Rule("copy", "-", 1, PeerRole.Learner));
         Set(cluster, Rule("here", "000000-", 1, PeerRole.Learner, "zone=c"));
         Set(cluster, Rule("here2", "000000-", 3, PeerRole.Voter, "disk=ssd"));
@@ -285,17 +354,35 @@ public sealed class PlacementRulesTests
         var cluster = new SimulatedCluster($"{SixStores} region 2 4 6");
         Set(cluster, Rule("fast", "-", labels: "disk=ssd|nvme"));
         Assert.Equal(
-            "the region has the replicas that it needs. By placement rule fast: 3 voters on stores with disk=ssd|nvme", Why(cluster, 0));
-        var why = cluster.Ask<AddOperatorResponse>(
-            new AddOperatorRequest { Header = cluster.Header, RegionId = cluster.RegionIds[0], FromStoreId = 2, ToStoreId = 1 })
+            "the region has the replicas that it needs. By placement rule fast: 3 voters on stores with disk=ssd|nvme",
+            Why(cluster, 0)
+        );
+        var why = cluster
+            .Ask<AddOperatorResponse>(
+                new AddOperatorRequest
+                {
+                    Header = cluster.Header,
+                    RegionId = cluster.RegionIds[0],
+                    FromStoreId = 2,
+                    ToStoreId = 1,
+                }
+            )
             .Header.Error.Message;
         Assert.Equal("placement rule fast allows only stores with disk=ssd|nvme", why);
         cluster.Ask<ChangeSettingResponse>(
-            new ChangeSettingRequest { Header = cluster.Header, StoreId = 2, Name = "label.disk", Value = "tape" });
+            new ChangeSettingRequest
+            {
+                Header = cluster.Header,
+                StoreId = 2,
+                Name = "label.disk",
+                Value = "tape",
+            }
+        );
         Assert.Contains(
             "replace-misplaced-replica, because it has a replica on store 2, "
                 + "but placement rule fast allows only stores with disk=ssd|nvme. It waits: ",
-            Why(cluster, 0));
+            Why(cluster, 0)
+        );
         var check = cluster.Ask<CheckRegionsResponse>(new CheckRegionsRequest { Header = cluster.Header });
         Assert.Contains(RegionProblem.MisplacedPeer, check.Problems.Select(p => p.Problem));
     }
@@ -306,13 +393,17 @@ public sealed class PlacementRulesTests
         var cluster = new SimulatedCluster($"{SixStores} region 1 2 3");
         Assert.Contains("at least 1 voter", Set(cluster, Rule("x", "-", 0)));
         Assert.Contains("its end must come after its start", Set(cluster, Rule("x", "b-a", 3)));
-        Assert.Contains("use leader, voter, follower, learner", Set(cluster, Rule("x", "-", 3, PeerRole.DemotingVoter)));
+        Assert.Contains(
+            "use leader, voter, follower, learner",
+            Set(cluster, Rule("x", "-", 3, PeerRole.DemotingVoter))
+        );
         Assert.Contains("can't be the id", Set(cluster, Rule("a b", "-", 3)));
         Assert.Contains("max-replicas", Set(cluster, Rule("default", "-", 3)));
         Assert.Equal(
             "placement rule x wants 3 voters on stores with zone=c, but there are only 2: 5, 6. Label more stores: "
                 + "AdminApi.ChangeSettingAsync(\"label.zone\", \"c\", ID)",
-            Set(cluster, Rule("x", "-", 3, labels: "zone=c")));
+            Set(cluster, Rule("x", "-", 3, labels: "zone=c"))
+        );
         Assert.Contains("there is no such store", Set(cluster, Rule("x", "-", labels: "zone=z9")));
         Assert.Contains("wants 7 voters, but there are only 6", Set(cluster, Rule("x", "-", 7)));
         Assert.Contains("That takes 7 stores, but only 6 fit", Set(cluster, Rule("x", "-", 4, PeerRole.Learner)));
@@ -322,10 +413,15 @@ public sealed class PlacementRulesTests
         Assert.Contains("there is no placement rule x", Set(cluster, Rule("x", "-"), remove: true));
         Assert.Equal("", Set(cluster, Rule("fast", "e-f", labels: "disk=ssd")));
         var removal = cluster.Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = cluster.Header, StoreId = 2 });
-        Assert.Contains("store 2 cannot be removed: without it, placement rule fast wants 3 voters", removal.Header.Error.Message);
+        Assert.Contains(
+            "store 2 cannot be removed: without it, placement rule fast wants 3 voters",
+            removal.Header.Error.Message
+        );
         Assert.Equal(
             ["default 3 1 2 3 4 5 6", "orders 5 1 2 3 4 5 6", "fast 3 2 4 6"],
-            cluster.Ask<ListPlacementRulesResponse>(new ListPlacementRulesRequest { Header = cluster.Header }).Rules
-                .Select(r => $"{r.Rule.Id} {r.Replicas} {string.Join(' ', r.StoreIds)}"));
+            cluster
+                .Ask<ListPlacementRulesResponse>(new ListPlacementRulesRequest { Header = cluster.Header })
+                .Rules.Select(r => $"{r.Rule.Id} {r.Replicas} {string.Join(' ', r.StoreIds)}")
+        );
     }
 }

@@ -10,7 +10,8 @@ public sealed class PlacementSimulationTests
 {
     private const int Seeds = 10;
     private const string Keys = "bdfhjlnprtv";
-    private static readonly string[] _zones = ["a", "b", "c"], _disks = ["ssd", "hdd"];
+    private static readonly string[] _zones = ["a", "b", "c"],
+        _disks = ["ssd", "hdd"];
 
     [Fact]
     public void Regions_come_to_rest_as_their_rules_say_after_random_changes()
@@ -38,35 +39,54 @@ public sealed class PlacementSimulationTests
         {
             var random = new Random(seed);
             var cluster = new SimulatedCluster(
-                string.Join('\n', stores.Select(id => $"store {id} {Labels(id)}").Append("region 1 2 3 size=60 times=3")),
-                null, "balance-leader", "balance-region");
-            var rules = Enumerable.Range(0, 4).Select(n => new PlacementRule
-            {
-                Group = PlacementRule.DefaultGroup,
-                Id = n == 0 ? PlacementRule.DefaultId : $"r{n}",
-                RoleName = PlacementRule.RoleNames[n == 0 ? 0 : random.Next(1, 4)],
-                Count = n == 0 ? 1 : (uint)random.Next(1, 3),
-                Constraints = { NewRule(random).Constraints },
-            }).ToList();
+                string.Join(
+                    '\n',
+                    stores.Select(id => $"store {id} {Labels(id)}").Append("region 1 2 3 size=60 times=3")
+                ),
+                null,
+                "balance-leader",
+                "balance-region"
+            );
+            var rules = Enumerable
+                .Range(0, 4)
+                .Select(n => new PlacementRule
+                {
+                    Group = PlacementRule.DefaultGroup,
+                    Id = n == 0 ? PlacementRule.DefaultId : $"r{n}",
+                    RoleName = PlacementRule.RoleNames[n == 0 ? 0 : random.Next(1, 4)],
+                    Count = n == 0 ? 1 : (uint)random.Next(1, 3),
+                    Constraints = { NewRule(random).Constraints },
+                })
+                .ToList();
             var refusal = cluster.ChangeRules(rules);
             Assert.True(
-                refusal.Length == 0 == Fit([.. rules.SelectMany(r => Enumerable.Repeat(r, (int)r.Count))], stores), $"{seed}: {refusal}");
+                refusal.Length == 0 == Fit([.. rules.SelectMany(r => Enumerable.Repeat(r, (int)r.Count))], stores),
+                $"{seed}: {refusal}"
+            );
             if (refusal.Length > 0)
                 continue;
             accepted++;
             var steps = cluster.Run(TimeSpan.FromMinutes(5)).Steps;
             Assert.True(steps == cluster.Run(TimeSpan.FromMinutes(1)).Steps, $"seed {seed} does not come to rest");
             var regions = cluster.Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header }).Regions;
-            Assert.All(
-                regions, r => Assert.True(r.Problems.Count == 0, $"seed {seed}: {r.Problems} {r.Region.Peers} {string.Join('\n', rules)}"));
+            Assert.All(regions, r =>
+                Assert.True(
+                    r.Problems.Count == 0,
+                    $"seed {seed}: {r.Problems} {r.Region.Peers} {string.Join('\n', rules)}"
+                )
+            );
         }
 
         Assert.InRange(accepted, 50, 190);
 
-        static bool Fit(PlacementRule[] replicas, int[] free) => replicas is [] || free.Any(store =>
-            replicas[0].Constraints.All(
-                c => Labels(store).Split(' ').Contains($"{c.Key}={c.Values[0]}") == (c.Operator == LabelOperator.In))
-            && Fit(replicas[1..], [.. free.Except([store])]));
+        static bool Fit(PlacementRule[] replicas, int[] free) =>
+            replicas is []
+            || free.Any(store =>
+                replicas[0]
+                    .Constraints.All(c =>
+                        Labels(store).Split(' ').Contains($"{c.Key}={c.Values[0]}") == (c.Operator == LabelOperator.In)
+                    ) && Fit(replicas[1..], [.. free.Except([store])])
+            );
     }
 
     private static void Run(Random random)
@@ -82,7 +102,9 @@ public sealed class PlacementSimulationTests
                 MaxStoreDownTime = TimeSpan.FromMinutes(2),
                 StoreLimit = 100,
             },
-            "balance-leader", "balance-region");
+            "balance-leader",
+            "balance-region"
+        );
         for (var changes = 0; changes < 12; changes++)
         {
             switch (random.Next(6))
@@ -109,15 +131,25 @@ public sealed class PlacementSimulationTests
         var steps = cluster.Steps;
         cluster.Run(TimeSpan.FromMinutes(20));
         Assert.Equal(steps, cluster.Steps);
-        var rules = cluster.Ask<ListPlacementRulesResponse>(new ListPlacementRulesRequest { Header = cluster.Header }).Rules;
+        var rules = cluster
+            .Ask<ListPlacementRulesResponse>(new ListPlacementRulesRequest { Header = cluster.Header })
+            .Rules;
         var regions = cluster.Ask<ListRegionsResponse>(new ListRegionsRequest { Header = cluster.Header }).Regions;
         foreach (var region in regions.Where(r => r.Problems.Any(p => p != RegionProblem.EmptyRegion)))
         {
-            var why = cluster.Ask<ExplainRegionResponse>(new ExplainRegionRequest { Header = cluster.Header, RegionId = region.Region.Id })
-                .Findings[0].Conclusion;
+            var why = cluster
+                .Ask<ExplainRegionResponse>(
+                    new ExplainRegionRequest { Header = cluster.Header, RegionId = region.Region.Id }
+                )
+                .Findings[0]
+                .Conclusion;
             Assert.False(
-                ArePossible([.. rules.Where(r => why.Contains($"By placement rule {r.Rule.Id}:", StringComparison.Ordinal))], rules[0]),
-                why);
+                ArePossible(
+                    [.. rules.Where(r => why.Contains($"By placement rule {r.Rule.Id}:", StringComparison.Ordinal))],
+                    rules[0]
+                ),
+                why
+            );
         }
     }
 
@@ -152,6 +184,11 @@ public sealed class PlacementSimulationTests
         return rule;
 
         LabelConstraint Constraint(string key, string[] values) =>
-            new() { Key = key, Operator = (LabelOperator)random.Next(2), Values = { values[random.Next(values.Length)] } };
+            new()
+            {
+                Key = key,
+                Operator = (LabelOperator)random.Next(2),
+                Values = { values[random.Next(values.Length)] },
+            };
     }
 }

@@ -17,14 +17,16 @@ public sealed class RepairTests
             store 4
             region 1 2 3 size=96 times=20
             """,
-            new SchedulingConfig { StoreLimit = 5 });
+            new SchedulingConfig { StoreLimit = 5 }
+        );
         cluster.Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = cluster.Header, StoreId = 3 });
         cluster.Run(TimeSpan.FromSeconds(1));
         Assert.Equal("1:20 2:20 3:15 4:5", cluster.Peers);
         cluster.Run(TimeSpan.FromSeconds(70));
         Assert.Equal("1:20 2:20 3:10 4:10", cluster.Peers);
-        var status =
-            cluster.Ask<GetStoreStatusResponse>(new GetStoreStatusRequest { Header = cluster.Header, StoreId = 3 }).Stores.Single();
+        var status = cluster
+            .Ask<GetStoreStatusResponse>(new GetStoreStatusRequest { Header = cluster.Header, StoreId = 3 })
+            .Stores.Single();
         Assert.InRange(status.RemainingMillis, 30_000u, 180_000u);
         cluster.Run(TimeSpan.FromMinutes(3));
         Assert.Equal("1:20 2:20 4:20", cluster.Peers);

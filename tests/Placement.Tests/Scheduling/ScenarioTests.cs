@@ -48,21 +48,30 @@ public sealed class ScenarioTests
     }
 
     /// <summary>Returns the output of a command that reads the cluster's state; null for any other command.</summary>
-    private string? Query(string[] words) => words switch
-    {
-        ["regions"] => _cluster.Regions,
-        ["ids"] => string.Join(' ', _cluster.RegionIds),
-        ["leaders"] => _cluster.Leaders,
-        ["peers"] => _cluster.Peers,
-        ["operators"] =>
-            string.Join('\n', _cluster.Operators.CountBy(o => $"{o.Kind} {o.Status}").Select(c => $"{c.Key}: {c.Value}").Order()),
-        ["steps"] => $"{_cluster.Steps - Interlocked.Exchange(ref _printedSteps, _cluster.Steps)}",
-        ["explain-merge", var index] => _cluster
-            .Ask<ExplainRegionResponse>(
-                new ExplainRegionRequest { Header = _cluster.Header, RegionId = _cluster.RegionIds[int.Parse(index)] })
-            .Findings.Single(f => f.Kind == "merge-region").Conclusion,
-        _ => null,
-    };
+    private string? Query(string[] words) =>
+        words switch
+        {
+            ["regions"] => _cluster.Regions,
+            ["ids"] => string.Join(' ', _cluster.RegionIds),
+            ["leaders"] => _cluster.Leaders,
+            ["peers"] => _cluster.Peers,
+            ["operators"] => string.Join(
+                '\n',
+                _cluster.Operators.CountBy(o => $"{o.Kind} {o.Status}").Select(c => $"{c.Key}: {c.Value}").Order()
+            ),
+            ["steps"] => $"{_cluster.Steps - Interlocked.Exchange(ref _printedSteps, _cluster.Steps)}",
+            ["explain-merge", var index] => _cluster
+                .Ask<ExplainRegionResponse>(
+                    new ExplainRegionRequest
+                    {
+                        Header = _cluster.Header,
+                        RegionId = _cluster.RegionIds[int.Parse(index)],
+                    }
+                )
+                .Findings.Single(f => f.Kind == "merge-region")
+                .Conclusion,
+            _ => null,
+        };
 
     private void Change(string[] words)
     {
@@ -72,37 +81,70 @@ public sealed class ScenarioTests
             ["start", var store, .. var labels] => () => _cluster.StartStore(ulong.Parse(store), labels),
             ["kill", var store] => () => _cluster.Kill(ulong.Parse(store)),
             ["stop", var store] => () => _cluster.BeginStop(ulong.Parse(store)),
-            ["remove", var store] =>
-                () => Ask<RemoveStoreResponse>(new RemoveStoreRequest { Header = _cluster.Header, StoreId = ulong.Parse(store) }),
-            ["stats", var store, ..] => () => _cluster.Set(ulong.Parse(store), new StoreStats
-            {
-                StoreId = ulong.Parse(store),
-                Capacity = Number("capacity"),
-                Available = Number("available"),
-                SlowScore = Number("slow-score"),
-            }),
-            ["set", var setting, ..] when setting.Split('=') is [var name, var value] => () => Ask<ChangeSettingResponse>(
-                new ChangeSettingRequest { Header = _cluster.Header, StoreId = Number("store"), Name = name, Value = value }),
-            ["replicas", var count] =>
-                () => Ask<SetReplicasResponse>(new SetReplicasRequest { Header = _cluster.Header, Replicas = uint.Parse(count) }),
-            ["rule", var label] when label.Split('=') is [var key, var value] =>
-                () => Ask<ChangePlacementRuleResponse>(new ChangePlacementRuleRequest
-                {
-                    Header = _cluster.Header,
-                    Changes =
+            ["remove", var store] => () =>
+                Ask<RemoveStoreResponse>(
+                    new RemoveStoreRequest { Header = _cluster.Header, StoreId = ulong.Parse(store) }
+                ),
+            ["stats", var store, ..] => () =>
+                _cluster.Set(
+                    ulong.Parse(store),
+                    new StoreStats
                     {
-                        new PlacementRuleChanged
+                        StoreId = ulong.Parse(store),
+                        Capacity = Number("capacity"),
+                        Available = Number("available"),
+                        SlowScore = Number("slow-score"),
+                    }
+                ),
+            ["set", var setting, ..] when setting.Split('=') is [var name, var value] => () =>
+                Ask<ChangeSettingResponse>(
+                    new ChangeSettingRequest
+                    {
+                        Header = _cluster.Header,
+                        StoreId = Number("store"),
+                        Name = name,
+                        Value = value,
+                    }
+                ),
+            ["replicas", var count] => () =>
+                Ask<SetReplicasResponse>(
+                    new SetReplicasRequest { Header = _cluster.Header, Replicas = uint.Parse(count) }
+                ),
+            ["rule", var label] when label.Split('=') is [var key, var value] => () =>
+                Ask<ChangePlacementRuleResponse>(
+                    new ChangePlacementRuleRequest
+                    {
+                        Header = _cluster.Header,
+                        Changes =
                         {
-                            Rule = new() { Id = key, Constraints = { new LabelConstraint { Key = key, Values = { value } } } },
+                            new PlacementRuleChanged
+                            {
+                                Rule = new()
+                                {
+                                    Id = key,
+                                    Constraints =
+                                    {
+                                        new LabelConstraint { Key = key, Values = { value } },
+                                    },
+                                },
+                            },
                         },
-                    },
-                }),
-            ["scheduler", var verb, var name, ..] => () => Ask<ChangeSchedulerResponse>(new ChangeSchedulerRequest
-            {
-                Header = _cluster.Header,
-                Scheduler = new() { Name = name, StoreId = Number("store"), EndKey = ByteString.CopyFromUtf8(Option("end") ?? "") },
-                Change = Enum.Parse<SchedulerChange>(verb, ignoreCase: true),
-            }),
+                    }
+                ),
+            ["scheduler", var verb, var name, ..] => () =>
+                Ask<ChangeSchedulerResponse>(
+                    new ChangeSchedulerRequest
+                    {
+                        Header = _cluster.Header,
+                        Scheduler = new()
+                        {
+                            Name = name,
+                            StoreId = Number("store"),
+                            EndKey = ByteString.CopyFromUtf8(Option("end") ?? ""),
+                        },
+                        Change = Enum.Parse<SchedulerChange>(verb, ignoreCase: true),
+                    }
+                ),
             ["lose-steps", "on" or "off"] => () => _cluster.LosesSteps = words[1] == "on",
             ["restart-pd"] => _cluster.RestartPd,
             ["suspend-pd", var time] => () => _cluster.SuspendPd(ParseTime(time)),
@@ -111,11 +153,13 @@ public sealed class ScenarioTests
         };
         change();
 
-        string? Option(string name) => words.Select(w => w.Split('=')).FirstOrDefault(w => w.Length == 2 && w[0] == name)?[1];
+        string? Option(string name) =>
+            words.Select(w => w.Split('=')).FirstOrDefault(w => w.Length == 2 && w[0] == name)?[1];
         uint Number(string name) => uint.Parse(Option(name) ?? "0");
     }
 
-    private void Ask<T>(object request) where T : IPdResponse => Assert.Null(_cluster.Ask<T>(request).Header.Error);
+    private void Ask<T>(object request)
+        where T : IPdResponse => Assert.Null(_cluster.Ask<T>(request).Header.Error);
 
     private static SimulatedCluster NewCluster(string description)
     {
@@ -123,13 +167,24 @@ public sealed class ScenarioTests
         var config = new SchedulingConfig();
         foreach (var setting in Arguments("config").Select(s => s.Split('=')))
             config = SchedulingSettings.OfPd.Single(s => s.Name == setting[0]).Change(config, setting[1]);
-        var stores = Arguments("stores").SelectMany(count => Enumerable.Range(1, int.Parse(count))).Select(id => $"store {id}");
+        var stores = Arguments("stores")
+            .SelectMany(count => Enumerable.Range(1, int.Parse(count)))
+            .Select(id => $"store {id}");
         return new SimulatedCluster(string.Join('\n', stores.Concat(parts)), config, [.. Arguments("schedulers")]);
 
-        IEnumerable<string> Arguments(string part) => parts.Select(p => p.Split(' ')).Where(w => w[0] == part).SelectMany(w => w.Skip(1));
+        IEnumerable<string> Arguments(string part) =>
+            parts.Select(p => p.Split(' ')).Where(w => w[0] == part).SelectMany(w => w.Skip(1));
     }
 
     private static TimeSpan ParseTime(string text) =>
         TimeSpan.FromSeconds(
-            int.Parse(text[..^1]) * text[^1] switch { 's' => 1, 'm' => 60, 'h' => 3600, _ => throw new FormatException(text) });
+            int.Parse(text[..^1])
+                * text[^1] switch
+                {
+                    's' => 1,
+                    'm' => 60,
+                    'h' => 3600,
+                    _ => throw new FormatException(text),
+                }
+        );
 }

@@ -52,18 +52,26 @@ internal sealed class SimulatedCluster
 
     public SimulatedCluster(string description, SchedulingConfig? scheduling = null, params string[] schedulers)
     {
-        var lines = description.Split('\n', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
-            .Select(l => l.Split(' ')).ToList();
+        var lines = description
+            .Split('\n', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
+            .Select(l => l.Split(' '))
+            .ToList();
         var replicas = lines.First(l => l[0] == "region").Skip(1).TakeWhile(w => ulong.TryParse(w, out _)).Count();
-        _config =
-            new PdConfig(replicas, APIVersion.V2, 1000) { Scheduling = scheduling ?? new SchedulingConfig(), Schedulers = schedulers };
+        _config = new PdConfig(replicas, APIVersion.V2, 1000)
+        {
+            Scheduling = scheduling ?? new SchedulingConfig(),
+            Schedulers = schedulers,
+        };
         _pd = new PdState(_config, ByteString.CopyFrom(_incarnations++));
         Persist(_pd.Start(Founding.New(_config, Cluster)));
         foreach (var line in lines.Where(l => l[0] == "store"))
             StartStore(ulong.Parse(line[1]), line[2..]);
         foreach (var line in lines.Where(l => l[0] == "region"))
             AddRegions(line[1..]);
-        var keys = _regions.Values.Skip(1).Select((r, i) => (Region: r, Key: ByteString.CopyFromUtf8($"{i:000000}"))).ToList();
+        var keys = _regions
+            .Values.Skip(1)
+            .Select((r, i) => (Region: r, Key: ByteString.CopyFromUtf8($"{i:000000}")))
+            .ToList();
         var last = _regions.Values.First();
         foreach (var (region, key) in keys)
         {
@@ -124,8 +132,10 @@ internal sealed class SimulatedCluster
         _silent.Add(storeId);
         foreach (var region in _regions.Values.Where(r => r.Leader == storeId))
         {
-            region.Leader = region.Config.Peers.OrderBy(p => _silent.Contains(p.StoreId))
-                .First(p => p.StoreId != storeId && p.Role != PeerRole.Learner).StoreId;
+            region.Leader = region
+                .Config.Peers.OrderBy(p => _silent.Contains(p.StoreId))
+                .First(p => p.StoreId != storeId && p.Role != PeerRole.Learner)
+                .StoreId;
             region.Term++;
         }
     }
@@ -137,7 +147,14 @@ internal sealed class SimulatedCluster
     public void BeginStop(ulong storeId)
     {
         Kill(storeId);
-        Ask<StoreHeartbeatResponse>(new StoreHeartbeatRequest { Header = Header, Stats = _stats[storeId], IsStopping = true });
+        Ask<StoreHeartbeatResponse>(
+            new StoreHeartbeatRequest
+            {
+                Header = Header,
+                Stats = _stats[storeId],
+                IsStopping = true,
+            }
+        );
         Beat();
     }
 
@@ -184,7 +201,10 @@ internal sealed class SimulatedCluster
     private void NoticeDamage(ulong regionId, Peer peer)
     {
         var stats = _stats[peer.StoreId];
-        if (!_unreadable[peer.Id].StartsWith("Corruption", StringComparison.Ordinal) || stats.DamagedPeersId.Contains(peer.Id))
+        if (
+            !_unreadable[peer.Id].StartsWith("Corruption", StringComparison.Ordinal)
+            || stats.DamagedPeersId.Contains(peer.Id)
+        )
             return;
         stats.Damage = _unreadable[peer.Id];
         stats.DamagedRegionsId.Add(regionId);
@@ -196,14 +216,18 @@ internal sealed class SimulatedCluster
     public void Split(ulong regionId, string key) => Split(_regions[regionId], [ByteString.CopyFromUtf8(key)]);
 
     /// <returns>Why PD refuses; empty if it doesn't.</returns>
-    public string ChangeRules(IEnumerable<PlacementRule> rules, bool remove = false) => Ask<ChangePlacementRuleResponse>(
-        new ChangePlacementRuleRequest
-        {
-            Header = Header,
-            Changes = { rules.Select(rule => new PlacementRuleChanged { Rule = rule, Removed = remove }) },
-        }).Header.Error?.Message ?? "";
+    public string ChangeRules(IEnumerable<PlacementRule> rules, bool remove = false) =>
+        Ask<ChangePlacementRuleResponse>(
+            new ChangePlacementRuleRequest
+            {
+                Header = Header,
+                Changes = { rules.Select(rule => new PlacementRuleChanged { Rule = rule, Removed = remove }) },
+            }
+        ).Header.Error?.Message
+        ?? "";
 
-    public T Ask<T>(object request) where T : IPdResponse
+    public T Ask<T>(object request)
+        where T : IPdResponse
     {
         var decision = _pd.Process(request, Now, wall: (long)Now.TotalMilliseconds)!.Value;
         for (Interruptions = 0; decision.Continuation is { } rest; Interruptions++)
@@ -218,7 +242,7 @@ internal sealed class SimulatedCluster
     /// <summary>Lets time pass. PD's timer runs every second, and heartbeats come every ten.</summary>
     public SimulatedCluster Run(TimeSpan time)
     {
-        for (var end = Now + time; Now < end;)
+        for (var end = Now + time; Now < end; )
         {
             Now += TimeSpan.FromSeconds(1);
             if ((int)Now.TotalSeconds % 10 == 0)
@@ -239,12 +263,24 @@ internal sealed class SimulatedCluster
     public string Peers => Count(_regions.Values.SelectMany(r => r.Config.Peers).Select(p => p.StoreId));
 
     /// <summary>Returns the stores of each region, the leader's first.</summary>
-    public string Regions => string.Join(", ", _regions.Values.Select(r =>
-        string.Join(' ', r.Config.Peers.Select(p => p.StoreId).Order().OrderBy(id => id != r.Leader))));
+    public string Regions =>
+        string.Join(
+            ", ",
+            _regions.Values.Select(r =>
+                string.Join(' ', r.Config.Peers.Select(p => p.StoreId).Order().OrderBy(id => id != r.Leader))
+            )
+        );
 
     /// <summary>Returns what the replicas of a region hold, for example <c>1:0 2:7 3:unreadable</c>.</summary>
-    public string ContentsOf(ulong regionId) => string.Join(' ', _regions[regionId].Config.Peers.OrderBy(p => p.StoreId).Select(p =>
-        $"{p.StoreId}:{(_unreadable.ContainsKey(p.Id) ? "unreadable" : _regions[regionId].Contents.GetValueOrDefault(p.Id))}"));
+    public string ContentsOf(ulong regionId) =>
+        string.Join(
+            ' ',
+            _regions[regionId]
+                .Config.Peers.OrderBy(p => p.StoreId)
+                .Select(p =>
+                    $"{p.StoreId}:{(_unreadable.ContainsKey(p.Id) ? "unreadable" : _regions[regionId].Contents.GetValueOrDefault(p.Id))}"
+                )
+        );
 
     public ulong[] RegionIds => [.. _regions.Keys];
 
@@ -259,25 +295,36 @@ internal sealed class SimulatedCluster
     private void AddRegions(string[] words)
     {
         var stores = words.TakeWhile(w => ulong.TryParse(w, out _)).Select(ulong.Parse).ToList();
-        var options = words.Skip(stores.Count).Select(w => w.Split('=')).ToDictionary(w => w[0], w => ulong.Parse(w[1]));
+        var options = words
+            .Skip(stores.Count)
+            .Select(w => w.Split('='))
+            .ToDictionary(w => w[0], w => ulong.Parse(w[1]));
         for (var i = options.GetValueOrDefault("times", 1ul); i > 0; i--)
         {
             // The first region gets the id of the one that PD has created.
-            var id = _regions.Count == 0
-                ? Ask<IsBootstrappedResponse>(new IsBootstrappedRequest { Header = Header }).FirstRegion.Id
-                : 10_000 + 10 * (ulong)_regions.Count;
-            var region = new Region { Id = id, RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 2 } };
-            region.Peers.AddRange(stores.Select((store, n) => new Peer { Id = id + 1 + (ulong)n, StoreId = store }));
-            _regions.Add(id, new SimulatedRegion(region, stores[0])
+            var id =
+                _regions.Count == 0
+                    ? Ask<IsBootstrappedResponse>(new IsBootstrappedRequest { Header = Header }).FirstRegion.Id
+                    : 10_000 + 10 * (ulong)_regions.Count;
+            var region = new Region
             {
-                Statistics = new RegionStatistics
+                Id = id,
+                RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 2 },
+            };
+            region.Peers.AddRange(stores.Select((store, n) => new Peer { Id = id + 1 + (ulong)n, StoreId = store }));
+            _regions.Add(
+                id,
+                new SimulatedRegion(region, stores[0])
                 {
-                    ApproximateSize = options.GetValueOrDefault("size") << 20,
-                    ReadBytes = options.GetValueOrDefault("reads") << 20,
-                    WrittenBytes = options.GetValueOrDefault("writes") << 20,
-                    Millis = 1000,
-                },
-            });
+                    Statistics = new RegionStatistics
+                    {
+                        ApproximateSize = options.GetValueOrDefault("size") << 20,
+                        ReadBytes = options.GetValueOrDefault("reads") << 20,
+                        WrittenBytes = options.GetValueOrDefault("writes") << 20,
+                        Millis = 1000,
+                    },
+                }
+            );
         }
     }
 
@@ -301,23 +348,30 @@ internal sealed class SimulatedCluster
             Statistics = region.Statistics,
             PendingPeerIds = { pending.Select(p => p.Id) },
         };
-        var answer = Ask<RegionHeartbeatsResponse>(new RegionHeartbeatsRequest { Header = Header, Heartbeats = { heartbeat } });
+        var answer = Ask<RegionHeartbeatsResponse>(
+            new RegionHeartbeatsRequest { Header = Header, Heartbeats = { heartbeat } }
+        );
         foreach (var step in answer.Steps)
             CarryOut(region, step);
         if (answer.Wanted.Count == 0)
             return;
-        CarryOut(region, Ask<RegionHeartbeatResponse>(new RegionHeartbeatRequest
-        {
-            Header = Header,
-            Region = region.Config,
-            Leader = region.Config.Peers.Single(p => p.StoreId == region.Leader),
-            Term = region.Term,
-            PendingPeers = { pending },
-            ApproximateSize = region.Statistics.ApproximateSize,
-            BytesRead = region.Statistics.ReadBytes,
-            BytesWritten = region.Statistics.WrittenBytes,
-            Interval = new TimeInterval { StartTimestamp = 1, EndTimestamp = 2 },
-        }));
+        CarryOut(
+            region,
+            Ask<RegionHeartbeatResponse>(
+                new RegionHeartbeatRequest
+                {
+                    Header = Header,
+                    Region = region.Config,
+                    Leader = region.Config.Peers.Single(p => p.StoreId == region.Leader),
+                    Term = region.Term,
+                    PendingPeers = { pending },
+                    ApproximateSize = region.Statistics.ApproximateSize,
+                    BytesRead = region.Statistics.ReadBytes,
+                    BytesWritten = region.Statistics.WrittenBytes,
+                    Interval = new TimeInterval { StartTimestamp = 1, EndTimestamp = 2 },
+                }
+            )
+        );
     }
 
     private void CarryOut(IReadOnlyList<PdPush> pushes)
@@ -325,7 +379,11 @@ internal sealed class SimulatedCluster
         var arrived = pushes.Where(p => !_silent.Contains(ulong.Parse(p.Address.Split(':')[1]))).ToList();
         foreach (var step in arrived.SelectMany(p => p.Steps.Steps))
             CarryOut(_regions[step.RegionId], step);
-        foreach (var wanted in arrived.SelectMany(p => p.Steps.Verifications).Where(v => !LosesSteps && _regions.ContainsKey(v.RegionId)))
+        foreach (
+            var wanted in arrived
+                .SelectMany(p => p.Steps.Verifications)
+                .Where(v => !LosesSteps && _regions.ContainsKey(v.RegionId))
+        )
             Hash(_regions[wanted.RegionId], wanted.VerificationId);
     }
 
@@ -343,7 +401,15 @@ internal sealed class SimulatedCluster
             }
 
             Ask<ReportHashResponse>(
-                new ReportHashRequest { Header = Header, VerificationId = id, Index = index, Region = config, Replica = replica });
+                new ReportHashRequest
+                {
+                    Header = Header,
+                    VerificationId = id,
+                    Index = index,
+                    Region = config,
+                    Replica = replica,
+                }
+            );
         }
     }
 
@@ -369,7 +435,11 @@ internal sealed class SimulatedCluster
 
     private void CarryOutNow(SimulatedRegion region, RegionHeartbeatResponse step)
     {
-        if (LosesSteps || step.TargetPeer?.StoreId != region.Leader || !step.RegionEpoch.Equals(region.Config.RegionEpoch))
+        if (
+            LosesSteps
+            || step.TargetPeer?.StoreId != region.Leader
+            || !step.RegionEpoch.Equals(region.Config.RegionEpoch)
+        )
             return;
         if (step.TransferLeader is { } transfer)
         {
@@ -381,10 +451,16 @@ internal sealed class SimulatedCluster
         {
             foreach (var added in changes.Changes.Where(c => region.Config.Peers.All(p => p.Id != c.Peer.Id)))
                 region.Contents[added.Peer.Id] = region.Contents.GetValueOrDefault(region.PeerOn(region.Leader).Id);
-            Change(region, new ChangePeerV2Request
-            {
-                Changes = { changes.Changes.Select(c => new ChangePeerRequest { ChangeType = c.ChangeType, Peer = c.Peer }) },
-            });
+            Change(
+                region,
+                new ChangePeerV2Request
+                {
+                    Changes =
+                    {
+                        changes.Changes.Select(c => new ChangePeerRequest { ChangeType = c.ChangeType, Peer = c.Peer }),
+                    },
+                }
+            );
             if (changes.Changes.Count > 1)
                 Change(region, new ChangePeerV2Request());
             FewestVoters = Math.Min(FewestVoters, RegionTable.VotersOf(region.Config));
@@ -435,15 +511,19 @@ internal sealed class SimulatedCluster
     private void Split(SimulatedRegion region, IReadOnlyCollection<ByteString> keys)
     {
         var ids = Ask<AskBatchSplitResponse>(
-            new AskBatchSplitRequest { Header = Header, Region = region.Config, SplitCount = (uint)keys.Count }).Ids;
-        var request = new BatchSplitRequest
-        {
-            Requests =
+            new AskBatchSplitRequest
             {
-                keys.Zip(
-                    ids, (key, id) => new SplitRequest { SplitKey = key, NewRegionId = id.NewRegionId, NewPeerIds = { id.NewPeerIds } }),
-            },
-        };
+                Header = Header,
+                Region = region.Config,
+                SplitCount = (uint)keys.Count,
+            }
+        ).Ids;
+        var request = new BatchSplitRequest { Requests = { keys.Zip(ids, (key, id) => new SplitRequest
+                    {
+                        SplitKey = key,
+                        NewRegionId = id.NewRegionId,
+                        NewPeerIds = { id.NewPeerIds },
+                    }) } };
         var (error, parts, _) = RegionState.Split(region.Config, request);
         Assert.Null(error);
         region.Statistics.ApproximateSize /= (ulong)parts.Count;
@@ -452,11 +532,17 @@ internal sealed class SimulatedCluster
             if (part.Id == region.Config.Id)
                 region.Config = part;
             else
-                _regions.Add(part.Id, new SimulatedRegion(part, region.Leader)
-                {
-                    Statistics = region.Statistics.Clone(),
-                    Contents = part.Peers.ToDictionary(p => p.Id, p => region.Contents.GetValueOrDefault(region.PeerOn(p.StoreId).Id)),
-                });
+                _regions.Add(
+                    part.Id,
+                    new SimulatedRegion(part, region.Leader)
+                    {
+                        Statistics = region.Statistics.Clone(),
+                        Contents = part.Peers.ToDictionary(
+                            p => p.Id,
+                            p => region.Contents.GetValueOrDefault(region.PeerOn(p.StoreId).Id)
+                        ),
+                    }
+                );
         }
 
         Ask<ReportBatchSplitResponse>(new ReportBatchSplitRequest { Header = Header, Regions = { parts } });
@@ -470,8 +556,10 @@ internal sealed class SimulatedCluster
         Assert.Null(error);
         region.Config = next;
         if (next.Peers.All(p => p.StoreId != region.Leader || p.Role is PeerRole.Learner or PeerRole.DemotingVoter))
-            (region.Leader, region.Term) =
-                (next.Peers.First(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter).StoreId, region.Term + 1);
+            (region.Leader, region.Term) = (
+                next.Peers.First(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter).StoreId,
+                region.Term + 1
+            );
     }
 
     private void Persist(IEnumerable<IMessage> events)

@@ -41,7 +41,11 @@ public sealed class VerificationTests
         _cluster.RestartPd();
 
         Assert.Equal(_cluster.RegionIds, RegionsWith(RegionProblem.InconsistentPeer));
-        Assert.StartsWith($"region {First}: its replicas differ: stores 1, 2 against store 3. ", Warnings()[0], StringComparison.Ordinal);
+        Assert.StartsWith(
+            $"region {First}: its replicas differ: stores 1, 2 against store 3. ",
+            Warnings()[0],
+            StringComparison.Ordinal
+        );
         _cluster.Run(30 * _minute);
         Assert.All(_cluster.RegionIds, id => Assert.Equal("1:0 2:0 3:7", _cluster.ContentsOf(id)));
 
@@ -86,7 +90,9 @@ public sealed class VerificationTests
         _cluster.LosesSteps = true;
         var lost = Verify();
         Assert.Equal(Verdict.Incomplete, lost.Verdict);
-        Assert.All(lost.Replicas, r => Assert.Contains("no replica has applied the entry", r.Problem, StringComparison.Ordinal));
+        Assert.All(lost.Replicas, r =>
+            Assert.Contains("no replica has applied the entry", r.Problem, StringComparison.Ordinal)
+        );
 
         var id = Ask<VerifyRegionResponse>(new VerifyRegionRequest { RegionId = First }).Verification.Id;
         _cluster.LosesSteps = false;
@@ -104,7 +110,14 @@ public sealed class VerificationTests
         {
             var replica = new ReplicaHash { Peer = begun.Region.Peers[peer], Hash = index };
             Ask<ReportHashResponse>(
-                new ReportHashRequest { VerificationId = begun.Id, Index = index, Region = begun.Region, Replica = replica });
+                new ReportHashRequest
+                {
+                    VerificationId = begun.Id,
+                    Index = index,
+                    Region = begun.Region,
+                    Replica = replica,
+                }
+            );
         }
 
         Assert.True(Verify(begun.Id) is { Verdict: Verdict.Equal, Index: 9 });
@@ -113,7 +126,11 @@ public sealed class VerificationTests
     [Theory]
     [InlineData("", "1:7 2:7 3:7", 2)]
     [InlineData("store 4\nstore 5\n", "3:7 4:7 5:7", 3)]
-    public void Administrator_can_keep_the_odd_replica_and_replace_the_majority(string more, string contents, int fewestVoters)
+    public void Administrator_can_keep_the_odd_replica_and_replace_the_majority(
+        string more,
+        string contents,
+        int fewestVoters
+    )
     {
         Start(ThreeStores + more + "region 1 2 3");
         _cluster.Diverge(First, 3, content: 7);
@@ -149,7 +166,11 @@ public sealed class VerificationTests
         Assert.Equal(contents, _cluster.ContentsOf(First));
         Assert.Equal(fewestVoters, _cluster.FewestVoters);
         Assert.Empty(RegionsWith(RegionProblem.DamagedPeer));
-        Assert.StartsWith("store 1 at host:1 has a damaged file and must be replaced", Assert.Single(Warnings()), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "store 1 at host:1 has a damaged file and must be replaced",
+            Assert.Single(Warnings()),
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -226,7 +247,11 @@ public sealed class VerificationTests
         Start(ThreeStores + "store 4\nregion 1 2 3", interval: _minute);
         _cluster.Break(First, 2, isNoticed: false, "IO error: Input/output error");
         _cluster.Run(5 * _minute);
-        Assert.StartsWith($"region {First}: its replica cannot be read on store 2. ", Assert.Single(Warnings()), StringComparison.Ordinal);
+        Assert.StartsWith(
+            $"region {First}: its replica cannot be read on store 2. ",
+            Assert.Single(Warnings()),
+            StringComparison.Ordinal
+        );
         Assert.Equal([First], RegionsWith(RegionProblem.DamagedPeer));
         _cluster.MendDisks();
         _cluster.Run(2 * _minute);
@@ -237,7 +262,8 @@ public sealed class VerificationTests
     private void Start(string description, TimeSpan interval = default, params string[] schedulers) =>
         _cluster = new SimulatedCluster(description, new SchedulingConfig { VerifyInterval = interval }, schedulers);
 
-    private T Ask<T>(IPdRequest request) where T : IPdResponse
+    private T Ask<T>(IPdRequest request)
+        where T : IPdResponse
     {
         request.Header = _cluster.Header;
         return _cluster.Ask<T>(request);
@@ -250,7 +276,9 @@ public sealed class VerificationTests
     {
         while (true)
         {
-            var result = Ask<VerifyRegionResponse>(new VerifyRegionRequest { RegionId = First, VerificationId = id }).Verification;
+            var result = Ask<VerifyRegionResponse>(
+                new VerifyRegionRequest { RegionId = First, VerificationId = id }
+            ).Verification;
             if (result.Verdict != Verdict.Running)
                 return result;
             Assert.True(id == 0 || id == result.Id, "PD has forgotten the verification");
@@ -262,9 +290,16 @@ public sealed class VerificationTests
     private ReplaceReplicasResponse Replace(params ulong[] stores) =>
         Ask<ReplaceReplicasResponse>(new ReplaceReplicasRequest { RegionId = First, StoreIds = { stores } });
 
-    private List<string> Warnings() => [.. Ask<GetStoreStatusResponse>(new GetStoreStatusRequest()).Replication.Warnings
-        .Where(w => !w.StartsWith("PD's state", StringComparison.Ordinal))];
+    private List<string> Warnings() =>
+        [
+            .. Ask<GetStoreStatusResponse>(new GetStoreStatusRequest())
+                .Replication.Warnings.Where(w => !w.StartsWith("PD's state", StringComparison.Ordinal)),
+        ];
 
     private ulong[] RegionsWith(RegionProblem problem) =>
-        [.. Ask<ListRegionsResponse>(new ListRegionsRequest { Problem = problem }).Regions.Select(r => r.Region.Id).Order()];
+        [
+            .. Ask<ListRegionsResponse>(new ListRegionsRequest { Problem = problem })
+                .Regions.Select(r => r.Region.Id)
+                .Order(),
+        ];
 }

@@ -13,7 +13,7 @@ public class KeyTextTests
     [InlineData("5C", @"\\")]
     [InlineData("E282AC", "€")]
     [InlineData("E282", @"\xE2\x82")]
-    [InlineData("C2A0", @"\xC2\xA0")]       // a no-break space looks like a space
+    [InlineData("C2A0", @"\xC2\xA0")] // a no-break space looks like a space
     [InlineData("EFBFBD", @"\xEF\xBF\xBD")] // U+FFFD looks like bytes that were lost
     [InlineData("F09F9880", "😀")]
     public void Unprintable_bytes_are_escaped(string hex, string text)
@@ -23,12 +23,18 @@ public class KeyTextTests
     }
 
     [Fact]
-    public void Parsing_inverts_escaping() => Prop.ForAll(ArbMap.Default.ArbFor<byte[]>(), bytes =>
-        KeyText.Parse(KeyText.Escape(bytes)).AsSpan().SequenceEqual(bytes)).Check();
+    public void Parsing_inverts_escaping() =>
+        Prop.ForAll(ArbMap.Default.ArbFor<byte[]>(), bytes =>
+                KeyText.Parse(KeyText.Escape(bytes)).AsSpan().SequenceEqual(bytes)
+            )
+            .Check();
 
     [Fact]
-    public void Escaped_keys_contain_no_tabs_or_line_breaks() => Prop.ForAll(ArbMap.Default.ArbFor<string>(), text =>
-        KeyText.Escape(Encoding.UTF8.GetBytes(text ?? "")).All(c => c is not ('\t' or '\n' or '\r' or '\u2028'))).Check();
+    public void Escaped_keys_contain_no_tabs_or_line_breaks() =>
+        Prop.ForAll(ArbMap.Default.ArbFor<string>(), text =>
+                KeyText.Escape(Encoding.UTF8.GetBytes(text ?? "")).All(c => c is not ('\t' or '\n' or '\r' or '\u2028'))
+            )
+            .Check();
 
     [Theory]
     [InlineData(@"a\", "character 2")]
@@ -44,5 +50,8 @@ public class KeyTextTests
 
     [Fact]
     public void Brief_shows_the_beginning_of_a_long_key() =>
-        Assert.Equal($"\"{new string('k', 64)}\"… (9000 bytes)", KeyText.Brief(Encoding.UTF8.GetBytes(new string('k', 9000))));
+        Assert.Equal(
+            $"\"{new string('k', 64)}\"… (9000 bytes)",
+            KeyText.Brief(Encoding.UTF8.GetBytes(new string('k', 9000)))
+        );
 }

@@ -18,32 +18,41 @@ public class MemcomparableTests
     }
 
     [Fact]
-    public void Decoding_inverts_encoding() => Prop.ForAll(Random<byte[]>(), key =>
-        Memcomparable.Decode(Memcomparable.Encode(key)).AsSpan().SequenceEqual(key)
-        && Memcomparable.Encode(key).Length == Memcomparable.EncodedLength(key.Length)).Check();
+    public void Decoding_inverts_encoding() =>
+        Prop.ForAll(Random<byte[]>(), key =>
+                Memcomparable.Decode(Memcomparable.Encode(key)).AsSpan().SequenceEqual(key)
+                && Memcomparable.Encode(key).Length == Memcomparable.EncodedLength(key.Length)
+            )
+            .Check();
 
     [Fact]
-    public void Encoding_preserves_the_order_of_keys_even_with_a_suffix() => Prop.ForAll(NearKeys(), NearKeys(), (left, right) =>
-    {
-        var (a, b) = (Memcomparable.Encode(left), Memcomparable.Encode(right));
-        var expected = Math.Sign(left.AsSpan().SequenceCompareTo(right));
-        byte[] suffixed = [.. a, 0xFF];
-        return Math.Sign(a.AsSpan().SequenceCompareTo(b)) == expected
-            && (expected == 0 || Math.Sign(suffixed.AsSpan().SequenceCompareTo(b)) == expected);
-    }).Check();
+    public void Encoding_preserves_the_order_of_keys_even_with_a_suffix() =>
+        Prop.ForAll(NearKeys(), NearKeys(), (left, right) =>
+            {
+                var (a, b) = (Memcomparable.Encode(left), Memcomparable.Encode(right));
+                var expected = Math.Sign(left.AsSpan().SequenceCompareTo(right));
+                byte[] suffixed = [.. a, 0xFF];
+                return Math.Sign(a.AsSpan().SequenceCompareTo(b)) == expected
+                    && (expected == 0 || Math.Sign(suffixed.AsSpan().SequenceCompareTo(b)) == expected);
+            })
+            .Check();
 
     [Fact]
-    public void Bytes_after_an_encoded_key_are_not_consumed() => Prop.ForAll(Random<byte[]>(), Random<byte[]>(), (key, suffix) =>
-        Memcomparable.TryDecode([.. Memcomparable.Encode(key), .. suffix], out var decoded, out var consumed)
-        && decoded.AsSpan().SequenceEqual(key) && consumed == Memcomparable.EncodedLength(key.Length)).Check();
+    public void Bytes_after_an_encoded_key_are_not_consumed() =>
+        Prop.ForAll(Random<byte[]>(), Random<byte[]>(), (key, suffix) =>
+                Memcomparable.TryDecode([.. Memcomparable.Encode(key), .. suffix], out var decoded, out var consumed)
+                && decoded.AsSpan().SequenceEqual(key)
+                && consumed == Memcomparable.EncodedLength(key.Length)
+            )
+            .Check();
 
     [Theory]
     [InlineData("")]
     [InlineData("61")]
     [InlineData("6162630000000000")]
-    [InlineData("6162630000000000F6")]      // nine bytes of padding
-    [InlineData("6162630000000001FA")]      // padding that is not zero
-    [InlineData("3132333435363738FF")]      // the last group has no padding
+    [InlineData("6162630000000000F6")] // nine bytes of padding
+    [InlineData("6162630000000001FA")] // padding that is not zero
+    [InlineData("3132333435363738FF")] // the last group has no padding
     public void Invalid_encoding_is_refused(string encoded)
     {
         Assert.False(Memcomparable.TryDecode(Convert.FromHexString(encoded), out _, out _));
@@ -53,7 +62,9 @@ public class MemcomparableTests
     [Fact]
     public void Decode_refuses_a_suffix() =>
         Assert.Contains(
-            "1 bytes follow", Assert.Throws<FormatException>(() => Memcomparable.Decode([.. Memcomparable.Encode("a"u8), 0])).Message);
+            "1 bytes follow",
+            Assert.Throws<FormatException>(() => Memcomparable.Decode([.. Memcomparable.Encode("a"u8), 0])).Message
+        );
 
     [Fact]
     public void A_short_destination_is_refused() =>
@@ -62,5 +73,6 @@ public class MemcomparableTests
     private static Arbitrary<T> Random<T>() => ArbMap.Default.ArbFor<T>();
 
     /// <summary>Generates keys that often share prefixes and have zeros and 0xFF at group boundaries.</summary>
-    private static Arbitrary<byte[]> NearKeys() => Gen.Elements<byte>(0, 1, 0xFE, 0xFF).ArrayOf().Resize(20).ToArbitrary();
+    private static Arbitrary<byte[]> NearKeys() =>
+        Gen.Elements<byte>(0, 1, 0xFE, 0xFF).ArrayOf().Resize(20).ToArbitrary();
 }

@@ -31,18 +31,25 @@ public class RawKeySpaceTests
     }
 
     [Fact]
-    public void User_key_is_restored_from_its_request_key() => Prop.ForAll(ArbMap.Default.ArbFor<byte[]>(), key =>
-        new[] { V1, V2 }.All(space => space.ToUserKey(space.ToRequestKey(key)).Span.SequenceEqual(key))).Check();
+    public void User_key_is_restored_from_its_request_key() =>
+        Prop.ForAll(ArbMap.Default.ArbFor<byte[]>(), key =>
+                new[] { V1, V2 }.All(space => space.ToUserKey(space.ToRequestKey(key)).Span.SequenceEqual(key))
+            )
+            .Check();
 
     [Fact]
     public void Region_keys_preserve_the_order_and_can_be_converted_back() =>
         Prop.ForAll(ArbMap.Default.ArbFor<byte[]>(), ArbMap.Default.ArbFor<byte[]>(), (a, b) =>
-        {
-            var (ka, kb) = (V2.ToRequestKey(a), V2.ToRequestKey(b));
-            var (ra, rb) = (RegionKeys.FromRawRequestKey(APIVersion.V2, ka), RegionKeys.FromRawRequestKey(APIVersion.V2, kb));
-            return Math.Sign(ra.Span.SequenceCompareTo(rb.Span)) == Math.Sign(a.AsSpan().SequenceCompareTo(b))
-                && RegionKeys.ToRawRequestKey(APIVersion.V2, ra).Equals(ka);
-        }).Check();
+            {
+                var (ka, kb) = (V2.ToRequestKey(a), V2.ToRequestKey(b));
+                var (ra, rb) = (
+                    RegionKeys.FromRawRequestKey(APIVersion.V2, ka),
+                    RegionKeys.FromRawRequestKey(APIVersion.V2, kb)
+                );
+                return Math.Sign(ra.Span.SequenceCompareTo(rb.Span)) == Math.Sign(a.AsSpan().SequenceCompareTo(b))
+                    && RegionKeys.ToRawRequestKey(APIVersion.V2, ra).Equals(ka);
+            })
+            .Check();
 
     [Fact]
     public void Empty_boundaries_are_never_encoded()
@@ -53,10 +60,14 @@ public class RawKeySpaceTests
 
     [Fact]
     public void Another_keyspaces_key_is_refused() =>
-        Assert.Contains("keyspace 0", Assert.Throws<FormatException>(() => V2.ToUserKey(ByteString.CopyFromUtf8("x\0\0\0abc"))).Message);
+        Assert.Contains(
+            "keyspace 0",
+            Assert.Throws<FormatException>(() => V2.ToUserKey(ByteString.CopyFromUtf8("x\0\0\0abc"))).Message
+        );
 
     [Fact]
-    public void A_keyspace_has_three_bytes() => Assert.Throws<ArgumentOutOfRangeException>(() => new KeyspaceId(KeyspaceId.MaxValue + 1));
+    public void A_keyspace_has_three_bytes() =>
+        Assert.Throws<ArgumentOutOfRangeException>(() => new KeyspaceId(KeyspaceId.MaxValue + 1));
 
     [Theory]
     [InlineData("b", "d", "b", true)]

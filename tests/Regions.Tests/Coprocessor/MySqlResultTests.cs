@@ -19,7 +19,8 @@ public sealed class MySqlResultTests
     private readonly Session _session = new(new DAGRequest { Flags = WarnOfTruncation });
 
     [Fact]
-    public void Invalid_byte_does_not_match_other_texts() => Assert.True(Collation.Of(-45).Compare("alice"u8, [0xFF]) < 0);
+    public void Invalid_byte_does_not_match_other_texts() =>
+        Assert.True(Collation.Of(-45).Compare("alice"u8, [0xFF]) < 0);
 
     [Theory]
     [InlineData("alice", "\uFFFD", -1)]
@@ -34,7 +35,8 @@ public sealed class MySqlResultTests
         Assert.Equal(order, Evaluate(ScalarFuncSig.Strcmp, generalCi, a, b).Bits);
         Assert.All(
             [ScalarFuncSig.Eqstring, ScalarFuncSig.NullEqstring, ScalarFuncSig.InString, ScalarFuncSig.FieldString],
-            function => Assert.Equal(order == 0 ? 1 : 0, Evaluate(function, generalCi, a, b).Bits));
+            function => Assert.Equal(order == 0 ? 1 : 0, Evaluate(function, generalCi, a, b).Bits)
+        );
     }
 
     [Fact]

@@ -14,8 +14,12 @@ namespace TiKvActors.Regions.Tests.Coprocessor;
 internal sealed record RecordedRequest(string Sql, byte[] Plan, byte[][] Pairs, byte[] Result)
 {
     private static readonly string _file = Path.Combine(
-        typeof(RecordedRequest).Assembly.GetCustomAttributes<AssemblyMetadataAttribute>().Single(a => a.Key == "RepositoryRoot").Value!,
-        "tests/Regions.Tests/Coprocessor/recorded.json.br");
+        typeof(RecordedRequest)
+            .Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
+            .Single(a => a.Key == "RepositoryRoot")
+            .Value!,
+        "tests/Regions.Tests/Coprocessor/recorded.json.br"
+    );
 
     public static List<RecordedRequest> Load()
     {
@@ -40,21 +44,30 @@ internal sealed record RecordedRequest(string Sql, byte[] Plan, byte[][] Pairs, 
     }
 
     /// <summary>Returns the names of the executors, column types, aggregates and signatures in a plan.</summary>
-    public static IEnumerable<string> FeaturesOf(byte[] plan) => DAGRequest.Parser.ParseFrom(plan).Executors.SelectMany(e =>
-        ((IEnumerable<Expr>)[.. e.Selection?.Conditions ?? [], .. e.Aggregation?.AggFunc ?? []]).SelectMany(FeaturesOf)
-            .Concat(((e.TblScan?.Columns ?? e.IdxScan?.Columns) ?? []).Select(column => $"{e.Tp} {column.Tp} {column.Collation}"))
-            .Append($"{e.Tp}")).Distinct();
+    public static IEnumerable<string> FeaturesOf(byte[] plan) =>
+        DAGRequest
+            .Parser.ParseFrom(plan)
+            .Executors.SelectMany(e =>
+                ((IEnumerable<Expr>)[.. e.Selection?.Conditions ?? [], .. e.Aggregation?.AggFunc ?? []])
+                    .SelectMany(FeaturesOf)
+                    .Concat(
+                        ((e.TblScan?.Columns ?? e.IdxScan?.Columns) ?? []).Select(column =>
+                            $"{e.Tp} {column.Tp} {column.Collation}"
+                        )
+                    )
+                    .Append($"{e.Tp}")
+            )
+            .Distinct();
 
     public ByteString Run(long type = Job.DagType)
     {
         try
         {
             var job = Job.Create(type, ByteString.CopyFrom(Plan), seed: 1);
-            _ = (job.IsDescending ? Enumerable.Reverse(Pairs) : Pairs).Select(pair => KvPair.Parser.ParseFrom(pair))
+            _ = (job.IsDescending ? Enumerable.Reverse(Pairs) : Pairs)
+                .Select(pair => KvPair.Parser.ParseFrom(pair))
                 .All(pair => job.Add(pair.Key.Memory, pair.Value.Memory));
-            while (job.Drain())
-            {
-            }
+            while (job.Drain()) { }
 
             return job.Finish(TimeSpan.Zero);
         }

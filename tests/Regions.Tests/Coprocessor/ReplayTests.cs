@@ -15,7 +15,9 @@ public sealed class ReplayTests
 
     [Fact]
     public void Recorded_requests_get_their_verified_results() =>
-        Assert.Empty(_recorded.Where(r => !RecordedRequest.Normalize(r.Run()).SequenceEqual(r.Result)).Select(r => r.Sql));
+        Assert.Empty(
+            _recorded.Where(r => !RecordedRequest.Normalize(r.Run()).SequenceEqual(r.Result)).Select(r => r.Sql)
+        );
 
     [Fact]
     public void Comparison_with_TiDB_excuses_its_deviations_and_little_else()
@@ -46,16 +48,36 @@ public sealed class ReplayTests
             Survive(request with { Plan = Damage(request.Plan).ToByteArray() });
             Survive(request with { Pairs = [new KvPair(pair) { Key = Damage(pair.Key.Span) }.ToByteArray()] });
             Survive(request with { Pairs = [new KvPair(pair) { Value = Damage(pair.Value.Span) }.ToByteArray()] });
-            Survive(request with { Plan = Scramble(AnalysisOf(plan.Executors[0]), random).ToByteArray() }, Job.AnalyzeType);
+            Survive(
+                request with
+                {
+                    Plan = Scramble(AnalysisOf(plan.Executors[0]), random).ToByteArray(),
+                },
+                Job.AnalyzeType
+            );
             Survive(request with { Plan = Scramble(plan, random).ToByteArray() });
         }
 
-        ByteString Damage(ReadOnlySpan<byte> bytes) => ByteString.CopyFrom(new Mutations(random, [bytes.ToArray()]).Next());
+        ByteString Damage(ReadOnlySpan<byte> bytes) =>
+            ByteString.CopyFrom(new Mutations(random, [bytes.ToArray()]).Next());
     }
 
-    private static AnalyzeReq AnalysisOf(Executor scan) => scan.TblScan is { } table
-        ? new() { Tp = AnalyzeType.TypeFullSampling, ColReq = new() { ColumnsInfo = { table.Columns.Clone() }, SampleSize = 3 } }
-        : new() { IdxReq = new() { NumColumns = 1, BucketSize = 3, TopNSize = 2 } };
+    private static AnalyzeReq AnalysisOf(Executor scan) =>
+        scan.TblScan is { } table
+            ? new()
+            {
+                Tp = AnalyzeType.TypeFullSampling,
+                ColReq = new() { ColumnsInfo = { table.Columns.Clone() }, SampleSize = 3 },
+            }
+            : new()
+            {
+                IdxReq = new()
+                {
+                    NumColumns = 1,
+                    BucketSize = 3,
+                    TopNSize = 2,
+                },
+            };
 
     /// <summary>Changes a few numbers in a message. Unlike most damaged bytes, that gets past the parser.</summary>
     private static IMessage Scramble(IMessage message, Random random)
@@ -67,10 +89,17 @@ public sealed class ReplayTests
                 Scramble(child, random);
             if (value is not (int or long or Enum) || random.Next(30) > 0)
                 continue;
-            var number = value is Enum ? Convert.ToInt32(value) + random.Next(-12, 13)
-                : random.GetItems([0, -1, int.MinValue, int.MaxValue, random.Next(17), random.Next(256), random.Next(245, 256)], 1)[0];
+            var number =
+                value is Enum
+                    ? Convert.ToInt32(value) + random.Next(-12, 13)
+                    : random.GetItems(
+                        [0, -1, int.MinValue, int.MaxValue, random.Next(17), random.Next(256), random.Next(245, 256)],
+                        1
+                    )[0];
             field.Accessor.SetValue(
-                message, value is Enum ? Enum.ToObject(value.GetType(), number) : Convert.ChangeType(number, value.GetType()));
+                message,
+                value is Enum ? Enum.ToObject(value.GetType(), number) : Convert.ChangeType(number, value.GetType())
+            );
         }
 
         return message;

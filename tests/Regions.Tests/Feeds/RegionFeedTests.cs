@@ -12,7 +12,11 @@ public sealed class RegionFeedTests
     [Fact]
     public void Progress_waits_for_the_writes_that_the_peer_has_applied()
     {
-        var region = new Region { Id = 1, RegionEpoch = new RegionEpoch { Version = 1 } };
+        var region = new Region
+        {
+            Id = 1,
+            RegionEpoch = new RegionEpoch { Version = 1 },
+        };
         var progress = new ReadProgress(new() { Id = 2 });
         var feed = new RegionFeed(region, appliedIndex: 5, progress);
         using var reader = new RowReader(null, APIVersion.V2);

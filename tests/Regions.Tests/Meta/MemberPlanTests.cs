@@ -138,7 +138,17 @@ public sealed class MemberPlanTests
         }
 
         // Fails if the random histories don't cover every kind of step.
-        string[] kinds = ["AddLearnerNode", "AddNode", "RemoveNode", "AddNode, AddLearnerNode", "transfer", "record", "stale", "refused"];
+        string[] kinds =
+        [
+            "AddLearnerNode",
+            "AddNode",
+            "RemoveNode",
+            "AddNode, AddLearnerNode",
+            "transfer",
+            "record",
+            "stale",
+            "refused",
+        ];
         foreach (var what in kinds)
             Assert.True(done.GetValueOrDefault(what) > 40, $"{what}: {done.GetValueOrDefault(what)}");
     }
@@ -154,12 +164,17 @@ public sealed class MemberPlanTests
             {
                 case 0 or 1:
                     var (a, b) = ((ulong)random.Next(1, 9), (ulong)random.Next(1, 9));
-                    Count(group.Ask(random.Next(4) switch
-                    {
-                        0 => MemberChanges.Remove(a),
-                        1 or 2 => MemberChanges.Replace(a, b, $"host-{b}:1"),
-                        _ => MemberChanges.Add(a, $"host-{a}:1"),
-                    }, decidedFrom: random.Next(4) == 0 ? then : null));
+                    Count(
+                        group.Ask(
+                            random.Next(4) switch
+                            {
+                                0 => MemberChanges.Remove(a),
+                                1 or 2 => MemberChanges.Replace(a, b, $"host-{b}:1"),
+                                _ => MemberChanges.Add(a, $"host-{a}:1"),
+                            },
+                            decidedFrom: random.Next(4) == 0 ? then : null
+                        )
+                    );
                     break;
                 case 2:
                     group.Come((ulong)random.Next(1, 9));
@@ -217,17 +232,25 @@ public sealed class MemberPlanTests
             foreach (var peer in group.Region.Peers)
             {
                 Assert.True(
-                    MemberTable.IsKnown(MemberTable.Find(group.Table, peer.Id)!), $"{peer.Id} takes part with an unknown directory");
+                    MemberTable.IsKnown(MemberTable.Find(group.Table, peer.Id)!),
+                    $"{peer.Id} takes part with an unknown directory"
+                );
                 // A removed member may have lost its data since it voted, so it must not vote again.
                 Assert.False(gone.Contains(peer.Id) && peer.Role != PeerRole.Learner, $"{peer.Id} is back");
             }
 
-            gone.UnionWith(group.Table.Members.Where(m => m.Removed && RegionState.FindPeer(group.Region, m.Id) is null).Select(m => m.Id));
+            gone.UnionWith(
+                group
+                    .Table.Members.Where(m => m.Removed && RegionState.FindPeer(group.Region, m.Id) is null)
+                    .Select(m => m.Id)
+            );
         }
 
         void Count(string what)
         {
-            var kind = string.Concat(what.Where(c => !char.IsDigit(c))).Replace(" to", "", StringComparison.Ordinal).Trim()
+            var kind = string.Concat(what.Where(c => !char.IsDigit(c)))
+                .Replace(" to", "", StringComparison.Ordinal)
+                .Trim()
                 .Replace(" ,", ",", StringComparison.Ordinal);
             done[kind] = done.GetValueOrDefault(kind) + 1;
         }
@@ -242,7 +265,10 @@ public sealed class MemberPlanTests
 
         public Group(int members)
         {
-            var first = Enumerable.Range(1, members).Select(i => new MetaMember { Id = (ulong)i, Address = $"host-{i}:1" }).ToList();
+            var first = Enumerable
+                .Range(1, members)
+                .Select(i => new MetaMember { Id = (ulong)i, Address = $"host-{i}:1" })
+                .ToList();
             Table = MemberTable.Of(first);
             Region = MetaAdmission.FirstConfiguration(first);
             foreach (var member in first)
@@ -284,7 +310,9 @@ public sealed class MemberPlanTests
             var decision = MemberTable.Change(request, from.Table, from.View);
             if (decision.Verdict != MetaMembersResponse.Types.Verdict.Accepted)
                 return "refused";
-            return ReferenceEquals(decision.Table, from.Table) || Put(decision.Table, from._revision) ? "accepted" : "stale";
+            return ReferenceEquals(decision.Table, from.Table) || Put(decision.Table, from._revision)
+                ? "accepted"
+                : "stale";
         }
 
         public void Come(ulong id)

@@ -12,8 +12,9 @@ namespace TiKvActors.Regions.Tests.Meta;
 /// <summary>Tests how requests of operators and nodes change the table of members.</summary>
 public sealed class MemberTableTests
 {
-    private static readonly MetaMemberTable _three =
-        MemberTable.Of(Enumerable.Range(1, 3).Select(i => new MetaMember { Id = (ulong)i, Address = $"host-{i}:1" }));
+    private static readonly MetaMemberTable _three = MemberTable.Of(
+        Enumerable.Range(1, 3).Select(i => new MetaMember { Id = (ulong)i, Address = $"host-{i}:1" })
+    );
 
     private MetaMemberTable _table = _three;
     private ulong[] _voters = [1, 2, 3];
@@ -59,10 +60,21 @@ public sealed class MemberTableTests
         Accepted(MemberChanges.Remove(3));
         Accepted(MemberChanges.Remove(3));
         Assert.Contains("cannot be used again", Refused(MemberChanges.Add(3, "host-3:1")), StringComparison.Ordinal);
-        Assert.Contains("cannot be used again", Refused(MemberChanges.Replace(2, 3, "host-3:1")), StringComparison.Ordinal);
         Assert.Contains(
-            "already removed: add member 4 instead", Refused(MemberChanges.Replace(3, 4, "host-4:1")), StringComparison.Ordinal);
-        Assert.Contains("removed", MemberTable.Admit(3, Token("x"), "host-3:1", _table).Refused, StringComparison.Ordinal);
+            "cannot be used again",
+            Refused(MemberChanges.Replace(2, 3, "host-3:1")),
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "already removed: add member 4 instead",
+            Refused(MemberChanges.Replace(3, 4, "host-4:1")),
+            StringComparison.Ordinal
+        );
+        Assert.Contains(
+            "removed",
+            MemberTable.Admit(3, Token("x"), "host-3:1", _table).Refused,
+            StringComparison.Ordinal
+        );
         // The address of the removed member is free.
         Accepted(MemberChanges.Add(4, "host-3:1"));
         Assert.Equal(Verdict.NotFound, Decide(MemberChanges.Remove(9)).Verdict);
@@ -74,13 +86,20 @@ public sealed class MemberTableTests
     {
         _living = [1, 2];
         Assert.Contains(
-            "no majority would be left: of the voters 1, 3 only [1]", Refused(MemberChanges.Remove(2)), StringComparison.Ordinal);
+            "no majority would be left: of the voters 1, 3 only [1]",
+            Refused(MemberChanges.Remove(2)),
+            StringComparison.Ordinal
+        );
         // With the new member, two of three voters are alive.
         Accepted(MemberChanges.Replace(3, 4, "host-3:1"));
         _table = _three;
         Accepted(MemberChanges.Remove(3));
         // A removal that was accepted counts even before it is carried out.
-        Assert.Contains("last voter", RefusedAfter(MemberChanges.Remove(2), MemberChanges.Remove(1)), StringComparison.Ordinal);
+        Assert.Contains(
+            "last voter",
+            RefusedAfter(MemberChanges.Remove(2), MemberChanges.Remove(1)),
+            StringComparison.Ordinal
+        );
         _living = [1];
         _voters = [1, 2, 3, 5];
         _table = _three;
@@ -99,7 +118,10 @@ public sealed class MemberTableTests
         Accepted(MemberChanges.Add(4, "host-4:1"));
         Assert.Same(once, _table);
         Assert.Contains(
-            "member 4 is already taking the place of member 3", Refused(MemberChanges.Replace(3, 5, "host-5:1")), StringComparison.Ordinal);
+            "member 4 is already taking the place of member 3",
+            Refused(MemberChanges.Replace(3, 5, "host-5:1")),
+            StringComparison.Ordinal
+        );
         Assert.Contains("needs a new id", Refused(MemberChanges.Replace(3, 3, "host-5:1")), StringComparison.Ordinal);
         _table = MemberTable.Replaced(_table, 3, 4);
         once = _table;
@@ -114,7 +136,11 @@ public sealed class MemberTableTests
         var waits = MemberTable.Admit(4, Token("a"), "host-4:1", _table);
         Assert.Contains("AdminApi.AddMemberAsync(4, \"host-4:1\")", waits.Waits, StringComparison.Ordinal);
         Accepted(MemberChanges.Add(4, "host-4:1"));
-        Assert.Contains("at host-5:1", MemberTable.Admit(4, Token("a"), "host-5:1", _table).Refused, StringComparison.Ordinal);
+        Assert.Contains(
+            "at host-5:1",
+            MemberTable.Admit(4, Token("a"), "host-5:1", _table).Refused,
+            StringComparison.Ordinal
+        );
         Assert.NotNull(MemberTable.Admit(4, ByteString.Empty, "host-4:1", _table).Refused);
         var admitted = MemberTable.Admit(4, Token("a"), "host-4:1", _table);
         Assert.Equal((null, null), (admitted.Refused, admitted.Waits));
@@ -160,7 +186,11 @@ public sealed class MemberTableTests
             RegionEpoch = MetaAdmission.Epoch,
             Peers = { _voters.Select(v => new Peer { Id = v, StoreId = v }) },
         };
-        return MemberTable.Change(request, _table, new MemberView(region, 1, 10, new Dictionary<ulong, ulong>(), _living.ToHashSet()));
+        return MemberTable.Change(
+            request,
+            _table,
+            new MemberView(region, 1, 10, new Dictionary<ulong, ulong>(), _living.ToHashSet())
+        );
     }
 
     private void Accepted(MetaMembersRequest request)

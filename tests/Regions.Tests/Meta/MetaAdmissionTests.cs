@@ -9,8 +9,10 @@ public sealed class MetaAdmissionTests
     private static readonly MetaMember[] Members = [Member(1), Member(2), Member(3)];
 
     /// <summary>The content of each member's directory. A member that has lost its directory gets another token.</summary>
-    private readonly Dictionary<ulong, MetaMembership> _directories =
-        Members.ToDictionary(m => m.Id, m => NewDirectory(m.Id, $"token {m.Id}"));
+    private readonly Dictionary<ulong, MetaMembership> _directories = Members.ToDictionary(
+        m => m.Id,
+        m => NewDirectory(m.Id, $"token {m.Id}")
+    );
 
     [Fact]
     public void Member_is_admitted_when_all_other_members_have_its_token()
@@ -84,11 +86,17 @@ public sealed class MetaAdmissionTests
     {
         var (first, second) = (Open(1), Open(2));
         var hello = second.Hellos("", []).Single(h => h.To.Id == 1).Hello;
-        foreach (var spoil in new Action<MetaHello>[]
-        {
-            h => h.Header = null, h => h.Header.ToStoreId = 3, h => h.Header.FromStoreId = 9, h => h.Header.FromStoreId = 1,
-            h => h.Header.ProtocolVersion++, h => h.Token = ByteString.Empty,
-        })
+        foreach (
+            var spoil in new Action<MetaHello>[]
+            {
+                h => h.Header = null,
+                h => h.Header.ToStoreId = 3,
+                h => h.Header.FromStoreId = 9,
+                h => h.Header.FromStoreId = 1,
+                h => h.Header.ProtocolVersion++,
+                h => h.Token = ByteString.Empty,
+            }
+        )
         {
             var spoilt = hello.Clone();
             spoil(spoilt);
@@ -124,7 +132,9 @@ public sealed class MetaAdmissionTests
 
         var table = MemberTable.Of(Members);
         Assert.Contains(
-            "has no member 4 yet", four.Receive(founder.Answer(hello, new MemberAdmission(null, "has no member 4 yet", table))));
+            "has no member 4 yet",
+            four.Receive(founder.Answer(hello, new MemberAdmission(null, "has no member 4 yet", table)))
+        );
         Assert.Contains("lost", four.Receive(founder.Answer(hello, new MemberAdmission("lost", null, table))));
         Assert.False(four.Membership.Added || four.IsComplete);
         Assert.Null(four.Receive(founder.Answer(hello, new MemberAdmission(null, null, table))));
@@ -160,12 +170,29 @@ public sealed class MetaAdmissionTests
     [InlineData(7, 101, true)]
     [InlineData(8, 101, false)]
     [InlineData(7, 1, false)]
-    public void Member_is_superseded_only_by_a_later_group_of_its_own_cluster(ulong clusterId, ulong founderId, bool expected) =>
-        Assert.Equal(expected, Open(2).IsSupersededBy(new() { ClusterId = clusterId, GroupId = 99, FounderId = founderId }, clusterId: 7));
+    public void Member_is_superseded_only_by_a_later_group_of_its_own_cluster(
+        ulong clusterId,
+        ulong founderId,
+        bool expected
+    ) =>
+        Assert.Equal(
+            expected,
+            Open(2)
+                .IsSupersededBy(
+                    new()
+                    {
+                        ClusterId = clusterId,
+                        GroupId = 99,
+                        FounderId = founderId,
+                    },
+                    clusterId: 7
+                )
+        );
 
     private static MetaMember Member(ulong id) => new() { Id = id, Address = $"node-{id}:1" };
 
-    private static MetaMembership NewDirectory(ulong id, string token) => new() { MemberId = id, Token = ByteString.CopyFromUtf8(token) };
+    private static MetaMembership NewDirectory(ulong id, string token) =>
+        new() { MemberId = id, Token = ByteString.CopyFromUtf8(token) };
 
     /// <summary>Opens a member as after a restart, with only what its directory contains.</summary>
     private MetaAdmission Open(ulong id) => new(Members, _directories[id]);

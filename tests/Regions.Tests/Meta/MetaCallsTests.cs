@@ -11,10 +11,15 @@ namespace TiKvActors.Regions.Tests.Meta;
 public sealed class MetaCallsTests
 {
     private static readonly MetaCallSettings _settings = new(
-        Deadline: TimeSpan.FromSeconds(10), AttemptTimeout: TimeSpan.FromSeconds(2), RetryBackoff: TimeSpan.FromMilliseconds(100));
+        Deadline: TimeSpan.FromSeconds(10),
+        AttemptTimeout: TimeSpan.FromSeconds(2),
+        RetryBackoff: TimeSpan.FromMilliseconds(100)
+    );
 
     private static readonly MetaMember[] _members =
-        [.. Enumerable.Range(1, 3).Select(i => new MetaMember { Id = (ulong)i, Address = $"host-{i}:1" })];
+    [
+        .. Enumerable.Range(1, 3).Select(i => new MetaMember { Id = (ulong)i, Address = $"host-{i}:1" }),
+    ];
 
     private readonly MetaCalls<string> _calls = new(_members, nearest: 1, _settings);
     private TimeSpan _now = TimeSpan.FromHours(1);
@@ -78,12 +83,14 @@ public sealed class MetaCallsTests
     public void Busy_or_full_member_is_retried()
     {
         Call("a");
-        foreach (var error in new[]
-        {
-            RegionErrors.ServerIsBusy("x", TimeSpan.Zero),
-            RegionErrors.DiskFull(2, "x"),
-            RegionErrors.UndeterminedResult("x"),
-        })
+        foreach (
+            var error in new[]
+            {
+                RegionErrors.ServerIsBusy("x", TimeSpan.Zero),
+                RegionErrors.DiskFull(2, "x"),
+                RegionErrors.UndeterminedResult("x"),
+            }
+        )
         {
             Answer(Attempt(to: 2), error);
             Nothing();
@@ -186,7 +193,11 @@ public sealed class MetaCallsTests
         var failed = Assert.Single(_calls.Outcomes);
         Assert.Equal("a 1", failed.Caller);
         Assert.Contains("within 10 s (member ", failed.Failure!.Message, StringComparison.Ordinal);
-        Assert.Contains("whether it has stored the change is unknown", failed.Failure!.Message, StringComparison.Ordinal);
+        Assert.Contains(
+            "whether it has stored the change is unknown",
+            failed.Failure!.Message,
+            StringComparison.Ordinal
+        );
         _calls.Outcomes.Clear();
         // The next call has its own deadline.
         Assert.Equal(2000UL, Assert.Single(_calls.Attempts).Request.TimeoutMillis);
@@ -250,13 +261,20 @@ public sealed class MetaCallsTests
                 while (late.Count > 0 && random.Next(2) == 0)
                 {
                     var at = random.Next(late.Count);
-                    calls.Receive(random.Next(4) switch
-                    {
-                        0 => new MetaResponse { Id = late[at].Id, Result = new MetaResult() },
-                        1 => new MetaResponse { Id = late[at].Id, Error = NotLeader((ulong)random.Next(5)) },
-                        2 => new MetaResponse { Id = late[at].Id, Error = RegionErrors.ServerIsBusy("x", TimeSpan.Zero) },
-                        _ => new MetaResponse { Id = 1_000_000, Result = new MetaResult() },
-                    }, now);
+                    calls.Receive(
+                        random.Next(4) switch
+                        {
+                            0 => new MetaResponse { Id = late[at].Id, Result = new MetaResult() },
+                            1 => new MetaResponse { Id = late[at].Id, Error = NotLeader((ulong)random.Next(5)) },
+                            2 => new MetaResponse
+                            {
+                                Id = late[at].Id,
+                                Error = RegionErrors.ServerIsBusy("x", TimeSpan.Zero),
+                            },
+                            _ => new MetaResponse { Id = 1_000_000, Result = new MetaResult() },
+                        },
+                        now
+                    );
                     if (random.Next(3) > 0)
                         late.RemoveAt(at);
                 }
@@ -269,12 +287,19 @@ public sealed class MetaCallsTests
 
                 foreach (var outcome in calls.Outcomes)
                 {
-                    Assert.True(begun.Remove(outcome.Caller, out var since), $"seed {seed}: {outcome.Caller} ended twice");
+                    Assert.True(
+                        begun.Remove(outcome.Caller, out var since),
+                        $"seed {seed}: {outcome.Caller} ended twice"
+                    );
                     Assert.InRange(now - since, TimeSpan.Zero, _settings.Deadline);
-                    Assert.True(outcome.Failure is null || now - since == _settings.Deadline,
-                        $"seed {seed}: {outcome.Caller} failed before its deadline");
-                    Assert.True(outcome.Failure is not null || outcome.Caller.Number > last[outcome.Caller.Key],
-                        $"seed {seed}: {outcome.Caller} came late");
+                    Assert.True(
+                        outcome.Failure is null || now - since == _settings.Deadline,
+                        $"seed {seed}: {outcome.Caller} failed before its deadline"
+                    );
+                    Assert.True(
+                        outcome.Failure is not null || outcome.Caller.Number > last[outcome.Caller.Key],
+                        $"seed {seed}: {outcome.Caller} came late"
+                    );
                     if (outcome.Failure is null)
                         last[outcome.Caller.Key] = outcome.Caller.Number;
                 }
@@ -293,7 +318,8 @@ public sealed class MetaCallsTests
         RegionErrors.NotLeader(MetaRegion.Id, leader == 0 ? null : new Peer { Id = leader, StoreId = leader });
 
     /// <param name="caller">The caller's name; its first letter is the key.</param>
-    private void Call(string caller) => _calls.Start(caller[..1], new MetaRequest { Command = new MetaCommand() }, caller, _now);
+    private void Call(string caller) =>
+        _calls.Start(caller[..1], new MetaRequest { Command = new MetaCommand() }, caller, _now);
 
     private MetaRequest Attempt(int to)
     {
@@ -333,7 +359,9 @@ public sealed class MetaCallsTests
     {
         _now += time;
         Assert.True(
-            _calls.NextEvent is null || _calls.NextEvent <= _now || _calls.Attempts.Count == 0, "time has passed, and nobody saw it");
+            _calls.NextEvent is null || _calls.NextEvent <= _now || _calls.Attempts.Count == 0,
+            "time has passed, and nobody saw it"
+        );
         _calls.Advance(_now);
     }
 }

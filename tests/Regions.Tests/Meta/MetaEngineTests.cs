@@ -26,14 +26,21 @@ public sealed class MetaEngineTests : IDisposable
     {
         Id = MetaRegion.Id,
         RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
-        Peers = { new MetaMember { Id = 1, StoreId = 1 }, new MetaMember { Id = 2, StoreId = 2 } },
+        Peers =
+        {
+            new MetaMember { Id = 1, StoreId = 1 },
+            new MetaMember { Id = 2, StoreId = 2 },
+        },
     };
 
     private static readonly Region Rows = new()
     {
         Id = 7,
         RegionEpoch = Meta.RegionEpoch,
-        Peers = { new MetaMember { Id = 8, StoreId = 1 } },
+        Peers =
+        {
+            new MetaMember { Id = 8, StoreId = 1 },
+        },
     };
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("meta-engine");
@@ -48,7 +55,9 @@ public sealed class MetaEngineTests : IDisposable
     {
         var runs = 0;
         var steps = MetaStep.Random.ListOf().Resize(60);
-        var histories = steps.SelectMany(_ => Gen.Choose(1, 7), (list, batch) => (Steps: list.ToList(), Batch: batch)).ToArbitrary();
+        var histories = steps
+            .SelectMany(_ => Gen.Choose(1, 7), (list, batch) => (Steps: list.ToList(), Batch: batch))
+            .ToArbitrary();
         var property = Prop.ForAll(histories, history => Run($"store-{++runs}", history.Steps, history.Batch));
         Check.One(Config.QuickThrowOnFailure.WithMaxTest(15), property);
     }
@@ -60,7 +69,8 @@ public sealed class MetaEngineTests : IDisposable
         foreach (var part in steps.Chunk(Math.Max(1, steps.Count / 3)))
         {
             using var engines = Open(name);
-            List<MetaResult> expected = [], found = [];
+            List<MetaResult> expected = [],
+                found = [];
             using (var applier = Applier(engines.Data, index, found))
             {
                 foreach (var (i, step) in part.Index())
@@ -68,7 +78,11 @@ public sealed class MetaEngineTests : IDisposable
                     var command = model.ToCommand(step);
                     expected.Add(model.Execute(command));
                     MetaStateMachine.Execute(command, memory);
-                    applier.Apply(MetaRegion.Id, [EntryOf(++index, new RaftCmdRequest { MetaCommand = command })], isAwaited: true);
+                    applier.Apply(
+                        MetaRegion.Id,
+                        [EntryOf(++index, new RaftCmdRequest { MetaCommand = command })],
+                        isAwaited: true
+                    );
                     applier.Apply(Rows.Id, [RowOf(index)], isAwaited: true);
                     if ((i + 1) % batch == 0)
                         applier.Write();
@@ -111,8 +125,18 @@ public sealed class MetaEngineTests : IDisposable
 
         // When the store starts its peers, it ignores the meta group's state and keeps its staged snapshot.
         Assert.DoesNotContain(PeerStates.ReadAll(receiver.Data, 1).Peers, p => p.RegionId == MetaRegion.Id);
-        Assert.DoesNotContain(PeerStates.FindUnstarted(receiver.Data, 1, new HashSet<ulong>()), p => p.RegionId == MetaRegion.Id);
-        SnapshotInstallation.Record(receiver.Data, Meta, new ApplyingSnapshot { HardState = new HardState { Term = 6 }, Snapshot = at });
+        Assert.DoesNotContain(PeerStates.FindUnstarted(receiver.Data, 1, new HashSet<ulong>()), p =>
+            p.RegionId == MetaRegion.Id
+        );
+        SnapshotInstallation.Record(
+            receiver.Data,
+            Meta,
+            new ApplyingSnapshot
+            {
+                HardState = new HardState { Term = 6 },
+                Snapshot = at,
+            }
+        );
         using (var staged = StagedSnapshot.Find(receiver.Data, MetaRegion.Id, at.Index, at.Term)!)
             SnapshotInstallation.Finish(receiver.Data, MetaRegion.Id, staged);
 
@@ -130,10 +154,20 @@ public sealed class MetaEngineTests : IDisposable
         using var engines = Open("mixed");
         var told = new List<object>();
         using var applier = new EntryApplier<string>(
-            engines.Data, 1 << 20, (_, m) => told.Add(m), () => { }, () => { }, IRegionEvents.None);
+            engines.Data,
+            1 << 20,
+            (_, m) => told.Add(m),
+            () => { },
+            () => { },
+            IRegionEvents.None
+        );
         applier.Register("meta", new RegionApplier(Meta, 1, 1, 5, new RaftTruncatedState()));
         applier.Register("rows", new RegionApplier(Rows, 8, 1, 5, new RaftTruncatedState()));
-        applier.Apply(MetaRegion.Id, [EntryOf(6, new RaftCmdRequest { Requests = { Requests.Put("row", "value") } })], isAwaited: true);
+        applier.Apply(
+            MetaRegion.Id,
+            [EntryOf(6, new RaftCmdRequest { Requests = { Requests.Put("row", "value") } })],
+            isAwaited: true
+        );
         var command = new MetaModel().ToCommand(new MetaStep(0, 0, 0, 1, 0));
         applier.Apply(Rows.Id, [EntryOf(6, new RaftCmdRequest { MetaCommand = command }, Rows.Id)], isAwaited: true);
         applier.Write();
@@ -150,7 +184,11 @@ public sealed class MetaEngineTests : IDisposable
         {
             var command = model.ToCommand(step);
             model.Execute(command);
-            applier.Apply(MetaRegion.Id, [EntryOf(++index, new RaftCmdRequest { MetaCommand = command })], isAwaited: true);
+            applier.Apply(
+                MetaRegion.Id,
+                [EntryOf(++index, new RaftCmdRequest { MetaCommand = command })],
+                isAwaited: true
+            );
             applier.Apply(Rows.Id, [RowOf(index)], isAwaited: true);
         }
 
@@ -167,11 +205,18 @@ public sealed class MetaEngineTests : IDisposable
             engine.Write(batch);
         }
 
-        var applier = new EntryApplier<string>(engine, 1 << 20, (_, told) =>
-        {
-            var applied = Assert.IsType<PeerMessage.Applied>(told);
-            results.AddRange(applied.Effects.Cast<ApplyEffect.Executed>().Select(e => e.Result));
-        }, () => { }, () => { }, IRegionEvents.None);
+        var applier = new EntryApplier<string>(
+            engine,
+            1 << 20,
+            (_, told) =>
+            {
+                var applied = Assert.IsType<PeerMessage.Applied>(told);
+                results.AddRange(applied.Effects.Cast<ApplyEffect.Executed>().Select(e => e.Result));
+            },
+            () => { },
+            () => { },
+            IRegionEvents.None
+        );
         applier.Register("meta", new RegionApplier(Meta, 1, 1, appliedIndex, new RaftTruncatedState()));
         applier.Register("rows", new RegionApplier(Rows, 8, 1, appliedIndex, new RaftTruncatedState()));
         return applier;
@@ -198,6 +243,12 @@ public sealed class MetaEngineTests : IDisposable
     private static Entry EntryOf(ulong index, RaftCmdRequest command, ulong regionId = MetaRegion.Id)
     {
         command.Header = new RaftRequestHeader { RegionId = regionId, RegionEpoch = Meta.RegionEpoch };
-        return new Entry { Index = index, Term = 6, EntryType = EntryType.EntryNormal, Data = RaftCommandCodec.Encode(command) };
+        return new Entry
+        {
+            Index = index,
+            Term = 6,
+            EntryType = EntryType.EntryNormal,
+            Data = RaftCommandCodec.Encode(command),
+        };
     }
 }

@@ -94,8 +94,19 @@ public sealed class MetaPeerTests
 
     private static TestMetaWrite Append(PeerCluster.Replica at, long sequenceNr, string writer, byte[]? payload = null)
     {
-        var e = new MetaEvent { SequenceNr = sequenceNr, Writer = writer, Payload = ByteString.CopyFrom(payload ?? []) };
-        return new TestMetaWrite(at, new MetaCommand { AppendEvents = new Command.AppendEvents { PersistenceId = "pd", Events = { e } } });
+        var e = new MetaEvent
+        {
+            SequenceNr = sequenceNr,
+            Writer = writer,
+            Payload = ByteString.CopyFrom(payload ?? []),
+        };
+        return new TestMetaWrite(
+            at,
+            new MetaCommand
+            {
+                AppendEvents = new Command.AppendEvents { PersistenceId = "pd", Events = { e } },
+            }
+        );
     }
 
     private sealed class TestMetaWrite(PeerCluster.Replica at, MetaCommand command)

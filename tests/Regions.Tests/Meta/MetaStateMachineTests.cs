@@ -20,27 +20,39 @@ public sealed class MetaStateMachineTests
     public void State_machine_answers_random_histories_like_the_model()
     {
         var seen = new Dictionary<string, int>();
-        Check.One(Config.QuickThrowOnFailure.WithMaxTest(200), Prop.ForAll(MetaStep.Random.ListOf().Resize(80).ToArbitrary(), steps =>
-        {
-            var (model, rows) = (new MetaModel(), new MemoryMetaRows());
-            foreach (var step in steps)
+        Check.One(
+            Config.QuickThrowOnFailure.WithMaxTest(200),
+            Prop.ForAll(MetaStep.Random.ListOf().Resize(80).ToArbitrary(), steps =>
             {
-                var command = model.ToCommand(step);
-                var expected = model.Execute(command);
-                Assert.Equal(expected, MetaStateMachine.Execute(command, rows));
-                var what = $"{command.KindCase} {expected.KindCase}{(expected.Done?.Duplicate == true ? " again" : "")}";
-                seen[what] = seen.GetValueOrDefault(what) + 1;
-            }
+                var (model, rows) = (new MetaModel(), new MemoryMetaRows());
+                foreach (var step in steps)
+                {
+                    var command = model.ToCommand(step);
+                    var expected = model.Execute(command);
+                    Assert.Equal(expected, MetaStateMachine.Execute(command, rows));
+                    var what =
+                        $"{command.KindCase} {expected.KindCase}{(expected.Done?.Duplicate == true ? " again" : "")}";
+                    seen[what] = seen.GetValueOrDefault(what) + 1;
+                }
 
-            MetaAssert.Equal(model, rows);
-        }));
+                MetaAssert.Equal(model, rows);
+            })
+        );
         // Each of these outcomes must have occurred, otherwise the test does not cover it.
         Assert.Equal(
             [
-                "AppendEvents Done", "AppendEvents Done again", "AppendEvents Fenced", "DeleteEvents Done", "DeleteSnapshots Done",
-                "PutRecord Conflict", "PutRecord Done", "PutRecord Done again", "SaveSnapshot Done",
+                "AppendEvents Done",
+                "AppendEvents Done again",
+                "AppendEvents Fenced",
+                "DeleteEvents Done",
+                "DeleteSnapshots Done",
+                "PutRecord Conflict",
+                "PutRecord Done",
+                "PutRecord Done again",
+                "SaveSnapshot Done",
             ],
-            seen.Where(s => s.Value > 20).Select(s => s.Key).Order(StringComparer.Ordinal));
+            seen.Where(s => s.Value > 20).Select(s => s.Key).Order(StringComparer.Ordinal)
+        );
     }
 
     /// <summary>Both incarnations have recovered all events. The first one that writes goes on, and the other one is fenced.</summary>
@@ -66,7 +78,12 @@ public sealed class MetaStateMachineTests
         Assert.True(Append("pd", 2, "A").Done.Duplicate);
         // One of these events is new, so this is not a retry.
         Assert.NotNull(Append("pd", 4, "A", "A").Fenced);
-        Execute(new MetaCommand { DeleteEvents = new Command.DeleteEvents { PersistenceId = "pd", ToSequenceNr = 2 } });
+        Execute(
+            new MetaCommand
+            {
+                DeleteEvents = new Command.DeleteEvents { PersistenceId = "pd", ToSequenceNr = 2 },
+            }
+        );
         Assert.NotNull(Append("pd", 2, "A").Fenced);
         Assert.True(Append("pd", 3, "A").Done.Duplicate);
         Assert.NotNull(Append("pd", 5, "A").Done);
@@ -87,13 +104,18 @@ public sealed class MetaStateMachineTests
         var broken = new Command.AppendEvents { PersistenceId = "pd" };
         broken.Events.AddRange([new MetaEvent { SequenceNr = 1 }, new MetaEvent { SequenceNr = 3 }]);
         Assert.Equal("event 3 cannot follow event 1", Execute(new MetaCommand { AppendEvents = broken }).Invalid.Why);
-        Assert.NotNull(Execute(new MetaCommand { SaveSnapshot = new Command.SaveSnapshot { PersistenceId = "pd" } }).Invalid);
-        Assert.NotNull(Execute(new MetaCommand { DeleteSnapshots = new Command.DeleteSnapshots { PersistenceId = "pd" } }).Invalid);
+        Assert.NotNull(
+            Execute(new MetaCommand { SaveSnapshot = new Command.SaveSnapshot { PersistenceId = "pd" } }).Invalid
+        );
+        Assert.NotNull(
+            Execute(new MetaCommand { DeleteSnapshots = new Command.DeleteSnapshots { PersistenceId = "pd" } }).Invalid
+        );
         Assert.Empty(_rows.All);
     }
 
     [Fact]
-    public void Command_of_a_newer_version_stops_the_peer() => Assert.Throws<InvariantViolationException>(() => Execute(new MetaCommand()));
+    public void Command_of_a_newer_version_stops_the_peer() =>
+        Assert.Throws<InvariantViolationException>(() => Execute(new MetaCommand()));
 
     [Fact]
     public void Corrupt_and_missing_rows_are_reported_with_their_key()
@@ -105,7 +127,11 @@ public sealed class MetaStateMachineTests
         Assert.Contains($"key {KeyText.Brief(key)}: 1 bytes cannot be parsed as MetaEvent", damaged.Message);
         _rows.Delete(key);
         Assert.Throws<CorruptionException>(() => Append("pd", 2, "A"));
-        var save = new Command.SaveSnapshot { PersistenceId = "pd", Snapshot = new MetaSnapshot { SequenceNr = 2 } };
+        var save = new Command.SaveSnapshot
+        {
+            PersistenceId = "pd",
+            Snapshot = new MetaSnapshot { SequenceNr = 2 },
+        };
         Execute(new MetaCommand { SaveSnapshot = save });
         _rows.Delete(MetaRegion.Snapshot("pd", 2));
         var load = new Query.LoadSnapshot { PersistenceId = "pd", Bounds = MetaModel.Bounds(0, 9) };
@@ -119,7 +145,17 @@ public sealed class MetaStateMachineTests
     {
         var append = new Command.AppendEvents { PersistenceId = id };
         var payload = ByteString.CopyFromUtf8("payload");
-        append.Events.AddRange(writers.Select((w, i) => new MetaEvent { SequenceNr = first + i, Writer = w, Payload = payload }));
+        append.Events.AddRange(
+            writers.Select(
+                (w, i) =>
+                    new MetaEvent
+                    {
+                        SequenceNr = first + i,
+                        Writer = w,
+                        Payload = payload,
+                    }
+            )
+        );
         return Execute(new MetaCommand { AppendEvents = append });
     }
 }

@@ -26,6 +26,11 @@ public class PdSiteChooserTests
     public void PD_runs_somewhere_without_a_preferred_site(string preferred, string usable, string chosen) =>
         Assert.Equal(chosen, Choose(preferred, usable, second: 0));
 
-    private string Choose(string preferred, string usable, int second) => _current = _chooser.Choose(
-        [.. preferred.Select(char.ToString)], [.. usable.Select(char.ToString)], _current, TimeSpan.FromSeconds(second));
+    private string Choose(string preferred, string usable, int second) =>
+        _current = _chooser.Choose(
+            [.. preferred.Select(char.ToString)],
+            [.. usable.Select(char.ToString)],
+            _current,
+            TimeSpan.FromSeconds(second)
+        );
 }

@@ -62,13 +62,20 @@ public sealed class ErasureTests
         return read.Outcome;
     }
 
-    private sealed class TestErasure(PeerCluster.Replica at, string start, string end) : EraseRequest(at.Context(), TimeSpan.MaxValue)
+    private sealed class TestErasure(PeerCluster.Replica at, string start, string end)
+        : EraseRequest(at.Context(), TimeSpan.MaxValue)
     {
-        private readonly DeleteRangeRequest _range = new() { Cf = "write", StartKey = Requests.Bytes(start), EndKey = Requests.Bytes(end) };
+        private readonly DeleteRangeRequest _range = new()
+        {
+            Cf = "write",
+            StartKey = Requests.Bytes(start),
+            EndKey = Requests.Bytes(end),
+        };
 
         public Outcome Outcome { get; } = new();
 
-        public override IReadOnlyList<Request> Mutations => [new Request { CmdType = CmdType.DeleteRange, DeleteRange = _range }];
+        public override IReadOnlyList<Request> Mutations =>
+            [new Request { CmdType = CmdType.DeleteRange, DeleteRange = _range }];
 
         public override int Bytes => 0;
 

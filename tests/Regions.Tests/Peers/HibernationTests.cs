@@ -91,12 +91,17 @@ public sealed class HibernationTests
     {
         var leader = _cluster.Elect();
         _cluster.CutOff(4);
-        _cluster.Submit(leader, new TestChangePeers(
-            leader.Context(), new ChangePeerRequest
-            {
-                ChangeType = ConfChangeType.AddLearnerNode,
-                Peer = new Protocol.Metapb.Peer { Id = 60, StoreId = 4 },
-            }));
+        _cluster.Submit(
+            leader,
+            new TestChangePeers(
+                leader.Context(),
+                new ChangePeerRequest
+                {
+                    ChangeType = ConfChangeType.AddLearnerNode,
+                    Peer = new Protocol.Metapb.Peer { Id = 60, StoreId = 4 },
+                }
+            )
+        );
         for (var i = 0; i < Long; i++)
         {
             _cluster.Tick();
@@ -138,8 +143,7 @@ public sealed class HibernationTests
             questions = sent.FindAll(m => m.ExtraMsg is not null);
             foreach (var answer in sent.Except(questions).SelectMany(Answer))
                 leader.Peer.Step(answer, _cluster.Now);
-        }
-        while (questions.Count == 0);
+        } while (questions.Count == 0);
         var answers = questions.SelectMany(Answer).ToList();
         Assert.All(answers, a => Assert.Equal(ExtraMessageType.MsgHibernateResponse, a.ExtraMsg.Type));
         Assert.Equal(2, _cluster.Replicas.Count(r => r.Peer.IsAsleep));

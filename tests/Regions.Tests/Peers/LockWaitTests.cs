@@ -184,7 +184,9 @@ public sealed class LockWaitTests
 
     private void TickFor(TimeSpan time) => _cluster.Tick((int)Math.Round(time / TimeSpan.FromMilliseconds(100)));
 
-    private static void AssertLocked(TestLock request) => Assert.Equal((null, true), (request.Outcome.Error, request.Outcome.Result));
+    private static void AssertLocked(TestLock request) =>
+        Assert.Equal((null, true), (request.Outcome.Error, request.Outcome.Result));
 
-    private static void AssertRefused(TestLock request) => Assert.Equal((null, false), (request.Outcome.Error, request.Outcome.Result));
+    private static void AssertRefused(TestLock request) =>
+        Assert.Equal((null, false), (request.Outcome.Error, request.Outcome.Result));
 }

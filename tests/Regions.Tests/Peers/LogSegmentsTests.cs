@@ -7,8 +7,16 @@ namespace TiKvActors.Regions.Tests.Peers;
 public sealed class LogSegmentsTests
 {
     private static Entry[] Entries(ulong first, ulong last) =>
-        [.. Enumerable.Range((int)first, (int)(last - first + 1))
-            .Select(i => new Entry { Index = (ulong)i, Term = 1, Data = ByteString.CopyFrom(new byte[68]) })];
+        [
+            .. Enumerable
+                .Range((int)first, (int)(last - first + 1))
+                .Select(i => new Entry
+                {
+                    Index = (ulong)i,
+                    Term = 1,
+                    Data = ByteString.CopyFrom(new byte[68]),
+                }),
+        ];
 
     [Fact]
     public void Event_before_the_one_with_the_first_kept_entry_is_the_last_to_delete()

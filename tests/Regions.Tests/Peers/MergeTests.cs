@@ -144,7 +144,8 @@ public sealed class MergeTests
                 RegionEpoch = old.Peer.Region.RegionEpoch,
                 Merge = new MergeMessage { Step = MergeStep.MergeCancel },
             },
-            _cluster.Now);
+            _cluster.Now
+        );
         _cluster.Run();
         var between = _cluster.Elect();
         _cluster.Reconnect(old.StoreId);
@@ -194,7 +195,12 @@ public sealed class MergeTests
         Assert.Null(Merge().Outcome.Error);
         _cluster.Tick(3);
         Assert.True(Target.Peer.Region.StartKey.IsEmpty);
-        var expected = new LockRecord { Kind = LockKind.Pessimistic, Primary = Bytes("primary"), StartTs = 10 }.Encode();
+        var expected = new LockRecord
+        {
+            Kind = LockKind.Pessimistic,
+            Primary = Bytes("primary"),
+            StartTs = 10,
+        }.Encode();
         Assert.All(_cluster.Stores.Values, s => Assert.Equal(expected, s.Data[Bytes("b")].ToByteArray()));
     }
 
@@ -265,10 +271,18 @@ public sealed class MergeTests
         _cluster.CutOff(behind.StoreId);
         var leader = Target;
         _cluster.Stores[4] = new MemoryStore();
-        var added = new Protocol.Metapb.Peer { Id = 50, StoreId = 4, Role = PeerRole.Learner };
+        var added = new Protocol.Metapb.Peer
+        {
+            Id = 50,
+            StoreId = 4,
+            Role = PeerRole.Learner,
+        };
         foreach (var type in new[] { ConfChangeType.AddLearnerNode, ConfChangeType.AddNode })
         {
-            _cluster.Submit(leader, new TestChangePeers(leader.Context(), [new ChangePeerRequest { ChangeType = type, Peer = added }]));
+            _cluster.Submit(
+                leader,
+                new TestChangePeers(leader.Context(), [new ChangePeerRequest { ChangeType = type, Peer = added }])
+            );
             _cluster.Tick(5);
         }
 

@@ -51,7 +51,9 @@ public class OwnLocksTests
     public void A_large_transaction_takes_no_more_memory_than_many_small_ones()
     {
         _locks.Compare(inRows: 0);
-        _locks.Record(Write(locked: [.. Enumerable.Range(0, 5000).Select(i => (ByteString.CopyFromUtf8($"{i}"), Lock(7)))]));
+        _locks.Record(
+            Write(locked: [.. Enumerable.Range(0, 5000).Select(i => (ByteString.CopyFromUtf8($"{i}"), Lock(7)))])
+        );
         Assert.False(_locks.IsInUse);
     }
 
@@ -61,9 +63,21 @@ public class OwnLocksTests
         return reader.ReadLock(key.Span);
     }
 
-    private static LockRecord Lock(ulong startTs) => new() { Kind = LockKind.Put, Primary = _a, StartTs = startTs };
+    private static LockRecord Lock(ulong startTs) =>
+        new()
+        {
+            Kind = LockKind.Put,
+            Primary = _a,
+            StartTs = startTs,
+        };
 
     private static LatchedStep.Write Write(
-        IEnumerable<(ByteString, LockRecord)>? locked = null, IReadOnlyList<ByteString>? unlocked = null) =>
-        new([], 0) { Locked = [.. (locked ?? []).Select(l => new TakenLock(l.Item1, l.Item2, IsNew: true))], Unlocked = unlocked ?? [] };
+        IEnumerable<(ByteString, LockRecord)>? locked = null,
+        IReadOnlyList<ByteString>? unlocked = null
+    ) =>
+        new([], 0)
+        {
+            Locked = [.. (locked ?? []).Select(l => new TakenLock(l.Item1, l.Item2, IsNew: true))],
+            Unlocked = unlocked ?? [],
+        };
 }

@@ -35,7 +35,11 @@ internal sealed class PeerCluster
     public PeerCluster(int stores, Func<PeerConfig, PeerConfig>? configure = null, ulong regionId = 1)
     {
         _configure = configure ?? (c => c);
-        var region = new Region { Id = regionId, RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 } };
+        var region = new Region
+        {
+            Id = regionId,
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
+        };
         for (var i = 1; i <= stores; i++)
         {
             region.Peers.Add(new Protocol.Metapb.Peer { Id = 10 + (ulong)i, StoreId = (ulong)i });
@@ -78,7 +82,11 @@ internal sealed class PeerCluster
     {
         for (var i = 0; i < 200; i++)
         {
-            if (HasLeader(region) && LeaderOf(region) is var leader && leader.Peer.AppliedIndex == leader.Peer.LastIndex)
+            if (
+                HasLeader(region)
+                && LeaderOf(region) is var leader
+                && leader.Peer.AppliedIndex == leader.Peer.LastIndex
+            )
                 return leader;
             Tick();
         }
@@ -109,7 +117,13 @@ internal sealed class PeerCluster
     {
         var old = _replicas[(store, region)];
         return _replicas[(store, region)] = new Replica(
-            this, store, old.Peer.Self, Stores[store].States[region].Region, old.Journal, NextRandom());
+            this,
+            store,
+            old.Peer.Self,
+            Stores[store].States[region].Region,
+            old.Journal,
+            NextRandom()
+        );
     }
 
     public void Run()
@@ -143,11 +157,21 @@ internal sealed class PeerCluster
         message = RaftMessage.Parser.ParseFrom(message.ToByteArray());
         if (!_replicas.TryGetValue((to, message.RegionId), out var replica))
         {
-            if (message.IsTombstone || message.Message is null || !PeerMachine.MayCreatePeer(message.Message)
-                || Stores[to].States.ContainsKey(message.RegionId))
+            if (
+                message.IsTombstone
+                || message.Message is null
+                || !PeerMachine.MayCreatePeer(message.Message)
+                || Stores[to].States.ContainsKey(message.RegionId)
+            )
                 return;
             replica = _replicas[(to, message.RegionId)] = new Replica(
-                this, to, message.ToPeer, new Region { Id = message.RegionId }, new MemoryJournal(), NextRandom());
+                this,
+                to,
+                message.ToPeer,
+                new Region { Id = message.RegionId },
+                new MemoryJournal(),
+                NextRandom()
+            );
         }
 
         replica.Peer.Step(message, Now);
@@ -169,7 +193,14 @@ internal sealed class PeerCluster
         private readonly Queue<RaftAdvanced> _persisting = new();
         private RegionApplier? _applier;
 
-        public Replica(PeerCluster cluster, ulong store, Protocol.Metapb.Peer self, Region region, MemoryJournal journal, Random random)
+        public Replica(
+            PeerCluster cluster,
+            ulong store,
+            Protocol.Metapb.Peer self,
+            Region region,
+            MemoryJournal journal,
+            Random random
+        )
         {
             _cluster = cluster;
             StoreId = store;
@@ -202,30 +233,47 @@ internal sealed class PeerCluster
                     StoreId = store,
                     Raft = new RaftConfig { Id = 1, MaxPendingBytes = 64 << 20 },
                     ProposedWrites = new ProposedWrites(100),
-                });
-            Peer = new PeerMachine(config, new PeerInitialState
-            {
-                Region = region,
-                Self = self,
-                Merge = memory.States.GetValueOrDefault(region.Id)?.MergeState,
-                AppliedIndex = initialized ? memory.Applied[region.Id].AppliedIndex : 0,
-                HardState = hardState,
-                TruncatedIndex = truncated,
-                TruncatedTerm = journal.Snapshot?.Term ?? (initialized ? RegionState.InitialLogTerm : 0),
-                Entries = entries,
-                Segments = segments,
-                LastSequenceNr = journal.LastSequenceNr,
-                NeverRan = neverRan,
-            }, random, cluster.Now);
+                }
+            );
+            Peer = new PeerMachine(
+                config,
+                new PeerInitialState
+                {
+                    Region = region,
+                    Self = self,
+                    Merge = memory.States.GetValueOrDefault(region.Id)?.MergeState,
+                    AppliedIndex = initialized ? memory.Applied[region.Id].AppliedIndex : 0,
+                    HardState = hardState,
+                    TruncatedIndex = truncated,
+                    TruncatedTerm = journal.Snapshot?.Term ?? (initialized ? RegionState.InitialLogTerm : 0),
+                    Entries = entries,
+                    Segments = segments,
+                    LastSequenceNr = journal.LastSequenceNr,
+                    NeverRan = neverRan,
+                },
+                random,
+                cluster.Now
+            );
             if (initialized)
                 _applier = new RegionApplier(
-                    region, self.Id, store, memory.Applied[region.Id].AppliedIndex, memory.Applied[region.Id].TruncatedState,
-                    memory.States[region.Id].MergeState);
+                    region,
+                    self.Id,
+                    store,
+                    memory.Applied[region.Id].AppliedIndex,
+                    memory.Applied[region.Id].TruncatedState,
+                    memory.States[region.Id].MergeState
+                );
         }
 
         /// <summary>Returns the context of a request to this replica.</summary>
         public Context Context(ulong term = 0) =>
-            new() { RegionId = Peer.Region.Id, RegionEpoch = Peer.Region.RegionEpoch, Peer = Peer.Self, Term = term };
+            new()
+            {
+                RegionId = Peer.Region.Id,
+                RegionEpoch = Peer.Region.RegionEpoch,
+                Peer = Peer.Self,
+                Term = term,
+            };
 
         public ulong StoreId { get; }
 
@@ -306,7 +354,11 @@ internal sealed class PeerCluster
             foreach (var request in output.SnapshotRequests)
             {
                 SnapshotsMade++;
-                Peer.ProvideSnapshot(request.To, Memory.States[Peer.Region.Id].Region, Memory.Applied[Peer.Region.Id].AppliedIndex);
+                Peer.ProvideSnapshot(
+                    request.To,
+                    Memory.States[Peer.Region.Id].Region,
+                    Memory.Applied[Peer.Region.Id].AppliedIndex
+                );
             }
 
             if (output.PullSnapshot is { } held && HoldPulls)
@@ -347,7 +399,11 @@ internal sealed class PeerCluster
             {
                 IsDestroyed = true;
                 if (!RegionState.IsMerged(Memory.States[Peer.Region.Id]))
-                    Memory.States[Peer.Region.Id] = new RegionLocalState { State = PeerState.Tombstone, Region = Peer.Region };
+                    Memory.States[Peer.Region.Id] = new RegionLocalState
+                    {
+                        State = PeerState.Tombstone,
+                        Region = Peer.Region,
+                    };
                 _cluster._replicas.Remove((StoreId, Peer.Region.Id));
             }
 
@@ -356,11 +412,25 @@ internal sealed class PeerCluster
 
         private void ReportLockWaits(TxnOutput output)
         {
-            var cycles = _cluster.Deadlocks.Report(output.EndedLockWaits.Select(ToEntry), output.LockWaits.Select(ToEntry), _cluster.Now);
+            var cycles = _cluster.Deadlocks.Report(
+                output.EndedLockWaits.Select(ToEntry),
+                output.LockWaits.Select(ToEntry),
+                _cluster.Now
+            );
             foreach (var cycle in cycles)
-                Peer.Scheduler.DeadlockFound(cycle.Wait.Txn, cycle.Wait.Key, new Deadlock { LockTs = cycle.Wait.WaitForTxn });
+                Peer.Scheduler.DeadlockFound(
+                    cycle.Wait.Txn,
+                    cycle.Wait.Key,
+                    new Deadlock { LockTs = cycle.Wait.WaitForTxn }
+                );
 
-            static WaitForEntry ToEntry(LockWait wait) => new() { Txn = wait.StartTs, WaitForTxn = wait.LockTs, Key = wait.Key };
+            static WaitForEntry ToEntry(LockWait wait) =>
+                new()
+                {
+                    Txn = wait.StartTs,
+                    WaitForTxn = wait.LockTs,
+                    Key = wait.Key,
+                };
         }
 
         private bool PersistNext()
@@ -384,11 +454,18 @@ internal sealed class PeerCluster
         private List<Entry> ReadLog(LogReadTask task)
         {
             var entries = new List<Entry>();
-            foreach (var (_, advanced) in Journal.Events.Where(
-                e => e.SequenceNr >= task.FromSequenceNr && e.SequenceNr <= task.ToSequenceNr && e.Event.Entries.Count > 0))
+            foreach (
+                var (_, advanced) in Journal.Events.Where(e =>
+                    e.SequenceNr >= task.FromSequenceNr
+                    && e.SequenceNr <= task.ToSequenceNr
+                    && e.Event.Entries.Count > 0
+                )
+            )
             {
                 entries.RemoveAll(e => e.Index >= advanced.Entries[0].Index);
-                entries.AddRange(advanced.Entries.Where(e => e.Index >= task.Read.FirstIndex && e.Index <= task.Read.LastIndex));
+                entries.AddRange(
+                    advanced.Entries.Where(e => e.Index >= task.Read.FirstIndex && e.Index <= task.Read.LastIndex)
+                );
             }
 
             return entries;
@@ -400,7 +477,11 @@ internal sealed class PeerCluster
             Memory.DeleteRange("", install.Region.StartKey, install.Region.EndKey);
             foreach (var (key, value) in from.Data.Where(d => KeyRanges.Contains(install.Region, d.Key)))
                 Memory.Data[key] = value;
-            var apply = new RaftApplyState { AppliedIndex = install.Record.Snapshot.Index, TruncatedState = install.Record.Snapshot };
+            var apply = new RaftApplyState
+            {
+                AppliedIndex = install.Record.Snapshot.Index,
+                TruncatedState = install.Record.Snapshot,
+            };
             Memory.PutRegionState(new RegionLocalState { State = PeerState.Normal, Region = install.Region });
             Memory.PutApplyState(install.Region.Id, apply);
             Journal.Events.Clear();
@@ -408,9 +489,15 @@ internal sealed class PeerCluster
             {
                 HardState = install.Record.HardState,
                 Index = install.Record.Snapshot.Index,
-                Term = install.Record.Snapshot.Term
+                Term = install.Record.Snapshot.Term,
             };
-            _applier = new RegionApplier(install.Region, Peer.Self.Id, StoreId, apply.AppliedIndex, apply.TruncatedState);
+            _applier = new RegionApplier(
+                install.Region,
+                Peer.Self.Id,
+                StoreId,
+                apply.AppliedIndex,
+                apply.TruncatedState
+            );
             _held.Clear();
             Peer.Installed(install.Region, Journal.LastSequenceNr, _cluster.Now);
         }
@@ -424,16 +511,18 @@ internal sealed class PeerCluster
 
         private void GiveIds(SplitRequest split)
         {
-            var ids = split.SplitKeys.Select(_ =>
-            {
-                var id = _cluster._nextId;
-                _cluster._nextId += 1 + (ulong)Peer.Region.Peers.Count;
-                return new Protocol.Pdpb.SplitID
+            var ids = split
+                .SplitKeys.Select(_ =>
                 {
-                    NewRegionId = id,
-                    NewPeerIds = { Enumerable.Range(1, Peer.Region.Peers.Count).Select(n => id + (ulong)n) }
-                };
-            }).ToList();
+                    var id = _cluster._nextId;
+                    _cluster._nextId += 1 + (ulong)Peer.Region.Peers.Count;
+                    return new Protocol.Pdpb.SplitID
+                    {
+                        NewRegionId = id,
+                        NewPeerIds = { Enumerable.Range(1, Peer.Region.Peers.Count).Select(n => id + (ulong)n) },
+                    };
+                })
+                .ToList();
             Peer.ProposeSplit(split, ids);
         }
 
@@ -443,7 +532,13 @@ internal sealed class PeerCluster
             {
                 var self = region.Peers.Single(p => p.StoreId == StoreId);
                 var replica = _cluster._replicas[(StoreId, region.Id)] = new Replica(
-                    _cluster, StoreId, self, region, new MemoryJournal(), _cluster.NextRandom());
+                    _cluster,
+                    StoreId,
+                    self,
+                    region,
+                    new MemoryJournal(),
+                    _cluster.NextRandom()
+                );
                 if (split.Campaign)
                     replica.Peer.Campaign(_cluster.Now);
             }
@@ -469,9 +564,13 @@ internal sealed class MemoryStore : IRegionBatch
 
     public void DeleteRange(string cf, ByteString startKey, ByteString endKey)
     {
-        foreach (var key in Data.Keys
-            .Where(k => KeyRanges.Compare(k, startKey) >= 0 && (endKey.IsEmpty || KeyRanges.Compare(k, endKey) < 0))
-            .ToList())
+        foreach (
+            var key in Data
+                .Keys.Where(k =>
+                    KeyRanges.Compare(k, startKey) >= 0 && (endKey.IsEmpty || KeyRanges.Compare(k, endKey) < 0)
+                )
+                .ToList()
+        )
             Data.Remove(key);
     }
 

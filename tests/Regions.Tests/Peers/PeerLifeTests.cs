@@ -87,9 +87,18 @@ public sealed class PeerLifeTests
         {
             Id = 1,
             RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
-            Peers = { new Protocol.Metapb.Peer { Id = 11, StoreId = 1 } },
+            Peers =
+            {
+                new Protocol.Metapb.Peer { Id = 11, StoreId = 1 },
+            },
         };
-        var raft = new RaftConfig { Id = 1, MaxCachedLogBytes = 0, MaxPendingBytes = 1, MaxApplyingBytes = 1 };
+        var raft = new RaftConfig
+        {
+            Id = 1,
+            MaxCachedLogBytes = 0,
+            MaxPendingBytes = 1,
+            MaxApplyingBytes = 1,
+        };
         var initial = new PeerInitialState
         {
             Region = region,
@@ -102,7 +111,12 @@ public sealed class PeerLifeTests
             Segments = segments,
             LastSequenceNr = 2,
         };
-        var config = new PeerConfig { StoreId = 1, Raft = raft, ProposedWrites = new(100) };
+        var config = new PeerConfig
+        {
+            StoreId = 1,
+            Raft = raft,
+            ProposedWrites = new(100),
+        };
         var peer = new PeerMachine(config, initial, new Random(1), TimeSpan.Zero);
         // A restarted peer may not campaign at once.
         var now = raft.ElectionTimeout;
@@ -122,7 +136,10 @@ public sealed class PeerLifeTests
             foreach (var read in output.LogReads)
             {
                 reads++;
-                peer.ProvideEntries(read.Read, PeerShell.ReadEntries([journal[(int)read.FromSequenceNr - 1]], read.Read));
+                peer.ProvideEntries(
+                    read.Read,
+                    PeerShell.ReadEntries([journal[(int)read.FromSequenceNr - 1]], read.Read)
+                );
             }
         }
 
@@ -142,16 +159,32 @@ public sealed class PeerLifeTests
             cluster.Submit(leader, TestWrite.Put(leader, $"k{i:00}", "v"));
         cluster.Tick(5);
         cluster.Stores[4] = new MemoryStore();
-        var newcomer = new Protocol.Metapb.Peer { Id = 50, StoreId = 4, Role = PeerRole.Learner };
-        cluster.Submit(leader, new TestChangePeers(
-            leader.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = newcomer }));
+        var newcomer = new Protocol.Metapb.Peer
+        {
+            Id = 50,
+            StoreId = 4,
+            Role = PeerRole.Learner,
+        };
+        cluster.Submit(
+            leader,
+            new TestChangePeers(
+                leader.Context(),
+                new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = newcomer }
+            )
+        );
         cluster.Tick(20);
         Assert.Equal(20, cluster.Stores[4].Data.Count);
         Assert.Equal(leader.Peer.AppliedIndex, cluster[4, 1].Peer.AppliedIndex);
 
-        var promote = new TestChangePeers(leader.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.AddNode, Peer = newcomer });
+        var promote = new TestChangePeers(
+            leader.Context(),
+            new ChangePeerRequest { ChangeType = ConfChangeType.AddNode, Peer = newcomer }
+        );
         cluster.Submit(leader, promote);
-        Assert.Equal(PeerRole.Voter, ((Protocol.Metapb.Region)promote.Outcome.Result!).Peers.Single(p => p.Id == 50).Role);
+        Assert.Equal(
+            PeerRole.Voter,
+            ((Protocol.Metapb.Region)promote.Outcome.Result!).Peers.Single(p => p.Id == 50).Role
+        );
     }
 
     [Fact]
@@ -164,7 +197,12 @@ public sealed class PeerLifeTests
         var change = new TestChangePeers(
             leader.Context(),
             new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = others[0] },
-            new ChangePeerRequest { ChangeType = ConfChangeType.AddNode, Peer = new Protocol.Metapb.Peer { Id = 60, StoreId = 4 } });
+            new ChangePeerRequest
+            {
+                ChangeType = ConfChangeType.AddNode,
+                Peer = new Protocol.Metapb.Peer { Id = 60, StoreId = 4 },
+            }
+        );
         cluster.Submit(leader, change);
         Assert.Null(change.Outcome.Error);
         Assert.Contains(((Protocol.Metapb.Region)change.Outcome.Result!).Peers, p => p.Role == PeerRole.IncomingVoter);
@@ -183,11 +221,20 @@ public sealed class PeerLifeTests
         var others = old.Peer.Region.Peers.Where(p => p.Id != old.Peer.Self.Id).ToList();
         var (joining, leaving) = (others[0], others[1]);
         cluster.Submit(
-            old, new TestChangePeers(old.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = joining }));
-        cluster.Submit(old, new TestChangePeers(
-            old.Context(),
-            new ChangePeerRequest { ChangeType = ConfChangeType.AddNode, Peer = joining },
-            new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = leaving }));
+            old,
+            new TestChangePeers(
+                old.Context(),
+                new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = joining }
+            )
+        );
+        cluster.Submit(
+            old,
+            new TestChangePeers(
+                old.Context(),
+                new ChangePeerRequest { ChangeType = ConfChangeType.AddNode, Peer = joining },
+                new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = leaving }
+            )
+        );
         cluster.CutOff(old.StoreId);
         var rest = cluster.Replicas.Where(r => r != old).ToList();
         Assert.Equal((PeerRole.IncomingVoter, PeerRole.DemotingVoter), RolesAt(old));
@@ -198,8 +245,10 @@ public sealed class PeerLifeTests
         Assert.All(rest, r => Assert.Equal((PeerRole.Voter, PeerRole.Learner), RolesAt(r)));
 
         (PeerRole, PeerRole) RolesAt(PeerCluster.Replica replica) =>
-            (replica.Peer.Region.Peers.Single(p => p.Id == joining.Id).Role,
-                replica.Peer.Region.Peers.Single(p => p.Id == leaving.Id).Role);
+            (
+                replica.Peer.Region.Peers.Single(p => p.Id == joining.Id).Role,
+                replica.Peer.Region.Peers.Single(p => p.Id == leaving.Id).Role
+            );
     }
 
     /// <summary>Raft would enter a joint configuration, but no peer's role would show it, so the region would never leave it.</summary>
@@ -210,8 +259,17 @@ public sealed class PeerLifeTests
         var leader = cluster.Elect();
         var change = new TestChangePeers(
             leader.Context(),
-            new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = new Protocol.Metapb.Peer { Id = 60, StoreId = 4 } },
-            new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = new Protocol.Metapb.Peer { Id = 61, StoreId = 5 } });
+            new ChangePeerRequest
+            {
+                ChangeType = ConfChangeType.AddLearnerNode,
+                Peer = new Protocol.Metapb.Peer { Id = 60, StoreId = 4 },
+            },
+            new ChangePeerRequest
+            {
+                ChangeType = ConfChangeType.AddLearnerNode,
+                Peer = new Protocol.Metapb.Peer { Id = 61, StoreId = 5 },
+            }
+        );
         cluster.Submit(leader, change);
         Assert.Contains("one at a time", change.Outcome.Error?.Message);
         Assert.Equal(3, leader.Peer.Region.Peers.Count);
@@ -225,7 +283,12 @@ public sealed class PeerLifeTests
         var gone = leader.Peer.Region.Peers.First(p => p.Id != leader.Peer.Self.Id);
         cluster.CutOff(gone.StoreId);
         cluster.Submit(
-            leader, new TestChangePeers(leader.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.RemoveNode, Peer = gone }));
+            leader,
+            new TestChangePeers(
+                leader.Context(),
+                new ChangePeerRequest { ChangeType = ConfChangeType.RemoveNode, Peer = gone }
+            )
+        );
         cluster.Reconnect(gone.StoreId);
         cluster.Tick(60);
         Assert.False(cluster.Has(gone.StoreId, 1));
@@ -395,7 +458,9 @@ public sealed class PeerLifeTests
         var leader = cluster.Elect();
         var learner = cluster.Replicas.First(r => !r.Peer.IsLeader);
         var demotion = new TestChangePeers(
-            leader.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = learner.Peer.Self });
+            leader.Context(),
+            new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = learner.Peer.Self }
+        );
         cluster.Submit(leader, demotion);
         cluster.Tick(3);
         Assert.Null(demotion.Outcome.Error);
@@ -403,7 +468,9 @@ public sealed class PeerLifeTests
 
         cluster.CutOff(learner.StoreId);
         var removal = new TestChangePeers(
-            leader.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.RemoveNode, Peer = learner.Peer.Self });
+            leader.Context(),
+            new ChangePeerRequest { ChangeType = ConfChangeType.RemoveNode, Peer = learner.Peer.Self }
+        );
         cluster.Submit(leader, removal);
         cluster.Tick(3);
         Assert.Null(removal.Outcome.Error);
@@ -422,7 +489,12 @@ public sealed class PeerLifeTests
         var leader = cluster.Elect();
         cluster.Stores[4] = new MemoryStore();
         cluster.HoldJournal(4);
-        var newcomer = new Protocol.Metapb.Peer { Id = 50, StoreId = 4, Role = PeerRole.Learner };
+        var newcomer = new Protocol.Metapb.Peer
+        {
+            Id = 50,
+            StoreId = 4,
+            Role = PeerRole.Learner,
+        };
         var addition = new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = newcomer };
         cluster.Submit(leader, new TestChangePeers(leader.Context(), addition));
         cluster.Tick(5);
@@ -446,7 +518,9 @@ public sealed class PeerLifeTests
         var leader = cluster.Elect();
         var nowhere = new Protocol.Metapb.Peer { Id = 77, Role = PeerRole.Learner };
         var change = new TestChangePeers(
-            leader.Context(), new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = nowhere });
+            leader.Context(),
+            new ChangePeerRequest { ChangeType = ConfChangeType.AddLearnerNode, Peer = nowhere }
+        );
         cluster.Submit(leader, change);
         Assert.Contains("lacks the peer's id or store", change.Outcome.Error!.Message, StringComparison.Ordinal);
         Assert.Equal(3, leader.Peer.Region.Peers.Count);
@@ -457,8 +531,14 @@ public sealed class PeerLifeTests
     /// </summary>
     private static (PeerCluster Cluster, PeerCluster.Replica Leader, PeerCluster.Replica Behind) PullingFollower()
     {
-        var cluster = new PeerCluster(
-            3, c => c with { LogCompactionThresholdBytes = 2_000, LogLimitBytes = 8_000, CatchUpLogLimitBytes = 80_000 });
+        var cluster = new PeerCluster(3, c =>
+            c with
+            {
+                LogCompactionThresholdBytes = 2_000,
+                LogLimitBytes = 8_000,
+                CatchUpLogLimitBytes = 80_000,
+            }
+        );
         var leader = cluster.Elect();
         var behind = cluster.Replicas.First(r => !r.Peer.IsLeader);
         behind.HoldPulls = true;

@@ -39,14 +39,21 @@ public sealed class PeerRequestTests
         context.RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 };
         context.Term = 1;
 
-        Assert.Equal(RegionErrorKind.StoreNotMatch, Try(leader, c => c.Peer = new Protocol.Metapb.Peer { Id = 99, StoreId = 9 }));
         Assert.Equal(
-            RegionErrorKind.MismatchPeerId, Try(leader, c => c.Peer = new Protocol.Metapb.Peer { Id = 99, StoreId = leader.StoreId }));
+            RegionErrorKind.StoreNotMatch,
+            Try(leader, c => c.Peer = new Protocol.Metapb.Peer { Id = 99, StoreId = 9 })
+        );
+        Assert.Equal(
+            RegionErrorKind.MismatchPeerId,
+            Try(leader, c => c.Peer = new Protocol.Metapb.Peer { Id = 99, StoreId = leader.StoreId })
+        );
         Assert.Equal(RegionErrorKind.NotLeader, Try(follower, c => c.Peer = follower.Peer.Self));
         Assert.Equal(RegionErrorKind.StaleCommand, Try(leader, _ => { }));
         Assert.Equal(RegionErrorKind.EpochNotMatch, Try(leader, c => c.Term = leader.Peer.Term));
         Assert.Equal(
-            RegionErrorKind.KeyNotInRegion, Try(leader, c => (c.Term, c.RegionEpoch) = (leader.Peer.Term, leader.Peer.Region.RegionEpoch)));
+            RegionErrorKind.KeyNotInRegion,
+            Try(leader, c => (c.Term, c.RegionEpoch) = (leader.Peer.Term, leader.Peer.Region.RegionEpoch))
+        );
 
         RegionErrorKind? Try(PeerCluster.Replica at, Action<Protocol.Kvrpcpb.Context> change)
         {
@@ -262,7 +269,12 @@ public sealed class PeerRequestTests
         var locks = new Protocol.RaftCmdpb.Request
         {
             CmdType = Protocol.RaftCmdpb.CmdType.DeleteRange,
-            DeleteRange = new() { Cf = "lock", StartKey = Bytes("a"), EndKey = Bytes("b") },
+            DeleteRange = new()
+            {
+                Cf = "lock",
+                StartKey = Bytes("a"),
+                EndKey = Bytes("b"),
+            },
         };
         var deletion = new TestWrite(leader.Context(), TimeSpan.MaxValue, locks);
         cluster.Submit(leader, deletion);
@@ -352,16 +364,27 @@ public sealed class PeerRequestTests
         var peer = leader.Peer;
         Assert.True(AsksAfterADecision(() => { }));
         var next = peer.Region.Peers.First(p => p.Id != peer.Self.Id);
-        Assert.False(AsksAfterADecision(() => peer.Step(
-            new RaftMessage
-            {
-                RegionId = 1,
-                FromPeer = next,
-                ToPeer = peer.Self,
-                RegionEpoch = peer.Region.RegionEpoch,
-                Message = new Message { MsgType = MessageType.MsgHeartbeat, From = next.Id, To = peer.Self.Id, Term = peer.Term + 1 },
-            },
-            cluster.Now)));
+        Assert.False(
+            AsksAfterADecision(() =>
+                peer.Step(
+                    new RaftMessage
+                    {
+                        RegionId = 1,
+                        FromPeer = next,
+                        ToPeer = peer.Self,
+                        RegionEpoch = peer.Region.RegionEpoch,
+                        Message = new Message
+                        {
+                            MsgType = MessageType.MsgHeartbeat,
+                            From = next.Id,
+                            To = peer.Self.Id,
+                            Term = peer.Term + 1,
+                        },
+                    },
+                    cluster.Now
+                )
+            )
+        );
 
         bool AsksAfterADecision(Action meanwhile)
         {
@@ -467,7 +490,8 @@ public sealed class PeerRequestTests
         var swap = new TestSwap(leader.Context(), "k1", null, "s");
         cluster.Submit(leader, swap);
         var deletes = new[] { ("k0", "k3"), ("k1", "k5"), ("k2", "k9") }
-            .Select(r => new TestWrite(leader.Context(), TimeSpan.MaxValue, DeleteRange(r.Item1, r.Item2))).ToArray();
+            .Select(r => new TestWrite(leader.Context(), TimeSpan.MaxValue, DeleteRange(r.Item1, r.Item2)))
+            .ToArray();
         cluster.Submit(leader, deletes);
         leader.HoldApply = false;
         cluster.Tick(3);
@@ -521,8 +545,9 @@ public sealed class PeerRequestTests
                 RegionErrorKind.StaleCommand,
                 RegionErrorKind.StaleCommand,
                 RegionErrorKind.UndeterminedResult,
-                RegionErrorKind.UndeterminedResult
+                RegionErrorKind.UndeterminedResult,
             ],
-            writes.Select(w => w.Outcome.Kind!.Value));
+            writes.Select(w => w.Outcome.Kind!.Value)
+        );
     }
 }

@@ -77,13 +77,15 @@ public sealed class PeerShellTests : IDisposable
     {
         var part = new Region(Host.Region) { Id = 2 };
         var host = new Host(_engines.Data, new PeerStart(2, part.Peers[0]));
-        host.Shell.Receive(new RaftMessage
-        {
-            RegionId = 2,
-            FromPeer = new Protocol.Metapb.Peer { Id = 12, StoreId = 2 },
-            ToPeer = new Protocol.Metapb.Peer { Id = 13, StoreId = 1 },
-            RegionEpoch = new RegionEpoch { ConfVer = 3, Version = 2 },
-        });
+        host.Shell.Receive(
+            new RaftMessage
+            {
+                RegionId = 2,
+                FromPeer = new Protocol.Metapb.Peer { Id = 12, StoreId = 2 },
+                ToPeer = new Protocol.Metapb.Peer { Id = 13, StoreId = 1 },
+                RegionEpoch = new RegionEpoch { ConfVer = 3, Version = 2 },
+            }
+        );
         host.Pump();
         Assert.True(host.IsPurging);
 
@@ -107,16 +109,32 @@ public sealed class PeerShellTests : IDisposable
     public void Staged_snapshot_rows_are_deleted_with_their_peer()
     {
         var newer = new Protocol.Metapb.Peer { Id = 13, StoreId = 1 };
-        var (from, epoch) = (new Protocol.Metapb.Peer { Id = 12, StoreId = 2 }, new RegionEpoch { ConfVer = 3, Version = 1 });
-        _host.Shell.Receive(new RaftMessage { RegionId = 1, FromPeer = from, ToPeer = newer, RegionEpoch = epoch });
+        var (from, epoch) = (
+            new Protocol.Metapb.Peer { Id = 12, StoreId = 2 },
+            new RegionEpoch { ConfVer = 3, Version = 1 }
+        );
+        _host.Shell.Receive(
+            new RaftMessage
+            {
+                RegionId = 1,
+                FromPeer = from,
+                ToPeer = newer,
+                RegionEpoch = epoch,
+            }
+        );
         _host.Pump();
         Assert.True(_host.IsPurging);
 
         IDataEngine engine = _engines.Data;
         using (var staged = engine.BeginStaged(1, 9, 6))
             staged.Add(new SnapshotChunk(0, ColumnFamily.Default, [], Last: true));
-        var snapshot = new Snapshot { Metadata = new SnapshotMetadata { Index = 9, Term = 6 } };
-        _host.Shell.Receive(new PeerMessage.SnapshotStaged(new RaftMessage { Message = new Message { Snapshot = snapshot } }));
+        var snapshot = new Snapshot
+        {
+            Metadata = new SnapshotMetadata { Index = 9, Term = 6 },
+        };
+        _host.Shell.Receive(
+            new PeerMessage.SnapshotStaged(new RaftMessage { Message = new Message { Snapshot = snapshot } })
+        );
         _host.Pump();
         Assert.Null(engine.FindStaged(1, 9, 6));
     }
@@ -126,14 +144,22 @@ public sealed class PeerShellTests : IDisposable
     {
         var events = new Decisions();
         _host.Events = events;
-        _host.Shell.Receive(new RaftMessage
-        {
-            RegionId = 1,
-            FromPeer = new Protocol.Metapb.Peer { Id = 12, StoreId = 2 },
-            ToPeer = Host.Region.Peers[0],
-            RegionEpoch = new RegionEpoch { ConfVer = 3, Version = 1 },
-            Message = new Message { MsgType = MessageType.MsgRequestPreVote, From = 12, To = 11, Term = 9 },
-        });
+        _host.Shell.Receive(
+            new RaftMessage
+            {
+                RegionId = 1,
+                FromPeer = new Protocol.Metapb.Peer { Id = 12, StoreId = 2 },
+                ToPeer = Host.Region.Peers[0],
+                RegionEpoch = new RegionEpoch { ConfVer = 3, Version = 1 },
+                Message = new Message
+                {
+                    MsgType = MessageType.MsgRequestPreVote,
+                    From = 12,
+                    To = 11,
+                    Term = 9,
+                },
+            }
+        );
         Assert.Equal("it leads the group", Assert.Single(events).Reason);
     }
 
@@ -144,7 +170,13 @@ public sealed class PeerShellTests : IDisposable
         _host.Shell.Receive(new RegionMeasured(1, new RangeSize(100 << 20, 100), IsExact: false, []));
         Assert.Equal([false, true], _host.Measurements);
         _host.Shell.Receive(
-            new RegionMeasured(1, new RangeSize(100 << 20, 100), IsExact: true, [Requests.Bytes("h"), Requests.Bytes("p")]));
+            new RegionMeasured(
+                1,
+                new RangeSize(100 << 20, 100),
+                IsExact: true,
+                [Requests.Bytes("h"), Requests.Bytes("p")]
+            )
+        );
         _host.Pump();
         var asked = Assert.Single(_host.ToPd.OfType<AskBatchSplitRequest>());
         Assert.Equal((2u, SplitReason.Size), (asked.SplitCount, asked.Reason));
@@ -157,8 +189,10 @@ public sealed class PeerShellTests : IDisposable
     public void Region_that_is_too_large_stays_awake_and_repeats_its_split(bool findsKeys)
     {
         var size = new RangeSize(100 << 20, 100);
-        var refusal =
-            new AskBatchSplitResponse { Header = new ResponseHeader { Error = new Protocol.Pdpb.Error { Message = "PD is starting" } } };
+        var refusal = new AskBatchSplitResponse
+        {
+            Header = new ResponseHeader { Error = new Protocol.Pdpb.Error { Message = "PD is starting" } },
+        };
         var host = HibernatingHost();
         host.Shell.Receive(new RegionMeasured(1, size, IsExact: false, []));
         for (var searches = 1; searches <= 5; searches++)
@@ -216,11 +250,22 @@ public sealed class PeerShellTests : IDisposable
             [
                 new RegionStatistics
                 {
-                    ApproximateSize = 1_200, ApproximateKeys = 12, WrittenBytes = 300, WrittenKeys = 4, WriteRequests = 1, Millis = 10_000,
+                    ApproximateSize = 1_200,
+                    ApproximateKeys = 12,
+                    WrittenBytes = 300,
+                    WrittenKeys = 4,
+                    WriteRequests = 1,
+                    Millis = 10_000,
                 },
-                new RegionStatistics { ApproximateSize = 1_200, ApproximateKeys = 12, Millis = 10_000 },
+                new RegionStatistics
+                {
+                    ApproximateSize = 1_200,
+                    ApproximateKeys = 12,
+                    Millis = 10_000,
+                },
             ],
-            _host.Heartbeats.Select(h => h.Statistics));
+            _host.Heartbeats.Select(h => h.Statistics)
+        );
     }
 
     [Fact]
@@ -240,7 +285,10 @@ public sealed class PeerShellTests : IDisposable
         host.Shell.Receive(new PeerMessage.Counted(1, new RangeSize(2_000, 20)));
         Assert.Equal(1_000ul, host.LastHibernation!.Heartbeat!.Statistics.ApproximateSize);
         host.Shell.Receive(new PeerMessage.Counted(1, new RangeSize(300, 3)));
-        Assert.Equal(new RegionStatistics { ApproximateSize = 300, ApproximateKeys = 3 }, host.LastHibernation.Heartbeat.Statistics);
+        Assert.Equal(
+            new RegionStatistics { ApproximateSize = 300, ApproximateKeys = 3 },
+            host.LastHibernation.Heartbeat.Statistics
+        );
         Assert.True(host.IsAsleep);
     }
 
@@ -284,14 +332,21 @@ public sealed class PeerShellTests : IDisposable
         Assert.True(host.IsStopped);
         Assert.Equal(PeerState.Tombstone, _engines.Data.ReadRegionState(1)!.State);
 
-        static RaftMessage HeartbeatTo(ulong peerId) => new()
-        {
-            RegionId = 1,
-            FromPeer = new Protocol.Metapb.Peer { Id = 12, StoreId = 2 },
-            ToPeer = new Protocol.Metapb.Peer { Id = peerId, StoreId = 1 },
-            RegionEpoch = new RegionEpoch { ConfVer = 3, Version = 1 },
-            Message = new Message { MsgType = MessageType.MsgHeartbeat, From = 12, To = peerId, Term = 9 },
-        };
+        static RaftMessage HeartbeatTo(ulong peerId) =>
+            new()
+            {
+                RegionId = 1,
+                FromPeer = new Protocol.Metapb.Peer { Id = 12, StoreId = 2 },
+                ToPeer = new Protocol.Metapb.Peer { Id = peerId, StoreId = 1 },
+                RegionEpoch = new RegionEpoch { ConfVer = 3, Version = 1 },
+                Message = new Message
+                {
+                    MsgType = MessageType.MsgHeartbeat,
+                    From = 12,
+                    To = peerId,
+                    Term = 9,
+                },
+            };
     }
 
     private Host HibernatingHost() => new(_engines.Data, _start, hibernateAfterTicks: 20);
@@ -310,7 +365,10 @@ public sealed class PeerShellTests : IDisposable
         {
             Id = 1,
             RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
-            Peers = { new Protocol.Metapb.Peer { Id = 11, StoreId = 1 } },
+            Peers =
+            {
+                new Protocol.Metapb.Peer { Id = 11, StoreId = 1 },
+            },
         };
 
         private readonly List<Action> _later = [];
@@ -331,7 +389,13 @@ public sealed class PeerShellTests : IDisposable
             Pump();
         }
 
-        public static Context Context => new() { RegionId = 1, RegionEpoch = Region.RegionEpoch, Peer = Region.Peers[0] };
+        public static Context Context =>
+            new()
+            {
+                RegionId = 1,
+                RegionEpoch = Region.RegionEpoch,
+                Peer = Region.Peers[0],
+            };
 
         public PeerShell Shell { get; }
 
@@ -380,7 +444,7 @@ public sealed class PeerShellTests : IDisposable
 
         public void TickFor(TimeSpan time)
         {
-            for (var end = Now + time; Now < end;)
+            for (var end = Now + time; Now < end; )
                 TickAfter(TimeSpan.FromMilliseconds(100));
         }
 
@@ -390,9 +454,20 @@ public sealed class PeerShellTests : IDisposable
 
         public PeerConfig Config { get; }
 
-        public StoreSettings Settings { get; } = new(
-            TimeSpan.FromMilliseconds(100), TimeSpan.FromSeconds(10), TimeSpan.FromSeconds(10), TimeSpan.FromSeconds(1), 1, 1, 1, 1,
-            TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(1));
+        public StoreSettings Settings { get; } =
+            new(
+                TimeSpan.FromMilliseconds(100),
+                TimeSpan.FromSeconds(10),
+                TimeSpan.FromSeconds(10),
+                TimeSpan.FromSeconds(1),
+                1,
+                1,
+                1,
+                1,
+                TimeSpan.FromSeconds(1),
+                TimeSpan.FromSeconds(1),
+                TimeSpan.FromSeconds(1)
+            );
 
         public SnapshotSettings SnapshotSettings => throw new NotSupportedException();
 
@@ -427,19 +502,16 @@ public sealed class PeerShellTests : IDisposable
 
         public void PumpLater() => _later.Add(Shell.Pump);
 
-        public void Serve(ReadProgress progress, PeerTicks ticks)
-        {
-        }
+        public void Serve(ReadProgress progress, PeerTicks ticks) { }
 
-        public void RegisterApplier(RegionApplier applier)
-        {
-        }
+        public void RegisterApplier(RegionApplier applier) { }
 
         public void TellPd(Google.Protobuf.IMessage message) => ToPd.Add(message);
 
         public void Measure(Region region, bool isSearch) => Measurements.Add(isSearch);
 
-        public void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions) => throw new NotSupportedException();
+        public void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions) =>
+            throw new NotSupportedException();
 
         public void SaveSnapshot(long sequenceNr, RaftTruncated snapshot) => throw new NotSupportedException();
 
@@ -481,9 +553,7 @@ public sealed class PeerShellTests : IDisposable
 
         public void RegionsCreated(IReadOnlyList<Region> regions, bool campaign) => throw new NotSupportedException();
 
-        public void PeerDestroyed(Region tombstone)
-        {
-        }
+        public void PeerDestroyed(Region tombstone) { }
 
         public List<string> Damage { get; } = [];
 

@@ -11,7 +11,9 @@ namespace TiKvActors.Regions.Tests.Peers;
 
 public sealed class QuickReadsTests : IDisposable
 {
-    private const byte OnDisk = 1, Small = 2, Large = 3;
+    private const byte OnDisk = 1,
+        Small = 2,
+        Large = 3;
 
     private readonly DirectoryInfo _folder = Directory.CreateTempSubdirectory("quick-reads");
     private readonly StoreEngines _engines;
@@ -24,7 +26,10 @@ public sealed class QuickReadsTests : IDisposable
         _engines = StoreEngines.Open(_folder.FullName);
         Put(_engines, Small, 10);
         Put(_engines, Large, QuickReads.MaxBytes);
-        _reads = new QuickReads(() => _engines.Data.NewSnapshot(onlyMemory: true), new MonotonicClock(TimeProvider.System));
+        _reads = new QuickReads(
+            () => _engines.Data.NewSnapshot(onlyMemory: true),
+            new MonotonicClock(TimeProvider.System)
+        );
     }
 
     public void Dispose()

@@ -99,10 +99,18 @@ public sealed class RecoveryTests
         cluster.Submit(leader, TestWrite.Put(leader, "a", "1"));
         var last = cluster.Replicas.First(r => !r.Peer.IsLeader);
         cluster.Stores[4] = new MemoryStore();
-        var newcomer = new Peer { Id = 50, StoreId = 4, Role = PeerRole.Learner };
+        var newcomer = new Peer
+        {
+            Id = 50,
+            StoreId = 4,
+            Role = PeerRole.Learner,
+        };
         cluster.Submit(leader, Change(leader, (ConfChangeType.AddLearnerNode, newcomer)));
         cluster.Tick(20);
-        cluster.Submit(leader, Change(leader, (ConfChangeType.AddNode, newcomer), (ConfChangeType.AddLearnerNode, last.Peer.Self)));
+        cluster.Submit(
+            leader,
+            Change(leader, (ConfChangeType.AddNode, newcomer), (ConfChangeType.AddLearnerNode, last.Peer.Self))
+        );
         Assert.Equal(PeerRole.DemotingVoter, last.Peer.Self.Role);
 
         ulong[] lost = [.. cluster.Stores.Keys.Where(s => s != last.StoreId)];
@@ -162,7 +170,13 @@ public sealed class RecoveryTests
         Assert.DoesNotContain(learners, learner => learner.Peer.IsLeader);
 
         var heir = learners[1];
-        heir.Peer.IgnoreStores(heir.Peer.Region.RegionEpoch, [leader.StoreId], minVersion: 0, cluster.Now, isHeir: true);
+        heir.Peer.IgnoreStores(
+            heir.Peer.Region.RegionEpoch,
+            [leader.StoreId],
+            minVersion: 0,
+            cluster.Now,
+            isHeir: true
+        );
         cluster.Tick(200);
         Assert.True(heir.Peer.IsLeader);
         Assert.Equal([(heir.StoreId, PeerRole.Voter)], heir.Peer.Region.Peers.Select(p => (p.StoreId, p.Role)));
@@ -190,12 +204,15 @@ public sealed class RecoveryTests
         return (only.StoreId, only.Role);
     }
 
-    private static TestChangePeers Change(PeerCluster.Replica leader, params (ConfChangeType Type, Peer Peer)[] changes) =>
-        new(leader.Context(), [.. changes.Select(c => new ChangePeerRequest { ChangeType = c.Type, Peer = c.Peer })]);
+    private static TestChangePeers Change(
+        PeerCluster.Replica leader,
+        params (ConfChangeType Type, Peer Peer)[] changes
+    ) => new(leader.Context(), [.. changes.Select(c => new ChangePeerRequest { ChangeType = c.Type, Peer = c.Peer })]);
 
     private void Ignore(ulong[] stores, ulong[] lost, ulong confVer = 1, ulong minVersion = 0)
     {
         foreach (var store in stores)
-            _cluster[store, 1].Peer.IgnoreStores(new RegionEpoch { ConfVer = confVer, Version = 1 }, lost, minVersion, _cluster.Now);
+            _cluster[store, 1]
+                .Peer.IgnoreStores(new RegionEpoch { ConfVer = confVer, Version = 1 }, lost, minVersion, _cluster.Now);
     }
 }

@@ -105,12 +105,18 @@ public sealed class ReplicaReadTests
         var context = follower.Context();
         context.ReplicaRead = true;
         var (get, put, swap) = (
-            TestRead.Get(follower, "k"), new TestWrite(context, TimeSpan.MaxValue, Put("k", "v")), new TestSwap(context, "k", null, "v"));
+            TestRead.Get(follower, "k"),
+            new TestWrite(context, TimeSpan.MaxValue, Put("k", "v")),
+            new TestSwap(context, "k", null, "v")
+        );
         _cluster.Submit(follower, get, put, swap);
-        Assert.All(new[] { get.Outcome, put.Outcome, swap.Outcome }, o => Assert.Equal(RegionErrorKind.NotLeader, o.Kind));
+        Assert.All(new[] { get.Outcome, put.Outcome, swap.Outcome }, o =>
+            Assert.Equal(RegionErrorKind.NotLeader, o.Kind)
+        );
     }
 
-    private PeerCluster.Replica[] Followers(PeerCluster.Replica leader) => [.. _cluster.Replicas.Where(r => r != leader)];
+    private PeerCluster.Replica[] Followers(PeerCluster.Replica leader) =>
+        [.. _cluster.Replicas.Where(r => r != leader)];
 
     private static TestRead GetFrom(PeerCluster.Replica replica)
     {

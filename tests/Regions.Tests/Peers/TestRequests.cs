@@ -30,7 +30,8 @@ internal sealed class Outcome
     }
 }
 
-internal sealed class TestWrite(Context context, TimeSpan deadline, params Request[] mutations) : WriteRequest(context, deadline)
+internal sealed class TestWrite(Context context, TimeSpan deadline, params Request[] mutations)
+    : WriteRequest(context, deadline)
 {
     public Outcome Outcome { get; } = new();
 
@@ -46,7 +47,8 @@ internal sealed class TestWrite(Context context, TimeSpan deadline, params Reque
         new(at.Context(), TimeSpan.MaxValue, Requests.Put(key, value));
 }
 
-internal sealed class TestRead(Context context, TimeSpan deadline, string key, ulong readTs = 0) : ReadRequest(context, deadline)
+internal sealed class TestRead(Context context, TimeSpan deadline, string key, ulong readTs = 0)
+    : ReadRequest(context, deadline)
 {
     private readonly ByteString _key = Requests.Bytes(key);
 
@@ -56,9 +58,11 @@ internal sealed class TestRead(Context context, TimeSpan deadline, string key, u
 
     public override ulong ReadTs => readTs;
 
-    public override Error? CheckKeys(Region region) => KeyRanges.Contains(region, _key) ? null : RegionErrors.KeyNotInRegion(_key, region);
+    public override Error? CheckKeys(Region region) =>
+        KeyRanges.Contains(region, _key) ? null : RegionErrors.KeyNotInRegion(_key, region);
 
-    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock) => throw new NotSupportedException();
+    public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
+        throw new NotSupportedException();
 
     public override void FailRead(string why) => Outcome.Set(null, why);
 
@@ -80,7 +84,8 @@ internal abstract class TestDecision(Context context, string key) : LatchedReque
 
     public override bool MayConflictWithBlindWrites => true;
 
-    public sealed override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock) => throw new NotSupportedException();
+    public sealed override void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock) =>
+        throw new NotSupportedException();
 
     public abstract void Decide(MemoryStore store, Region region);
 
@@ -128,8 +133,13 @@ internal sealed class TestGuard(Context context, ulong startTs) : TestDecision(c
 /// Takes a lock for a transaction, or waits for it. The value of a locked key is the start timestamp of the lock's owner.
 /// </summary>
 /// <param name="taken">The key that the request locks when the key that it waits for is free; null for the same key.</param>
-internal sealed class TestLock(Context context, string key, ulong startTs, TimeSpan? timeout = null, string? taken = null)
-    : TestDecision(context, key)
+internal sealed class TestLock(
+    Context context,
+    string key,
+    ulong startTs,
+    TimeSpan? timeout = null,
+    string? taken = null
+) : TestDecision(context, key)
 {
     private ulong _owner;
     private bool _hasWaited;
@@ -160,7 +170,12 @@ internal sealed class TestLock(Context context, string key, ulong startTs, TimeS
         if (_isReleased)
             return new LatchedStep.Write([], 0);
         _owner = startTs;
-        var record = new LockRecord { Kind = LockKind.Pessimistic, Primary = Keys[0], StartTs = startTs };
+        var record = new LockRecord
+        {
+            Kind = LockKind.Pessimistic,
+            Primary = Keys[0],
+            StartTs = startTs,
+        };
         return new LatchedStep.Write([Requests.Put(taken ?? Key, $"{startTs}")], 1)
         {
             Locked = [new TakenLock(Requests.Bytes(taken ?? Key), record, IsNew: true)],
@@ -177,15 +192,21 @@ internal sealed class TestLock(Context context, string key, ulong startTs, TimeS
 internal sealed class TestPessimisticLock(Context context, string key, string primary, bool isNew, int times = 1)
     : TestDecision(context, key)
 {
-    public override void Decide(MemoryStore store, Region region)
-    {
-    }
+    public override void Decide(MemoryStore store, Region region) { }
 
     public override LatchedStep Conclude(ulong? highestReadTs)
     {
-        var record = new LockRecord { Kind = LockKind.Pessimistic, Primary = Requests.Bytes(primary), StartTs = 10 };
+        var record = new LockRecord
+        {
+            Kind = LockKind.Pessimistic,
+            Primary = Requests.Bytes(primary),
+            StartTs = 10,
+        };
         var taken = new TakenLock(Keys[0], record, isNew);
-        return new LatchedStep.Write([Requests.Put(Key, primary)], 1) { Pessimistic = [.. Enumerable.Repeat(taken, times)] };
+        return new LatchedStep.Write([Requests.Put(Key, primary)], 1)
+        {
+            Pessimistic = [.. Enumerable.Repeat(taken, times)],
+        };
     }
 
     public override void Complete() => Outcome.Set(null);
@@ -202,9 +223,7 @@ internal sealed class TestObserver(Context context, ulong readTs) : TestDecision
 
     public ulong? HighestReadTs { get; private set; }
 
-    public override void Decide(MemoryStore store, Region region)
-    {
-    }
+    public override void Decide(MemoryStore store, Region region) { }
 
     public override LatchedStep Conclude(ulong? highestReadTs)
     {
@@ -217,9 +236,7 @@ internal sealed class TestObserver(Context context, ulong readTs) : TestDecision
 
 internal sealed class TestUnlock(Context context, string key) : TestDecision(context, key)
 {
-    public override void Decide(MemoryStore store, Region region)
-    {
-    }
+    public override void Decide(MemoryStore store, Region region) { }
 
     public override LatchedStep Conclude(ulong? highestReadTs)
     {
@@ -231,7 +248,8 @@ internal sealed class TestUnlock(Context context, string key) : TestDecision(con
     public override void Complete() => Outcome.Set(null);
 }
 
-internal sealed class TestSplit(Context context, params string[] keys) : TiKvActors.Regions.SplitRequest(context, TimeSpan.MaxValue)
+internal sealed class TestSplit(Context context, params string[] keys)
+    : TiKvActors.Regions.SplitRequest(context, TimeSpan.MaxValue)
 {
     public Outcome Outcome { get; } = new();
 
@@ -253,7 +271,8 @@ internal sealed class TestMerge(Context context, Region target) : MergeRequest(c
     public override void Fail(Error error) => Outcome.Set(error);
 }
 
-internal sealed class TestChangePeers(Context context, params ChangePeerRequest[] changes) : ChangePeersRequest(context, TimeSpan.MaxValue)
+internal sealed class TestChangePeers(Context context, params ChangePeerRequest[] changes)
+    : ChangePeersRequest(context, TimeSpan.MaxValue)
 {
     public Outcome Outcome { get; } = new();
 

@@ -33,7 +33,9 @@ public class TimestampWaitTests
         cluster.Tick(10);
         var second = new TestObserver(leader.Context(), 0) { IsFastCommit = true };
         cluster.Submit(leader, second);
-        Assert.All([first, second], commit => Assert.True(commit is { Outcome: { IsSettled: true, Error: null }, HighestReadTs: null }));
+        Assert.All([first, second], commit =>
+            Assert.True(commit is { Outcome: { IsSettled: true, Error: null }, HighestReadTs: null })
+        );
     }
 
     [Fact]

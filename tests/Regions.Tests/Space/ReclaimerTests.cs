@@ -39,8 +39,11 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
     public long ReserveBytes => 256 << 20;
 
     /// <summary>The size of all files, as the file system reports it.</summary>
-    private long DiskBytes => _folder.EnumerateFiles("*", SearchOption.AllDirectories)
-        .Where(f => f.Extension is ".sst" or ".log" && f.Exists).Sum(f => f.Length);
+    private long DiskBytes =>
+        _folder
+            .EnumerateFiles("*", SearchOption.AllDirectories)
+            .Where(f => f.Extension is ".sst" or ".log" && f.Exists)
+            .Sum(f => f.Length);
 
     public long FreeBytes() => _freeBytes();
 
@@ -107,7 +110,10 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
     [Fact]
     public void Small_regions_are_compacted_together()
     {
-        Regions = [.. Enumerable.Range(0, 100).Select(i => RegionOf((ulong)i + 1, $"r{6 * i:00000}", $"r{6 * (i + 1):00000}"))];
+        Regions =
+        [
+            .. Enumerable.Range(0, 100).Select(i => RegionOf((ulong)i + 1, $"r{6 * i:00000}", $"r{6 * (i + 1):00000}")),
+        ];
         Put(0, Rows);
         RunRounds();
         Assert.Equal(0, _compactions);
@@ -179,7 +185,10 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         Put(0, 10 * Rows);
         var space = _engines.Data.Space;
         Assert.False(space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => true));
-        Assert.Equal(10 * Rows, space.Survey(ByteString.Empty, ByteString.Empty, expectsCompression: false, default).Live.Rows);
+        Assert.Equal(
+            10 * Rows,
+            space.Survey(ByteString.Empty, ByteString.Empty, expectsCompression: false, default).Live.Rows
+        );
         DeleteRange(0, 10 * Rows);
         Assert.True(space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => false));
         Assert.InRange(_engines.Data.Files.TableBytes, 0, Little);
@@ -192,13 +201,18 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
     {
         var journal = _engines.Journal;
         await journal.AppendAsync([("other", 1, RandomBytes(10))]);
-        await journal.AppendAsync([.. Enumerable.Range(1, Rows).Select(n => ("log", (long)n, RandomBytes(ValueBytes)))]);
+        await journal.AppendAsync([
+            .. Enumerable.Range(1, Rows).Select(n => ("log", (long)n, RandomBytes(ValueBytes))),
+        ]);
         RunRounds();
         Assert.Equal((0, 0), (_compactions, journal.Files.LogBytes));
         await (isPurged ? journal.PurgeAsync("log") : journal.DeleteEventsToAsync("log", Rows - 1));
         RunRounds(4);
         Assert.InRange(DiskBytes, 0, Little);
-        Assert.Equal((1, isPurged ? 0 : Rows), (journal.ReadHighestSequenceNr("other"), journal.ReadHighestSequenceNr("log")));
+        Assert.Equal(
+            (1, isPurged ? 0 : Rows),
+            (journal.ReadHighestSequenceNr("other"), journal.ReadHighestSequenceNr("log"))
+        );
     }
 
     [Fact]
@@ -222,7 +236,11 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         var layout = mode == APIVersion.V1 ? APIVersion.V1Ttl : mode;
         var rows = new List<(ColumnFamily Family, string Key, byte[] Value)>
         {
-            (ColumnFamily.Default, "r-in-its-last-millisecond", RawValue.Encode(layout, "v"u8, RawValue.ExpiryAfter(1, Now - 1_000))),
+            (
+                ColumnFamily.Default,
+                "r-in-its-last-millisecond",
+                RawValue.Encode(layout, "v"u8, RawValue.ExpiryAfter(1, Now - 1_000))
+            ),
             (ColumnFamily.Default, "r-for-ever", RawValue.Encode(layout, "v"u8, 0)),
             (ColumnFamily.Default, "r-undecodable", [1]),
         };
@@ -235,7 +253,8 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         Assert.Equal(
             dropped,
             rows.Where(r => snapshot.Get(r.Family, Encoding.UTF8.GetBytes(r.Key)) is null)
-                .Select(r => $"{ColumnFamilies.NameOf(r.Family)} {r.Key}"));
+                .Select(r => $"{ColumnFamilies.NameOf(r.Family)} {r.Key}")
+        );
     }
 
     [Fact]
@@ -251,13 +270,14 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         Assert.Equal(Rows * 9 / 10, _sizes[1].Rows);
     }
 
-    private static Region RegionOf(ulong id, string start, string end) => new()
-    {
-        Id = id,
-        StartKey = ByteString.CopyFromUtf8(start),
-        EndKey = ByteString.CopyFromUtf8(end),
-        RegionEpoch = new RegionEpoch { Version = 1 },
-    };
+    private static Region RegionOf(ulong id, string start, string end) =>
+        new()
+        {
+            Id = id,
+            StartKey = ByteString.CopyFromUtf8(start),
+            EndKey = ByteString.CopyFromUtf8(end),
+            RegionEpoch = new RegionEpoch { Version = 1 },
+        };
 
     private static byte[] Key(int number) => Encoding.UTF8.GetBytes($"r{number:00000}");
 
@@ -283,21 +303,28 @@ public sealed class ReclaimerTests : IDisposable, IReclaimerHost
         return bytes;
     }
 
-    private void Put(int from, int to, int bytes = ValueBytes, ulong ttl = 0) => Write(batch =>
-    {
-        for (var i = from; i < to; i++)
-            batch.Put(ColumnFamily.Default, Key(i), RawValue.Encode(APIVersion.V2, RandomBytes(bytes), RawValue.ExpiryAfter(ttl, Now)));
-        _changes.Add(1, new RowChanges(new RangeSize(batch.PutBytes, to - from), DeletedRows: 0));
-    });
+    private void Put(int from, int to, int bytes = ValueBytes, ulong ttl = 0) =>
+        Write(batch =>
+        {
+            for (var i = from; i < to; i++)
+                batch.Put(
+                    ColumnFamily.Default,
+                    Key(i),
+                    RawValue.Encode(APIVersion.V2, RandomBytes(bytes), RawValue.ExpiryAfter(ttl, Now))
+                );
+            _changes.Add(1, new RowChanges(new RangeSize(batch.PutBytes, to - from), DeletedRows: 0));
+        });
 
-    private void Delete(IEnumerable<int> numbers) => Write(batch =>
-    {
-        foreach (var number in numbers)
-            batch.Delete(ColumnFamily.Default, Key(number));
-        _changes.Add(1, new RowChanges(default, batch.Count));
-    });
+    private void Delete(IEnumerable<int> numbers) =>
+        Write(batch =>
+        {
+            foreach (var number in numbers)
+                batch.Delete(ColumnFamily.Default, Key(number));
+            _changes.Add(1, new RowChanges(default, batch.Count));
+        });
 
-    private void DeleteRange(int from, int to) => Write(batch => batch.DeleteRange(ColumnFamily.Default, Key(from), Key(to)));
+    private void DeleteRange(int from, int to) =>
+        Write(batch => batch.DeleteRange(ColumnFamily.Default, Key(from), Key(to)));
 
     private void Write(Action<DataBatch> fill)
     {

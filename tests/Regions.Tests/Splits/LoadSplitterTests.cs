@@ -7,7 +7,9 @@ public class LoadSplitterTests
 {
     private const int Keys = 10_000;
 
-    private readonly LoadSplitter _splitter = new(new SplitSettings { ReadsPerSecond = 1_000, ReadBytesPerSecond = 1 << 20 });
+    private readonly LoadSplitter _splitter = new(
+        new SplitSettings { ReadsPerSecond = 1_000, ReadBytesPerSecond = 1 << 20 }
+    );
     private readonly Random _random = new(1);
     private TimeSpan _now = TimeSpan.FromMinutes(1);
     private LoadTotals _totals;
@@ -23,8 +25,10 @@ public class LoadSplitterTests
     [Fact]
     public void Zipfian_keys_are_split_where_the_load_is_halved()
     {
-        var (weights, keys) =
-            (Enumerable.Range(1, Keys).Select(rank => 1 / Math.Pow(rank, 0.99)).ToArray(), Enumerable.Range(0, Keys).ToArray());
+        var (weights, keys) = (
+            Enumerable.Range(1, Keys).Select(rank => 1 / Math.Pow(rank, 0.99)).ToArray(),
+            Enumerable.Range(0, Keys).ToArray()
+        );
         _random.Shuffle(keys);
         var sums = new double[Keys];
         for (var i = 0; i < Keys; i++)

@@ -94,5 +94,6 @@ public class SizeWatchTests
         Answer(size, isExact: false);
     }
 
-    private void Answer(RangeSize size, bool isExact) => _watch.Measured(new RegionMeasured(1, size, isExact, []), _start);
+    private void Answer(RangeSize size, bool isExact) =>
+        _watch.Measured(new RegionMeasured(1, size, isExact, []), _start);
 }

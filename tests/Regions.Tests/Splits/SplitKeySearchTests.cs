@@ -63,11 +63,19 @@ public sealed class SplitKeySearchTests : IDisposable
     public void Versions_of_a_transactional_key_stay_together()
     {
         var keys = Enumerable.Range(0, 10).Select(i => Memcomparable.Encode(Key(i))).ToList();
-        Write(keys.SelectMany(key => Enumerable.Range(1, 20).SelectMany(version => new[]
-        {
-            (ColumnFamily.Write, MvccKeys.Versioned(key, (ulong)version), 20),
-            (ColumnFamily.Default, MvccKeys.Versioned(key, (ulong)version), 1_000),
-        })));
+        Write(
+            keys.SelectMany(key =>
+                Enumerable
+                    .Range(1, 20)
+                    .SelectMany(version =>
+                        new[]
+                        {
+                            (ColumnFamily.Write, MvccKeys.Versioned(key, (ulong)version), 20),
+                            (ColumnFamily.Default, MvccKeys.Versioned(key, (ulong)version), 1_000),
+                        }
+                    )
+            )
+        );
         Write(keys.Select(key => (ColumnFamily.Lock, key, 50)));
         var found = Search(isTransactional: true).SplitKeys;
         Assert.Equal(3, found.Count);
@@ -78,7 +86,11 @@ public sealed class SplitKeySearchTests : IDisposable
     public void Region_with_a_single_large_key_is_not_split()
     {
         var key = Memcomparable.Encode("hot"u8);
-        Write(Enumerable.Range(1, 200).Select(version => (ColumnFamily.Default, MvccKeys.Versioned(key, (ulong)version), 1_000)));
+        Write(
+            Enumerable
+                .Range(1, 200)
+                .Select(version => (ColumnFamily.Default, MvccKeys.Versioned(key, (ulong)version), 1_000))
+        );
         Assert.Empty(Search(isTransactional: true).SplitKeys);
     }
 
@@ -98,7 +110,11 @@ public sealed class SplitKeySearchTests : IDisposable
 
     private RegionMeasured Search(bool isTransactional)
     {
-        var region = new Region { Id = 1, RegionEpoch = new RegionEpoch { Version = 1 } };
+        var region = new Region
+        {
+            Id = 1,
+            RegionEpoch = new RegionEpoch { Version = 1 },
+        };
         using var snapshot = _engines.Data.NewSnapshot();
         return SplitKeySearch.Run(snapshot, region, _settings, _ => isTransactional);
     }

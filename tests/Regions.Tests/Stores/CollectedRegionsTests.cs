@@ -6,7 +6,12 @@ namespace TiKvActors.Regions.Tests.Stores;
 public sealed class CollectedRegionsTests
 {
     private readonly CollectedRegions _regions = new();
-    private readonly Dictionary<ulong, ulong> _applied = new() { [1] = 10, [2] = 20, [3] = 30 };
+    private readonly Dictionary<ulong, ulong> _applied = new()
+    {
+        [1] = 10,
+        [2] = 20,
+        [3] = 30,
+    };
 
     [Fact]
     public void Unchanged_region_is_scanned_for_garbage_only_once()

@@ -36,7 +36,13 @@ public sealed class EntryApplierTests : IDisposable
         using var engines = StoreEngines.Open(_folder.FullName);
         var told = new List<object>();
         using var applier = new EntryApplier<string>(
-            engines.Data, 1 << 20, (_, m) => told.Add(m), () => { }, () => { }, IRegionEvents.None);
+            engines.Data,
+            1 << 20,
+            (_, m) => told.Add(m),
+            () => { },
+            () => { },
+            IRegionEvents.None
+        );
         applier.Register("peer", NewRegionApplier(5));
         applier.Apply(1, [EntryOf(6, Requests.Put("a", "1"))], isAwaited: true);
         var unknown = new Request { CmdType = CmdType.Invalid };
@@ -55,11 +61,24 @@ public sealed class EntryApplierTests : IDisposable
     public void Split_is_durable_before_the_peer_of_the_new_region_starts()
     {
         using var engines = StoreEngines.Open(_folder.FullName);
-        var region = new Region { Id = 1, RegionEpoch = Epoch, Peers = { new Protocol.Metapb.Peer { Id = 11, StoreId = 1 } } };
+        var region = new Region
+        {
+            Id = 1,
+            RegionEpoch = Epoch,
+            Peers =
+            {
+                new Protocol.Metapb.Peer { Id = 11, StoreId = 1 },
+            },
+        };
         var syncsWhenTold = new List<(ulong Applied, long Syncs)>();
         using var applier = new EntryApplier<string>(
-            engines.Data, 1 << 20, (_, m) => syncsWhenTold.Add((((PeerMessage.Applied)m).AppliedIndex, engines.Data.Syncs)),
-            () => { }, () => { }, IRegionEvents.None);
+            engines.Data,
+            1 << 20,
+            (_, m) => syncsWhenTold.Add((((PeerMessage.Applied)m).AppliedIndex, engines.Data.Syncs)),
+            () => { },
+            () => { },
+            IRegionEvents.None
+        );
         applier.Register("peer", new RegionApplier(region, 11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }));
         var before = engines.Data.Syncs;
 
@@ -79,8 +98,13 @@ public sealed class EntryApplierTests : IDisposable
         List<ulong> told = [];
         var (flushes, gathers) = (0, 0);
         using var applier = new EntryApplier<string>(
-            engines.Data, 1 << 20, (_, m) => told.Add(((PeerMessage.Applied)m).AppliedIndex), () => flushes++, () => gathers++,
-            IRegionEvents.None);
+            engines.Data,
+            1 << 20,
+            (_, m) => told.Add(((PeerMessage.Applied)m).AppliedIndex),
+            () => flushes++,
+            () => gathers++,
+            IRegionEvents.None
+        );
         applier.Register("peer", NewRegionApplier(5));
 
         applier.Apply(1, [EntryOf(6, Requests.Put("a", "1"))], isAwaited: false);
@@ -106,7 +130,14 @@ public sealed class EntryApplierTests : IDisposable
     public void Lock_that_is_set_and_released_in_one_batch_is_never_written()
     {
         using var engines = StoreEngines.Open(_folder.FullName);
-        using var applier = new EntryApplier<string>(engines.Data, 1 << 20, (_, _) => { }, () => { }, () => { }, IRegionEvents.None);
+        using var applier = new EntryApplier<string>(
+            engines.Data,
+            1 << 20,
+            (_, _) => { },
+            () => { },
+            () => { },
+            IRegionEvents.None
+        );
         var random = new Random(1);
         var (index, startTs) = (5ul, 0ul);
         SortedDictionary<string, ulong> expected = new(StringComparer.Ordinal);
@@ -117,7 +148,11 @@ public sealed class EntryApplierTests : IDisposable
             for (var i = 0; i < entries; i++)
             {
                 var requests = Enumerable.Range(0, random.Next(1, 4)).Select(_ => Step(expected)).ToList();
-                applier.Apply(1, [EntryOf(++index, new RaftCmdRequest { Requests = { requests } })], isAwaited: random.Next(2) == 0);
+                applier.Apply(
+                    1,
+                    [EntryOf(++index, new RaftCmdRequest { Requests = { requests } })],
+                    isAwaited: random.Next(2) == 0
+                );
                 if (random.Next(4) == 0)
                     applier.Write();
                 if (random.Next(4) == 0)
@@ -126,7 +161,11 @@ public sealed class EntryApplierTests : IDisposable
 
             var lost = new SortedDictionary<string, ulong>(expected, StringComparer.Ordinal);
             var unknown = new Request { CmdType = CmdType.Invalid };
-            applier.Apply(1, [EntryOf(index + 1, new RaftCmdRequest { Requests = { Step(lost), Step(lost), unknown } })], isAwaited: false);
+            applier.Apply(
+                1,
+                [EntryOf(index + 1, new RaftCmdRequest { Requests = { Step(lost), Step(lost), unknown } })],
+                isAwaited: false
+            );
             applier.Unregister(1);
 
             Assert.Equal(index, engines.Data.ReadApplyState(1)?.AppliedIndex);
@@ -134,8 +173,10 @@ public sealed class EntryApplierTests : IDisposable
             using var reader = new MvccReader(snapshot);
             Assert.Equal(
                 expected.Select(l => (l.Key, l.Value)),
-                reader.ReadLocks(Google.Protobuf.ByteString.Empty, Google.Protobuf.ByteString.Empty)
-                    .Select(l => (l.Key.ToStringUtf8(), l.Lock.StartTs)));
+                reader
+                    .ReadLocks(Google.Protobuf.ByteString.Empty, Google.Protobuf.ByteString.Empty)
+                    .Select(l => (l.Key.ToStringUtf8(), l.Lock.StartTs))
+            );
         }
 
         // With the first lock, the applier reads which locks exist.
@@ -184,11 +225,24 @@ public sealed class EntryApplierTests : IDisposable
                 StartTs = startTs,
             };
             var value = Google.Protobuf.ByteString.CopyFrom(record.Encode());
-            return new Request { CmdType = CmdType.Put, Put = new PutRequest { Cf = "lock", Key = Requests.Bytes(key), Value = value } };
+            return new Request
+            {
+                CmdType = CmdType.Put,
+                Put = new PutRequest
+                {
+                    Cf = "lock",
+                    Key = Requests.Bytes(key),
+                    Value = value,
+                },
+            };
         }
 
         static Request DeleteLock(string key) =>
-            new() { CmdType = CmdType.Delete, Delete = new DeleteRequest { Cf = "lock", Key = Requests.Bytes(key) } };
+            new()
+            {
+                CmdType = CmdType.Delete,
+                Delete = new DeleteRequest { Cf = "lock", Key = Requests.Bytes(key) },
+            };
     }
 
     /// <summary>
@@ -201,14 +255,20 @@ public sealed class EntryApplierTests : IDisposable
         using var engines = StoreEngines.Open(_folder.FullName);
         var told = new List<object>();
         using var applier = new EntryApplier<string>(
-            engines.Data, 1 << 20, (_, m) => told.Add(m), () => { }, () => { }, IRegionEvents.None);
+            engines.Data,
+            1 << 20,
+            (_, m) => told.Add(m),
+            () => { },
+            () => { },
+            IRegionEvents.None
+        );
         Register();
         var ofNoVersion = new Entry
         {
             Index = 7,
             Term = 6,
             EntryType = EntryType.EntryNormal,
-            Data = Google.Protobuf.ByteString.CopyFrom(0xff)
+            Data = Google.Protobuf.ByteString.CopyFrom(0xff),
         };
         applier.Apply(1, [SplitAt(6, "m"), ofNoVersion], isAwaited: true);
         Assert.IsType<PeerMessage.ApplyFailed>(Assert.Single(told));
@@ -217,12 +277,30 @@ public sealed class EntryApplierTests : IDisposable
         applier.Apply(1, [SplitAt(6, "m")], isAwaited: true);
         applier.Write();
 
-        var split = Assert.IsType<ApplyEffect.Split>(Assert.Single(Assert.IsType<PeerMessage.Applied>(told[1]).Effects));
+        var split = Assert.IsType<ApplyEffect.Split>(
+            Assert.Single(Assert.IsType<PeerMessage.Applied>(told[1]).Effects)
+        );
         Assert.Equal(2ul, Assert.Single(split.Created).Id);
 
-        void Register() => applier.Register("peer", new RegionApplier(
-            new Region { Id = 1, RegionEpoch = Epoch.Clone(), Peers = { new Protocol.Metapb.Peer { Id = 11, StoreId = 1 } } },
-            11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }));
+        void Register() =>
+            applier.Register(
+                "peer",
+                new RegionApplier(
+                    new Region
+                    {
+                        Id = 1,
+                        RegionEpoch = Epoch.Clone(),
+                        Peers =
+                        {
+                            new Protocol.Metapb.Peer { Id = 11, StoreId = 1 },
+                        },
+                    },
+                    11,
+                    1,
+                    5,
+                    new RaftTruncatedState { Index = 5, Term = 5 }
+                )
+            );
     }
 
     /// <summary>
@@ -232,14 +310,31 @@ public sealed class EntryApplierTests : IDisposable
     public void Split_deletes_the_rows_of_a_new_region_whose_peer_was_removed_before()
     {
         var store = new MemoryStore();
-        var region = new Region { Id = 1, RegionEpoch = Epoch, Peers = { new Protocol.Metapb.Peer { Id = 11, StoreId = 1 } } };
+        var region = new Region
+        {
+            Id = 1,
+            RegionEpoch = Epoch,
+            Peers =
+            {
+                new Protocol.Metapb.Peer { Id = 11, StoreId = 1 },
+            },
+        };
         store.Put("", "a"u8, "1"u8);
         store.Put("", "z"u8, "2"u8);
-        var gone = new Region { Id = 2, StartKey = Requests.Bytes("m"), RegionEpoch = new RegionEpoch { ConfVer = 2, Version = 2 } };
+        var gone = new Region
+        {
+            Id = 2,
+            StartKey = Requests.Bytes("m"),
+            RegionEpoch = new RegionEpoch { ConfVer = 2, Version = 2 },
+        };
         store.PutRegionState(RegionState.Tombstone(gone, new Protocol.Metapb.Peer { Id = 12, StoreId = 1 }));
 
         var effects = new List<ApplyEffect>();
-        new RegionApplier(region, 11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }).Apply([SplitAt(6, "m")], store, effects);
+        new RegionApplier(region, 11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }).Apply(
+            [SplitAt(6, "m")],
+            store,
+            effects
+        );
 
         Assert.Empty(Assert.IsType<ApplyEffect.Split>(Assert.Single(effects)).Created);
         Assert.Equal([Requests.Bytes("a")], store.Data.Keys);
@@ -247,25 +342,50 @@ public sealed class EntryApplierTests : IDisposable
     }
 
     private static RegionApplier NewRegionApplier(ulong appliedIndex) =>
-        new(new Region { Id = 1, RegionEpoch = Epoch }, 11, 1, appliedIndex, new RaftTruncatedState { Index = 5, Term = 5 });
+        new(
+            new Region { Id = 1, RegionEpoch = Epoch },
+            11,
+            1,
+            appliedIndex,
+            new RaftTruncatedState { Index = 5, Term = 5 }
+        );
 
-    private static Entry SplitAt(ulong index, string key) => EntryOf(index, new RaftCmdRequest
-    {
-        AdminRequest = new AdminRequest
-        {
-            CmdType = AdminCmdType.BatchSplit,
-            Splits = new BatchSplitRequest
+    private static Entry SplitAt(ulong index, string key) =>
+        EntryOf(
+            index,
+            new RaftCmdRequest
             {
-                Requests = { new Protocol.RaftCmdpb.SplitRequest { SplitKey = Requests.Bytes(key), NewRegionId = 2, NewPeerIds = { 12 } } },
-            },
-        },
-    });
+                AdminRequest = new AdminRequest
+                {
+                    CmdType = AdminCmdType.BatchSplit,
+                    Splits = new BatchSplitRequest
+                    {
+                        Requests =
+                        {
+                            new Protocol.RaftCmdpb.SplitRequest
+                            {
+                                SplitKey = Requests.Bytes(key),
+                                NewRegionId = 2,
+                                NewPeerIds = { 12 },
+                            },
+                        },
+                    },
+                },
+            }
+        );
 
-    private static Entry EntryOf(ulong index, Request request) => EntryOf(index, new RaftCmdRequest { Requests = { request } });
+    private static Entry EntryOf(ulong index, Request request) =>
+        EntryOf(index, new RaftCmdRequest { Requests = { request } });
 
     private static Entry EntryOf(ulong index, RaftCmdRequest command)
     {
         command.Header = new RaftRequestHeader { RegionId = 1, RegionEpoch = Epoch };
-        return new Entry { Index = index, Term = 6, EntryType = EntryType.EntryNormal, Data = RaftCommandCodec.Encode(command) };
+        return new Entry
+        {
+            Index = index,
+            Term = 6,
+            EntryType = EntryType.EntryNormal,
+            Data = RaftCommandCodec.Encode(command),
+        };
     }
 }

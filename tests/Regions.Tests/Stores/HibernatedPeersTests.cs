@@ -12,10 +12,14 @@ public sealed class HibernatedPeersTests
     private readonly HibernatedPeers<string> _peers;
     private TimeSpan _now = TimeSpan.FromSeconds(100);
 
-    public HibernatedPeersTests() => _peers = new HibernatedPeers<string>(
-        TimeSpan.FromSeconds(1), TimeSpan.FromSeconds(60), new Random(1),
-        (peer, reason, store) => _woken.Add($"{peer} {reason} {store}"),
-        _signs.Add);
+    public HibernatedPeersTests() =>
+        _peers = new HibernatedPeers<string>(
+            TimeSpan.FromSeconds(1),
+            TimeSpan.FromSeconds(60),
+            new Random(1),
+            (peer, reason, store) => _woken.Add($"{peer} {reason} {store}"),
+            _signs.Add
+        );
 
     [Fact]
     public void Peers_are_woken_when_a_store_of_their_region_falls_silent()
@@ -169,7 +173,7 @@ public sealed class HibernatedPeersTests
 
     private void Pass(double seconds, params ulong[] hear)
     {
-        for (var end = _now + TimeSpan.FromSeconds(seconds); _now < end;)
+        for (var end = _now + TimeSpan.FromSeconds(seconds); _now < end; )
         {
             _now += TimeSpan.FromMilliseconds(50);
             foreach (var store in hear)

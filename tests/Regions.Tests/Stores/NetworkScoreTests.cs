@@ -5,7 +5,8 @@ namespace TiKvActors.Regions.Tests.Stores;
 
 public class NetworkScoreTests
 {
-    private const int Fast = 2, Slow = 700;
+    private const int Fast = 2,
+        Slow = 700;
 
     private readonly NetworkScore _score = new();
     private TimeSpan _now;
@@ -22,7 +23,8 @@ public class NetworkScoreTests
         Assert.Equal(SlowScore.Best, ScoreAfter(seconds: 90, Fast, Slow));
 
     [Fact]
-    public void Stores_that_do_not_answer_do_not_raise_the_score() => Assert.Equal(SlowScore.Best, ScoreAfter(seconds: 90));
+    public void Stores_that_do_not_answer_do_not_raise_the_score() =>
+        Assert.Equal(SlowScore.Best, ScoreAfter(seconds: 90));
 
     /// <param name="roundTrips">The milliseconds after which each store answers, ascending.</param>
     private int ScoreAfter(int seconds, params int[] roundTrips)

@@ -22,14 +22,19 @@ public sealed class PeerStatesTests : IDisposable
         _folder.Delete(true);
     }
 
-    private static Region RegionOf(ulong id, string start, string end) => new()
-    {
-        Id = id,
-        StartKey = ByteString.CopyFromUtf8(start),
-        EndKey = ByteString.CopyFromUtf8(end),
-        RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
-        Peers = { new Protocol.Metapb.Peer { Id = id + 100, StoreId = 1 }, new Protocol.Metapb.Peer { Id = id + 200, StoreId = 2 } },
-    };
+    private static Region RegionOf(ulong id, string start, string end) =>
+        new()
+        {
+            Id = id,
+            StartKey = ByteString.CopyFromUtf8(start),
+            EndKey = ByteString.CopyFromUtf8(end),
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
+            Peers =
+            {
+                new Protocol.Metapb.Peer { Id = id + 100, StoreId = 1 },
+                new Protocol.Metapb.Peer { Id = id + 200, StoreId = 2 },
+            },
+        };
 
     private RegionLocalState Put(Region region, PeerState state, RaftApplyState? apply)
     {
@@ -47,7 +52,11 @@ public sealed class PeerStatesTests : IDisposable
     public void Completed_destruction_is_not_started_again()
     {
         Assert.Null(PeerStates.StartOf(Engine, 1, Put(RegionOf(1, "a", "m"), PeerState.Tombstone, null)));
-        var pending = PeerStates.StartOf(Engine, 1, Put(RegionOf(2, "m", "z"), PeerState.Tombstone, RegionState.InitialApplyState()));
+        var pending = PeerStates.StartOf(
+            Engine,
+            1,
+            Put(RegionOf(2, "m", "z"), PeerState.Tombstone, RegionState.InitialApplyState())
+        );
         Assert.Equal(102ul, pending!.Self.Id);
     }
 
@@ -78,7 +87,11 @@ public sealed class PeerStatesTests : IDisposable
     public void Tombstone_of_a_peer_that_never_had_data_has_no_range()
     {
         Put(RegionOf(1, "m", "z"), PeerState.Normal, RegionState.InitialApplyState());
-        var tombstone = RegionState.TombstoneOf(Engine, new Region { Id = 1 }, new Protocol.Metapb.Peer { Id = 7, StoreId = 1 });
+        var tombstone = RegionState.TombstoneOf(
+            Engine,
+            new Region { Id = 1 },
+            new Protocol.Metapb.Peer { Id = 7, StoreId = 1 }
+        );
         Assert.Null(tombstone.Region.RegionEpoch);
     }
 }

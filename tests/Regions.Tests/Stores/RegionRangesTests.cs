@@ -8,7 +8,12 @@ public sealed class RegionRangesTests
     private readonly RegionRanges _ranges = new();
 
     private static Region Range(ulong id, string start, string end) =>
-        new() { Id = id, StartKey = ByteString.CopyFromUtf8(start), EndKey = ByteString.CopyFromUtf8(end) };
+        new()
+        {
+            Id = id,
+            StartKey = ByteString.CopyFromUtf8(start),
+            EndKey = ByteString.CopyFromUtf8(end),
+        };
 
     /// <summary>
     /// The installation deletes the rows of the old, wider range. A region that took a part of it earlier would lose its rows.

@@ -54,11 +54,13 @@ public sealed class ReplicaHashesTests : IDisposable
             [(ColumnFamily.Default, "k", "1"), (ColumnFamily.Default, "l", "2")],
             [(ColumnFamily.Default, "k", "2"), (ColumnFamily.Default, "l", "1")],
         ];
-        Assert.Distinct(contents.Select(rows =>
-        {
-            Store([.. rows.Select(r => (r.Item1, r.Item2, Requests.Bytes(r.Item3).ToByteArray()))]);
-            return Hash(APIVersion.V1).Hash;
-        }));
+        Assert.Distinct(
+            contents.Select(rows =>
+            {
+                Store([.. rows.Select(r => (r.Item1, r.Item2, Requests.Bytes(r.Item3).ToByteArray()))]);
+                return Hash(APIVersion.V1).Hash;
+            })
+        );
     }
 
     [Fact]
@@ -89,7 +91,10 @@ public sealed class ReplicaHashesTests : IDisposable
     [Fact]
     public void Transactional_and_undecodable_values_never_expire()
     {
-        Store((ColumnFamily.Default, "x1", RawValue.Encode(APIVersion.V2, "v"u8, 1)), (ColumnFamily.Default, "r1", [0xFF]));
+        Store(
+            (ColumnFamily.Default, "x1", RawValue.Encode(APIVersion.V2, "v"u8, 1)),
+            (ColumnFamily.Default, "r1", [0xFF])
+        );
         Assert.Equal(2ul, Hash(APIVersion.V2).Rows);
     }
 
@@ -110,9 +115,17 @@ public sealed class ReplicaHashesTests : IDisposable
         var lockPut = Requests.Put("l", "lock");
         lockPut.Put.Cf = "lock";
         applier.Apply(
-            1, [Write(6, Requests.Put("k", "1")), Write(7, lockPut), HashAt(8), Write(9, Requests.Put("m", "2")), HashAt(10),
-                Write(11, Requests.Put("k", "3"))],
-            isAwaited: false);
+            1,
+            [
+                Write(6, Requests.Put("k", "1")),
+                Write(7, lockPut),
+                HashAt(8),
+                Write(9, Requests.Put("m", "2")),
+                HashAt(10),
+                Write(11, Requests.Put("k", "3")),
+            ],
+            isAwaited: false
+        );
         applier.WriteGathered();
 
         Assert.Equal(11ul, _engines.Data.ReadApplyState(1)!.AppliedIndex);
@@ -145,32 +158,61 @@ public sealed class ReplicaHashesTests : IDisposable
         Assert.Empty(hashes.Begin(Wanted(_now))().Hash.Problem);
     }
 
-    private EntryApplier<string> NewApplier(ReplicaHashes hashes, List<Func<PeerMessage.Hashed>> jobs, MergeState? merge = null)
+    private EntryApplier<string> NewApplier(
+        ReplicaHashes hashes,
+        List<Func<PeerMessage.Hashed>> jobs,
+        MergeState? merge = null
+    )
     {
         var applier = new EntryApplier<string>(
-            _engines.Data, 1 << 20, (_, told) => Assert.IsType<PeerMessage.Applied>(told), () => { }, () => { }, IRegionEvents.None,
-            (_, wanted) => jobs.Add(hashes.Begin(wanted)));
-        applier.Register("peer", new RegionApplier(_region, 11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }, merge)
-        {
-            Locks = new LockTable(),
-        });
+            _engines.Data,
+            1 << 20,
+            (_, told) => Assert.IsType<PeerMessage.Applied>(told),
+            () => { },
+            () => { },
+            IRegionEvents.None,
+            (_, wanted) => jobs.Add(hashes.Begin(wanted))
+        );
+        applier.Register(
+            "peer",
+            new RegionApplier(_region, 11, 1, 5, new RaftTruncatedState { Index = 5, Term = 5 }, merge)
+            {
+                Locks = new LockTable(),
+            }
+        );
         return applier;
     }
 
-    private static Entry Write(ulong index, Request request) => EntryOf(index, new RaftCmdRequest { Requests = { request } });
+    private static Entry Write(ulong index, Request request) =>
+        EntryOf(index, new RaftCmdRequest { Requests = { request } });
 
-    private static Entry HashAt(ulong index) => EntryOf(index, new RaftCmdRequest
-    {
-        AdminRequest = new AdminRequest { CmdType = AdminCmdType.ComputeHash, ComputeHash = new ComputeHashRequest() },
-    });
+    private static Entry HashAt(ulong index) =>
+        EntryOf(
+            index,
+            new RaftCmdRequest
+            {
+                AdminRequest = new AdminRequest
+                {
+                    CmdType = AdminCmdType.ComputeHash,
+                    ComputeHash = new ComputeHashRequest(),
+                },
+            }
+        );
 
     private static Entry EntryOf(ulong index, RaftCmdRequest command)
     {
         command.Header = new RaftRequestHeader { RegionId = 1, RegionEpoch = _region.RegionEpoch };
-        return new Entry { Index = index, Term = 6, EntryType = EntryType.EntryNormal, Data = RaftCommandCodec.Encode(command) };
+        return new Entry
+        {
+            Index = index,
+            Term = 6,
+            EntryType = EntryType.EntryNormal,
+            Data = RaftCommandCodec.Encode(command),
+        };
     }
 
-    private static ApplyEffect.HashWanted Wanted(ulong expiredAt) => new(6, _region, new ComputeHashRequest { ExpiredAt = expiredAt });
+    private static ApplyEffect.HashWanted Wanted(ulong expiredAt) =>
+        new(6, _region, new ComputeHashRequest { ExpiredAt = expiredAt });
 
     private ReplicaHash Hash(APIVersion mode, ulong? expiredAt = null)
     {

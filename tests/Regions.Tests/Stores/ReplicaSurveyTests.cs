@@ -8,9 +8,16 @@ namespace TiKvActors.Regions.Tests.Stores;
 /// <summary>Tests surveys of one region with real peers. A store that is cut off doesn't answer.</summary>
 public sealed class ReplicaSurveyTests
 {
-    private const string Weakened = "region 1 would have no majority, because other replicas are down or still catching up";
+    private const string Weakened =
+        "region 1 would have no majority, because other replicas are down or still catching up";
 
-    private readonly PeerCluster _cluster = new(3, c => c with { LogCompactionThresholdBytes = 2_000, LogLimitBytes = 8_000 });
+    private readonly PeerCluster _cluster = new(3, c =>
+        c with
+        {
+            LogCompactionThresholdBytes = 2_000,
+            LogLimitBytes = 8_000,
+        }
+    );
     private readonly PeerCluster.Replica _leader;
     private readonly PeerCluster.Replica _one;
     private readonly PeerCluster.Replica _other;
@@ -22,12 +29,13 @@ public sealed class ReplicaSurveyTests
     }
 
     [Fact]
-    public void Every_store_of_a_healthy_region_has_caught_up_and_is_safe_to_stop() => Assert.All(_cluster.Replicas, replica =>
-    {
-        var survey = Survey(replica, _leader, _one, _other);
-        Assert.True(survey.HasCaughtUp);
-        Assert.Empty(survey.CatchingUp().Concat(survey.WhyUnsafeToStop()));
-    });
+    public void Every_store_of_a_healthy_region_has_caught_up_and_is_safe_to_stop() =>
+        Assert.All(_cluster.Replicas, replica =>
+        {
+            var survey = Survey(replica, _leader, _one, _other);
+            Assert.True(survey.HasCaughtUp);
+            Assert.Empty(survey.CatchingUp().Concat(survey.WhyUnsafeToStop()));
+        });
 
     [Fact]
     public void Other_stores_are_needed_until_a_returning_one_has_installed_its_snapshot()
@@ -43,7 +51,10 @@ public sealed class ReplicaSurveyTests
         _cluster.Reconnect(_one.StoreId);
         for (var tick = 0; tick < 10; tick++)
         {
-            Assert.Equal(["this node has not caught up with region 1"], Survey(_one, _leader, _one, _other).CatchingUp());
+            Assert.Equal(
+                ["this node has not caught up with region 1"],
+                Survey(_one, _leader, _one, _other).CatchingUp()
+            );
             Assert.Empty(Survey(_one, _leader, _one, _other).WhyUnsafeToStop());
             Assert.Equal([Weakened], Survey(_other, _leader, _one, _other).WhyUnsafeToStop());
             Assert.Equal([Weakened], Survey(_leader, _leader, _one, _other).WhyUnsafeToStop());
@@ -63,7 +74,10 @@ public sealed class ReplicaSurveyTests
         var stopping = Answer(_one);
         stopping.IsStopping = true;
         foreach (var answers in new ReplicaSurveyResponse[][] { [], [stopping], [OutOfService(_one)] })
-            Assert.Equal([Weakened], new ReplicaSurvey(_other.StoreId, [Answer(_leader), Answer(_other), .. answers]).WhyUnsafeToStop());
+            Assert.Equal(
+                [Weakened],
+                new ReplicaSurvey(_other.StoreId, [Answer(_leader), Answer(_other), .. answers]).WhyUnsafeToStop()
+            );
     }
 
     [Fact]
@@ -87,7 +101,10 @@ public sealed class ReplicaSurveyTests
     [Fact]
     public void Store_waits_for_a_voter_that_it_has_yet_to_create_but_not_for_a_learner_or_a_damaged_one()
     {
-        var (leader, empty) = (Answer(_leader), new ReplicaSurveyResponse { StoreId = _one.StoreId, IsComplete = true });
+        var (leader, empty) = (
+            Answer(_leader),
+            new ReplicaSurveyResponse { StoreId = _one.StoreId, IsComplete = true }
+        );
         Assert.NotEmpty(new ReplicaSurvey(_one.StoreId, [leader, empty]).CatchingUp());
         Assert.Empty(new ReplicaSurvey(_one.StoreId, [leader, OutOfService(_one)]).CatchingUp());
         leader.Replicas[0].Peers.Single(p => p.StoreId == _one.StoreId).Role = PeerRole.Learner;
@@ -106,7 +123,10 @@ public sealed class ReplicaSurveyTests
     public void Store_with_the_only_replica_is_never_safe_to_stop()
     {
         var only = new PeerCluster(1).Elect();
-        Assert.Equal(["region 1 would have no majority, because there are too few replicas"], Survey(only, only).WhyUnsafeToStop());
+        Assert.Equal(
+            ["region 1 would have no majority, because there are too few replicas"],
+            Survey(only, only).WhyUnsafeToStop()
+        );
         Assert.Empty(Survey(only, only).WhyStopShouldWait());
     }
 
@@ -114,8 +134,21 @@ public sealed class ReplicaSurveyTests
         new(of.StoreId, [.. answering.Select(Answer)]);
 
     private static ReplicaSurveyResponse Answer(PeerCluster.Replica replica) =>
-        new() { StoreId = replica.StoreId, IsComplete = true, Replicas = { replica.Peer.Report().Clone() } };
+        new()
+        {
+            StoreId = replica.StoreId,
+            IsComplete = true,
+            Replicas = { replica.Peer.Report().Clone() },
+        };
 
     private static ReplicaSurveyResponse OutOfService(PeerCluster.Replica replica) =>
-        new() { StoreId = replica.StoreId, IsComplete = true, Replicas = { new ReplicaReport { RegionId = 1, IsOutOfService = true } } };
+        new()
+        {
+            StoreId = replica.StoreId,
+            IsComplete = true,
+            Replicas =
+            {
+                new ReplicaReport { RegionId = 1, IsOutOfService = true },
+            },
+        };
 }

@@ -10,7 +10,11 @@ namespace TiKvActors.Regions.Tests.Stores;
 /// </summary>
 public sealed class SafeTimestampsTests
 {
-    private readonly Region _region = new() { Id = 1, RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 } };
+    private readonly Region _region = new()
+    {
+        Id = 1,
+        RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
+    };
     private readonly Dictionary<ulong, ReadProgress> _peers = [];
     private readonly Dictionary<ulong, SafeTimestamps> _stores = [];
     private readonly List<(ulong From, ulong To)> _wanted = [];
@@ -27,8 +31,13 @@ public sealed class SafeTimestampsTests
             table.Add(1, _peers[id] = new ReadProgress(self));
             _peers[id].Publish(_region, term: 6, leaderId: 11, appliedIndex: 20);
             _stores[id] = new SafeTimestamps(
-                id, table, TimeSpan.FromMinutes(1), to => _wanted.Add((id, to)), (region, ts) => _asked.Add((region, ts)),
-                (to, request) => _sent.Enqueue((id, to, request)));
+                id,
+                table,
+                TimeSpan.FromMinutes(1),
+                to => _wanted.Add((id, to)),
+                (region, ts) => _asked.Add((region, ts)),
+                (to, request) => _sent.Enqueue((id, to, request))
+            );
         }
     }
 
@@ -107,8 +116,22 @@ public sealed class SafeTimestampsTests
         var joint = _region.Clone();
         joint.Peers[1].Role = PeerRole.DemotingVoter;
         joint.Peers[2].Role = PeerRole.DemotingVoter;
-        joint.Peers.Add(new MetaPeer { Id = 14, StoreId = 4, Role = PeerRole.IncomingVoter });
-        joint.Peers.Add(new MetaPeer { Id = 15, StoreId = 5, Role = PeerRole.IncomingVoter });
+        joint.Peers.Add(
+            new MetaPeer
+            {
+                Id = 14,
+                StoreId = 4,
+                Role = PeerRole.IncomingVoter,
+            }
+        );
+        joint.Peers.Add(
+            new MetaPeer
+            {
+                Id = 15,
+                StoreId = 5,
+                Role = PeerRole.IncomingVoter,
+            }
+        );
         Assert.False(joint.IsMajority(p => p.StoreId <= 3));
         Assert.False(joint.IsMajority(p => p.StoreId is 1 or 4 or 5));
         Assert.True(joint.IsMajority(p => p.StoreId is 1 or 2 or 4));

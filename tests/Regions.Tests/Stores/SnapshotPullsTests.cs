@@ -13,16 +13,18 @@ public sealed class SnapshotPullsTests
     private readonly SnapshotPulls<string, string> _pulls;
     private TimeSpan _now;
 
-    public SnapshotPullsTests() => _pulls = new SnapshotPulls<string, string>(
-        2,
-        _patience,
-        (peer, _) =>
-        {
-            _started.Add($"for {peer}");
-            return $"for {peer}";
-        },
-        _told.Add,
-        (peer, failed) => _failures.Add((peer, failed.Why)));
+    public SnapshotPullsTests() =>
+        _pulls = new SnapshotPulls<string, string>(
+            2,
+            _patience,
+            (peer, _) =>
+            {
+                _started.Add($"for {peer}");
+                return $"for {peer}";
+            },
+            _told.Add,
+            (peer, failed) => _failures.Add((peer, failed.Why))
+        );
 
     private static RaftMessage Of(ulong regionId) => new() { RegionId = regionId };
 

@@ -6,7 +6,9 @@ public sealed class SnapshotRateTests
 {
     private static readonly TimeSpan _start = TimeSpan.FromHours(1);
 
-    private readonly SnapshotRate _rate = new(new SnapshotSettings(MaxReceiving: 2, ChunkTimeout: TimeSpan.FromSeconds(8), MaxRate: 1000));
+    private readonly SnapshotRate _rate = new(
+        new SnapshotSettings(MaxReceiving: 2, ChunkTimeout: TimeSpan.FromSeconds(8), MaxRate: 1000)
+    );
 
     [Theory]
     [InlineData(1)]

@@ -22,7 +22,12 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
     {
         _engines = StoreEngines.Open(Path.Combine(_folder.FullName, "store"));
         _peers = new StorePeers<Handle>(
-            this, _engines.Data, _ranges, new StoreSettings(Second, Second, Second, Second, 1, 1, 1, 1, Second, Second, Second), 1);
+            this,
+            _engines.Data,
+            _ranges,
+            new StoreSettings(Second, Second, Second, Second, 1, 1, 1, 1, Second, Second, Second),
+            1
+        );
     }
 
     internal sealed record Handle(PeerStart Start);
@@ -41,10 +46,17 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
             StartKey = ByteString.CopyFromUtf8(start),
             EndKey = ByteString.CopyFromUtf8(end),
             RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
-            Peers = { new Protocol.Metapb.Peer { Id = id + 100, StoreId = 1 } },
+            Peers =
+            {
+                new Protocol.Metapb.Peer { Id = id + 100, StoreId = 1 },
+            },
         };
         return new PeerStart(
-            id, region.Peers[0], new RegionLocalState { State = PeerState.Normal, Region = region }, RegionState.InitialApplyState());
+            id,
+            region.Peers[0],
+            new RegionLocalState { State = PeerState.Normal, Region = region },
+            RegionState.InitialApplyState()
+        );
     }
 
     /// <summary>
@@ -89,7 +101,10 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
         var request = HibernateRequest(2);
         _peers.Deliver(request);
         var answer = Assert.Single(_sent);
-        Assert.Equal((2UL, request.FromPeer, ExtraMessageType.MsgRegionWakeUp), (answer.RegionId, answer.ToPeer, answer.ExtraMsg.Type));
+        Assert.Equal(
+            (2UL, request.FromPeer, ExtraMessageType.MsgRegionWakeUp),
+            (answer.RegionId, answer.ToPeer, answer.ExtraMsg.Type)
+        );
     }
 
     [Fact]
@@ -100,21 +115,23 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
         Assert.Empty(_sent);
     }
 
-    private static RaftMessage HibernateRequest(ulong id) => new(Call(id, ""))
-    {
-        FromPeer = new Protocol.Metapb.Peer { Id = id + 200, StoreId = 2 },
-        Message = null,
-        ExtraMsg = new ExtraMessage { Type = ExtraMessageType.MsgHibernateRequest },
-    };
+    private static RaftMessage HibernateRequest(ulong id) =>
+        new(Call(id, ""))
+        {
+            FromPeer = new Protocol.Metapb.Peer { Id = id + 200, StoreId = 2 },
+            Message = null,
+            ExtraMsg = new ExtraMessage { Type = ExtraMessageType.MsgHibernateRequest },
+        };
 
-    private static RaftMessage Call(ulong id, string end) => new()
-    {
-        RegionId = id,
-        RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
-        EndKey = ByteString.CopyFromUtf8(end),
-        ToPeer = new Protocol.Metapb.Peer { Id = id + 100, StoreId = 1 },
-        Message = new Message { MsgType = MessageType.MsgHeartbeat, Term = 6 },
-    };
+    private static RaftMessage Call(ulong id, string end) =>
+        new()
+        {
+            RegionId = id,
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
+            EndKey = ByteString.CopyFromUtf8(end),
+            ToPeer = new Protocol.Metapb.Peer { Id = id + 100, StoreId = 1 },
+            Message = new Message { MsgType = MessageType.MsgHeartbeat, Term = 6 },
+        };
 
     /// <summary>
     /// The parent's peer failed before it divided the ranges. It has not restarted yet when the peer of the new region starts.
@@ -126,8 +143,12 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
         _peers.Stopped(_peers.Find(1)!);
         _peers.StateRead(new FailedPeerState(1, StartOf(1, "m", ""), null, [StartOf(2, "", "m")]));
         Assert.NotNull(_peers.Find(2));
-        Assert.Equal(["-m", "m-"], _ranges.Owned.Select(r => $"{r.StartKey.ToStringUtf8()}-{r.EndKey.ToStringUtf8()}")
-            .Order(StringComparer.Ordinal));
+        Assert.Equal(
+            ["-m", "m-"],
+            _ranges
+                .Owned.Select(r => $"{r.StartKey.ToStringUtf8()}-{r.EndKey.ToStringUtf8()}")
+                .Order(StringComparer.Ordinal)
+        );
     }
 
     /// <summary>Two peers failed together, and one of them had just split its region. The state of the other one is read first.</summary>
@@ -142,8 +163,12 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
         Assert.Null(_peers.Find(2));
         _peers.StateRead(new FailedPeerState(1, StartOf(1, "e", "m"), null, [StartOf(2, "", "e")]));
         Assert.NotNull(_peers.Find(2));
-        Assert.Equal(["-e", "e-m", "m-"], _ranges.Owned.Select(r => $"{r.StartKey.ToStringUtf8()}-{r.EndKey.ToStringUtf8()}")
-            .Order(StringComparer.Ordinal));
+        Assert.Equal(
+            ["-e", "e-m", "m-"],
+            _ranges
+                .Owned.Select(r => $"{r.StartKey.ToStringUtf8()}-{r.EndKey.ToStringUtf8()}")
+                .Order(StringComparer.Ordinal)
+        );
     }
 
     TimeSpan IStoreHost<Handle>.Now => TimeSpan.Zero;
@@ -152,29 +177,17 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
 
     Handle IStoreHost<Handle>.Start(PeerStart start) => new(start);
 
-    void IStoreHost<Handle>.Stop(Handle peer)
-    {
-    }
+    void IStoreHost<Handle>.Stop(Handle peer) { }
 
-    void IStoreHost<Handle>.Deliver(Handle peer, RaftMessage message)
-    {
-    }
+    void IStoreHost<Handle>.Deliver(Handle peer, RaftMessage message) { }
 
-    void IStoreHost<Handle>.EndMerged(Handle peer)
-    {
-    }
+    void IStoreHost<Handle>.EndMerged(Handle peer) { }
 
     void IStoreHost<Handle>.Send(RaftMessage message) => _sent.Add(message);
 
-    void IStoreHost<Handle>.UnregisterApplier(ulong regionId)
-    {
-    }
+    void IStoreHost<Handle>.UnregisterApplier(ulong regionId) { }
 
-    void IStoreHost<Handle>.ReadStateOfFailed(ulong regionId, IReadOnlySet<ulong> known)
-    {
-    }
+    void IStoreHost<Handle>.ReadStateOfFailed(ulong regionId, IReadOnlySet<ulong> known) { }
 
-    void IStoreHost<Handle>.RestartLater(PeerStart start, TimeSpan backoff)
-    {
-    }
+    void IStoreHost<Handle>.RestartLater(PeerStart start, TimeSpan backoff) { }
 }

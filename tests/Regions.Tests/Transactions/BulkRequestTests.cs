@@ -23,7 +23,13 @@ public sealed class BulkRequestTests
     [Fact]
     public void Malformed_export_is_refused()
     {
-        var valid = new ExportRowsRequest { Space = _transactional, StartKey = Bytes("a"), EndKey = Bytes("b"), Version = 1 };
+        var valid = new ExportRowsRequest
+        {
+            Space = _transactional,
+            StartKey = Bytes("a"),
+            EndKey = Bytes("b"),
+            Version = 1,
+        };
         Assert.Null(Refusal(valid));
         Assert.Contains("v1ttl", Refusal(valid, APIVersion.V1Ttl));
         Assert.Contains("raw or transactional", Refusal(new ExportRowsRequest()));
@@ -32,7 +38,10 @@ public sealed class BulkRequestTests
         Assert.Contains("another kind", Refusal(new ExportRowsRequest(valid) { Space = _raw }));
         Assert.Contains("at a timestamp", Refusal(new ExportRowsRequest(valid) { Version = 0 }));
         Assert.Contains("at a timestamp", Refusal(new ExportRowsRequest(valid) { SnapshotId = 1 }));
-        Assert.Contains("stale read", Refusal(new ExportRowsRequest(valid) { Context = new Context { StaleRead = true } }));
+        Assert.Contains(
+            "stale read",
+            Refusal(new ExportRowsRequest(valid) { Context = new Context { StaleRead = true } })
+        );
     }
 
     [Theory]
@@ -44,7 +53,12 @@ public sealed class BulkRequestTests
     {
         var keys = new RawKeySpace(APIVersion.V2, new KeyspaceId(id));
         var (start, end) = (keys.ToRequestStart([]), keys.ToRequestEnd([]));
-        var request = new ExportRowsRequest { Space = new RowSpace(_raw) { Prefix = start }, StartKey = start, EndKey = end };
+        var request = new ExportRowsRequest
+        {
+            Space = new RowSpace(_raw) { Prefix = start },
+            StartKey = start,
+            EndKey = end,
+        };
         Assert.Null(Refusal(request));
         Assert.NotNull(Refusal(new ExportRowsRequest(request) { EndKey = ByteString.CopyFrom([.. end, 1]) }));
     }
@@ -52,17 +66,35 @@ public sealed class BulkRequestTests
     [Fact]
     public void Malformed_import_is_refused()
     {
-        var valid = new ImportRowsRequest { Space = _raw, ImportId = 1, CommitTs = 2, Rows = Row("k", livesUntil: 9) };
+        var valid = new ImportRowsRequest
+        {
+            Space = _raw,
+            ImportId = 1,
+            CommitTs = 2,
+            Rows = Row("k", livesUntil: 9),
+        };
         Assert.Null(Refusal(valid));
         Assert.Contains("raw or transactional", Refusal(new ImportRowsRequest()));
         Assert.Contains("cannot expire", Refusal(valid, APIVersion.V1));
         Assert.Contains("cannot expire", Refusal(new ImportRowsRequest(valid) { Space = _transactional }));
-        Assert.Contains("key mode", Refusal(new ImportRowsRequest(valid) { Space = _transactional, Rows = Row("r\0\0\0k") }));
-        Assert.Contains("column family", Refusal(new ImportRowsRequest(valid) { Space = new RowSpace(_raw) { Cf = "lock" } }));
+        Assert.Contains(
+            "key mode",
+            Refusal(new ImportRowsRequest(valid) { Space = _transactional, Rows = Row("r\0\0\0k") })
+        );
+        Assert.Contains(
+            "column family",
+            Refusal(new ImportRowsRequest(valid) { Space = new RowSpace(_raw) { Cf = "lock" } })
+        );
         Assert.Contains("commit timestamp", Refusal(new ImportRowsRequest(valid) { CommitTs = 1 }));
-        Assert.Contains("cut short", Refusal(new ImportRowsRequest(valid) { Rows = ByteString.CopyFrom(valid.Rows.Span[..^1]) }));
+        Assert.Contains(
+            "cut short",
+            Refusal(new ImportRowsRequest(valid) { Rows = ByteString.CopyFrom(valid.Rows.Span[..^1]) })
+        );
         Assert.Contains("key is empty", Refusal(new ImportRowsRequest(valid) { Rows = Row("") }));
-        Assert.Contains("key size", Refusal(new ImportRowsRequest(valid) { Rows = Row(new string('k', RequestLimits.MaxKeyBytes + 1)) }));
+        Assert.Contains(
+            "key size",
+            Refusal(new ImportRowsRequest(valid) { Rows = Row(new string('k', RequestLimits.MaxKeyBytes + 1)) })
+        );
         Assert.NotNull(Refusal(new ImportRowsRequest(valid) { CommitTs = long.MaxValue }));
     }
 
@@ -74,23 +106,58 @@ public sealed class BulkRequestTests
     public void Import_writes_only_within_its_region(string keys, bool isAccepted)
     {
         var rows = ByteString.CopyFrom(keys.SelectMany(key => Row($"{key}")).ToArray());
-        var (request, _) = Create(new ImportRowsRequest { Space = _transactional, ImportId = 1, CommitTs = 2, Rows = rows }, APIVersion.V2);
-        var region = new Region { StartKey = RegionKeys.FromTxnKey(Bytes("b")), EndKey = RegionKeys.FromTxnKey(Bytes("d")) };
+        var (request, _) = Create(
+            new ImportRowsRequest
+            {
+                Space = _transactional,
+                ImportId = 1,
+                CommitTs = 2,
+                Rows = rows,
+            },
+            APIVersion.V2
+        );
+        var region = new Region
+        {
+            StartKey = RegionKeys.FromTxnKey(Bytes("b")),
+            EndKey = RegionKeys.FromTxnKey(Bytes("d")),
+        };
         Assert.Equal(isAccepted, request is not null && request.CheckKeys(region) is null);
     }
 
     [Fact]
     public void Malformed_fence_is_refused()
     {
-        Assert.Null(Refusal(new FenceRegionRequest { Kind = KeyKind.Raw, Fence = new Fence { ImportId = 1 } }));
-        Fence?[] malformed = [null, new(), new() { ImportId = 1, Change = (Fence.Types.Change)3 }, new() { ImportId = long.MaxValue }];
-        Assert.All(malformed, fence => Assert.NotNull(Refusal(new FenceRegionRequest { Kind = KeyKind.Raw, Fence = fence })));
+        Assert.Null(
+            Refusal(
+                new FenceRegionRequest
+                {
+                    Kind = KeyKind.Raw,
+                    Fence = new Fence { ImportId = 1 },
+                }
+            )
+        );
+        Fence?[] malformed =
+        [
+            null,
+            new(),
+            new() { ImportId = 1, Change = (Fence.Types.Change)3 },
+            new() { ImportId = long.MaxValue },
+        ];
+        Assert.All(malformed, fence =>
+            Assert.NotNull(Refusal(new FenceRegionRequest { Kind = KeyKind.Raw, Fence = fence }))
+        );
     }
 
     [Fact]
     public void Old_read_on_a_leader_fails_if_the_appliers_have_discarded_the_rows_already()
     {
-        var closed = new Region { Id = 1, RegionEpoch = new RegionEpoch(), ImportId = 9, IsImporting = true };
+        var closed = new Region
+        {
+            Id = 1,
+            RegionEpoch = new RegionEpoch(),
+            ImportId = 9,
+            IsImporting = true,
+        };
         var (discarded, _) = ImportFence.Apply(closed, new Fence { ImportId = 9, Change = Fence.Types.Change.Discard });
         var stored = DataState.Empty with { Regions = DataState.Empty.Regions.Add(1, new() { Region = discarded }) };
         var read = (ReadRequest)Create(new GetRequest { Key = Bytes("k"), Version = 8 }, APIVersion.V1).Request!;
@@ -104,7 +171,9 @@ public sealed class BulkRequestTests
     private static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
 
     private static ByteString Row(string key, long livesUntil = 0) =>
-        ByteString.CopyFrom(PackedRow.Write(new ArrayBufferWriter<byte>(), Encoding.UTF8.GetBytes(key), "value"u8, livesUntil).Bytes);
+        ByteString.CopyFrom(
+            PackedRow.Write(new ArrayBufferWriter<byte>(), Encoding.UTF8.GetBytes(key), "value"u8, livesUntil).Bytes
+        );
 
     private string? Refusal(IRegionRequest request, APIVersion mode = APIVersion.V2) => Create(request, mode).Refusal;
 

@@ -75,7 +75,9 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         _rows.Lock(Key(2000), 15);
         var request = Scan(false, (0, Rows));
 
-        Assert.All([request, Scan(false, (2000, 2001))], r => Assert.True(Answer(r) is { Locked.LockVersion: 15, Data.IsEmpty: true }));
+        Assert.All([request, Scan(false, (2000, 2001))], r =>
+            Assert.True(Answer(r) is { Locked.LockVersion: 15, Data.IsEmpty: true })
+        );
         request.PagingSize = Rows;
         Assert.Equal(Key(2000), Answer(request).Range.End.ToStringUtf8());
         request.Context.ResolvedLocks.Add(15);
@@ -124,31 +126,55 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
 
     private static Request Scan(bool isDescending, params (int Start, int End)[] ranges)
     {
-        var scan = new TableScan { Desc = isDescending, Columns = { new ColumnInfo { Tp = 8, PkHandle = true } } };
+        var scan = new TableScan
+        {
+            Desc = isDescending,
+            Columns =
+            {
+                new ColumnInfo { Tp = 8, PkHandle = true },
+            },
+        };
         var plan = new DAGRequest { Executors = { new Executor { TblScan = scan } }, OutputOffsets = { 0 } };
-        var request = new Request { Context = new Context(), Tp = Job.DagType, StartTs = 20, Data = plan.ToByteString() };
+        var request = new Request
+        {
+            Context = new Context(),
+            Tp = Job.DagType,
+            StartTs = 20,
+            Data = plan.ToByteString(),
+        };
         foreach (var (start, end) in ranges)
-            request.Ranges.Add([new() { Start = ByteString.CopyFromUtf8(Key(start)), End = ByteString.CopyFromUtf8(Key(end)) }]);
+            request.Ranges.Add([
+                new() { Start = ByteString.CopyFromUtf8(Key(start)), End = ByteString.CopyFromUtf8(Key(end)) },
+            ]);
         return request;
     }
 
     private static IEnumerable<int> IdsOf(Response response) =>
-        SelectResponse.Parser.ParseFrom(response.Data).Chunks.SelectMany(c => c.RowsData).Chunk(9).Select(id => int.Parse(id.AsSpan(1)));
+        SelectResponse
+            .Parser.ParseFrom(response.Data)
+            .Chunks.SelectMany(c => c.RowsData)
+            .Chunk(9)
+            .Select(id => int.Parse(id.AsSpan(1)));
 
-    private ReadRequest Create(Request request, TimeSpan deadline) => (ReadRequest)new RequestFactory(_clock, new PdTime(_clock))
-        .Create(request, deadline, new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEvents.None)).Request!;
+    private ReadRequest Create(Request request, TimeSpan deadline) =>
+        (ReadRequest)
+            new RequestFactory(_clock, new PdTime(_clock))
+                .Create(request, deadline, new RequestScope(this, APIVersion.V1, int.MaxValue, IRegionEvents.None))
+                .Request!;
 
     private Response Answer(Request request, TimeSpan? deadline = null, ulong safePoint = 0)
     {
-        var task = new ReadTask(Create(request, deadline ?? TimeSpan.MaxValue), new Region { Id = 1, GcSafePoint = safePoint });
+        var task = new ReadTask(
+            Create(request, deadline ?? TimeSpan.MaxValue),
+            new Region { Id = 1, GcSafePoint = safePoint }
+        );
         using var snapshot = _rows.Snapshot();
         _responses.Clear();
         do
         {
             _slices++;
             RequestReader.Answer(task, snapshot, _clock);
-        }
-        while (task.Request.HasNextSlice);
+        } while (task.Request.HasNextSlice);
         return Assert.IsType<Response>(Assert.Single(_responses));
     }
 

@@ -13,12 +13,22 @@ public class EntrySizeTests
         var keys = Enumerable.Range(0, 256).Select(i => ByteString.CopyFromUtf8($"{i:D8192}")).ToList();
         var region = new TestRegion();
         region.Execute(new BatchRollbackRequest { StartVersion = 10, Keys = { keys } });
-        region.Execute(new PrewriteRequest
-        {
-            StartVersion = 20,
-            PrimaryLock = keys[0],
-            Mutations = { keys.Select(k => new Mutation { Op = Op.Put, Key = k, Value = ByteString.CopyFrom(new byte[300]) }) },
-        });
+        region.Execute(
+            new PrewriteRequest
+            {
+                StartVersion = 20,
+                PrimaryLock = keys[0],
+                Mutations =
+                {
+                    keys.Select(k => new Mutation
+                    {
+                        Op = Op.Put,
+                        Key = k,
+                        Value = ByteString.CopyFrom(new byte[300]),
+                    }),
+                },
+            }
+        );
         Assert.Equal((256, 256), (region.State.Lock.All.Length, region.State.Default.All.Length));
         region.Execute(new ResolveLockRequest { StartVersion = 20 });
         Assert.Equal((0, 0), (region.State.Lock.All.Length, region.State.Default.All.Length));
@@ -33,15 +43,33 @@ public class EntrySizeTests
         Write(30, "a", 300);
         Write(40, "b", 300);
         region.Execute(new PrepareFlashbackToVersionRequest { StartTs = 50, Version = 25 });
-        region.Execute(new FlashbackToVersionRequest { StartTs = 50, CommitTs = 60, Version = 25 });
+        region.Execute(
+            new FlashbackToVersionRequest
+            {
+                StartTs = 50,
+                CommitTs = 60,
+                Version = 25,
+            }
+        );
         Assert.Equal(6, region.State.Default.All.Length);
 
-        void Write(ulong startTs, string key, int bytes) => region.Execute(new PrewriteRequest
-        {
-            StartVersion = startTs,
-            PrimaryLock = ByteString.CopyFromUtf8(key),
-            TryOnePc = true,
-            Mutations = { new Mutation { Op = Op.Put, Key = ByteString.CopyFromUtf8(key), Value = ByteString.CopyFrom(new byte[bytes]) } },
-        });
+        void Write(ulong startTs, string key, int bytes) =>
+            region.Execute(
+                new PrewriteRequest
+                {
+                    StartVersion = startTs,
+                    PrimaryLock = ByteString.CopyFromUtf8(key),
+                    TryOnePc = true,
+                    Mutations =
+                    {
+                        new Mutation
+                        {
+                            Op = Op.Put,
+                            Key = ByteString.CopyFromUtf8(key),
+                            Value = ByteString.CopyFrom(new byte[bytes]),
+                        },
+                    },
+                }
+            );
     }
 }

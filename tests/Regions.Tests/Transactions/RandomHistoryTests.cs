@@ -38,7 +38,13 @@ public class RandomHistoryTests
         /// </summary>
         public bool Locks(ByteString key) => key.Equals(Keys[0]) || (Traits >> (key[0] - 'a' + 1) & 1) == 0;
 
-        public Op OpOf(ByteString key) => (Traits >> (2 * (key[0] - 'a') + 5) & 3) switch { 0 => Op.Del, 1 => Op.Lock, _ => Op.Put };
+        public Op OpOf(ByteString key) =>
+            (Traits >> (2 * (key[0] - 'a') + 5) & 3) switch
+            {
+                0 => Op.Del,
+                1 => Op.Lock,
+                _ => Op.Put,
+            };
 
         public int Step { get; set; }
 
@@ -77,7 +83,10 @@ public class RandomHistoryTests
             foreach (var key in AllKeys)
                 Check(key);
             foreach (var (key, ts, value) in _reads)
-                Assert.True(Equals(Read(key, ts).Value, value), $"seed {seed}: {key.ToStringUtf8()} at {ts} was {value?.ToStringUtf8()}");
+                Assert.True(
+                    Equals(Read(key, ts).Value, value),
+                    $"seed {seed}: {key.ToStringUtf8()} at {ts} was {value?.ToStringUtf8()}"
+                );
         }
 
         private void Step()
@@ -105,10 +114,14 @@ public class RandomHistoryTests
                 case 6 when _random.Next(4) == 0:
                     Collect();
                     break;
-                case 7 when _txns.Where(t => !t.IsOver && t.Step > 0 && t.CommittedAt == 0).ToList() is { Count: > 0 } undecided:
+                case 7
+                    when _txns.Where(t => !t.IsOver && t.Step > 0 && t.CommittedAt == 0).ToList()
+                        is { Count: > 0 } undecided:
                     var givenUp = undecided[_random.Next(undecided.Count)];
                     givenUp.IsOver = true;
-                    Send<BatchRollbackResponse>(new BatchRollbackRequest { StartVersion = givenUp.StartTs, Keys = { givenUp.Keys } });
+                    Send<BatchRollbackResponse>(
+                        new BatchRollbackRequest { StartVersion = givenUp.StartTs, Keys = { givenUp.Keys } }
+                    );
                     break;
                 default:
                     if (_txns.Where(t => !t.IsOver).ToList() is { Count: > 0 } open)
@@ -153,7 +166,10 @@ public class RandomHistoryTests
                     scanned = scanner.Row;
             }
 
-            Assert.True(row.Equals(scanned), $"seed {seed}: a scan finds {scanned} of {key.ToStringUtf8()} at {ts}, a get {row}");
+            Assert.True(
+                row.Equals(scanned),
+                $"seed {seed}: a scan finds {scanned} of {key.ToStringUtf8()} at {ts}, a get {row}"
+            );
             return row;
         }
 
@@ -169,7 +185,9 @@ public class RandomHistoryTests
             var step = txn.Step++;
             if (txn.Way == Way.Pessimistic && step < txn.Keys.Length)
             {
-                txn.IsOver = txn.Locks(txn.Keys[step]) && Send<PessimisticLockResponse>(LockOf(txn, txn.Keys[step])).Errors.Count > 0;
+                txn.IsOver =
+                    txn.Locks(txn.Keys[step])
+                    && Send<PessimisticLockResponse>(LockOf(txn, txn.Keys[step])).Errors.Count > 0;
                 return;
             }
 
@@ -178,7 +196,10 @@ public class RandomHistoryTests
             {
                 var answer = Send<PrewriteResponse>(PrewriteOf(txn, [txn.Keys[step]]));
                 txn.IsOver = answer.Errors.Count > 0;
-                txn.MinCommitTs = answer.MinCommitTs != 0 && txn.MinCommitTs is { } before ? Math.Max(answer.MinCommitTs, before) : null;
+                txn.MinCommitTs =
+                    answer.MinCommitTs != 0 && txn.MinCommitTs is { } before
+                        ? Math.Max(answer.MinCommitTs, before)
+                        : null;
                 if (step == txn.Keys.Length - 1 && !txn.IsOver && txn.MinCommitTs is { } decided)
                     txn.CommittedAt = decided;
                 return;
@@ -218,15 +239,19 @@ public class RandomHistoryTests
             txn.IsOver = isDecided || (error is not null && error.CommitTsExpired is null);
         }
 
-        private static PessimisticLockRequest LockOf(Txn txn, ByteString key) => new()
-        {
-            StartVersion = txn.StartTs,
-            ForUpdateTs = txn.StartTs,
-            LockTtl = 1000,
-            PrimaryLock = txn.Keys[0],
-            WaitTimeout = -1,
-            Mutations = { new Mutation { Op = Op.PessimisticLock, Key = key } },
-        };
+        private static PessimisticLockRequest LockOf(Txn txn, ByteString key) =>
+            new()
+            {
+                StartVersion = txn.StartTs,
+                ForUpdateTs = txn.StartTs,
+                LockTtl = 1000,
+                PrimaryLock = txn.Keys[0],
+                WaitTimeout = -1,
+                Mutations =
+                {
+                    new Mutation { Op = Op.PessimisticLock, Key = key },
+                },
+            };
 
         private static PrewriteRequest PrewriteOf(Txn txn, ByteString[] keys)
         {
@@ -246,11 +271,19 @@ public class RandomHistoryTests
                 request.Secondaries.AddRange(txn.Keys[1..]);
             foreach (var key in keys)
             {
-                request.Mutations.Add(new Mutation { Op = txn.OpOf(key), Key = key, Value = ByteString.CopyFromUtf8($"{txn.StartTs}") });
+                request.Mutations.Add(
+                    new Mutation
+                    {
+                        Op = txn.OpOf(key),
+                        Key = key,
+                        Value = ByteString.CopyFromUtf8($"{txn.StartTs}"),
+                    }
+                );
                 if (txn.Way != Way.Pessimistic)
                     continue;
                 request.PessimisticActions.Add(
-                    txn.Locks(key) ? PessimisticAction.DoPessimisticCheck : PessimisticAction.SkipPessimisticCheck);
+                    txn.Locks(key) ? PessimisticAction.DoPessimisticCheck : PessimisticAction.SkipPessimisticCheck
+                );
             }
 
             return request;
@@ -291,10 +324,24 @@ public class RandomHistoryTests
             Assert.True(status.Error is null && status.LockTtl == 0, $"seed {seed}: {status}");
             if (isPessimistic)
                 Send<PessimisticRollbackResponse>(
-                    new PessimisticRollbackRequest { StartVersion = found.StartTs, ForUpdateTs = found.ForUpdateTs, Keys = { key } });
+                    new PessimisticRollbackRequest
+                    {
+                        StartVersion = found.StartTs,
+                        ForUpdateTs = found.ForUpdateTs,
+                        Keys = { key },
+                    }
+                );
             else
-                Assert.Null(Send<ResolveLockResponse>(
-                    new ResolveLockRequest { StartVersion = found.StartTs, CommitVersion = status.CommitVersion, Keys = { key } }).Error);
+                Assert.Null(
+                    Send<ResolveLockResponse>(
+                        new ResolveLockRequest
+                        {
+                            StartVersion = found.StartTs,
+                            CommitVersion = status.CommitVersion,
+                            Keys = { key },
+                        }
+                    ).Error
+                );
         }
 
         /// <returns>The commit timestamp of an async commit; 0 if it is rolled back, null if it fell back to two phases.</returns>
@@ -303,10 +350,13 @@ public class RandomHistoryTests
             if (primary.Secondaries.Count == 0)
                 return primary.MinCommitTs;
             var answer = Send<CheckSecondaryLocksResponse>(
-                new CheckSecondaryLocksRequest { StartVersion = primary.LockVersion, Keys = { primary.Secondaries } });
+                new CheckSecondaryLocksRequest { StartVersion = primary.LockVersion, Keys = { primary.Secondaries } }
+            );
             if (answer.Locks.Count < primary.Secondaries.Count)
                 return answer.CommitTs;
-            return answer.Locks.All(l => l.UseAsyncCommit) ? answer.Locks.Max(l => Math.Max(l.MinCommitTs, primary.MinCommitTs)) : null;
+            return answer.Locks.All(l => l.UseAsyncCommit)
+                ? answer.Locks.Max(l => Math.Max(l.MinCommitTs, primary.MinCommitTs))
+                : null;
         }
 
         private T Send<T>(IRegionRequest request)
@@ -326,7 +376,8 @@ public class RandomHistoryTests
                 var record = reader.FindTransaction(RegionKeys.FromTxnKey(key).Span, txn.StartTs).CommitTs;
                 Assert.True(
                     record == first && (txn.CommittedAt == 0 || txn.CommittedAt == record),
-                    $"seed {seed}: {txn} is committed at {first}, on {key.ToStringUtf8()} at {record}");
+                    $"seed {seed}: {txn} is committed at {first}, on {key.ToStringUtf8()} at {record}"
+                );
             }
         }
 
@@ -336,7 +387,11 @@ public class RandomHistoryTests
             using var reader = _region.Read();
             var changes = new List<CommittedWrite>();
             var regionKey = RegionKeys.FromTxnKey(key).Span;
-            for (var found = reader.SeekWrite(regionKey, ulong.MaxValue); found is { } write; found = reader.NextWrite(regionKey))
+            for (
+                var found = reader.SeekWrite(regionKey, ulong.MaxValue);
+                found is { } write;
+                found = reader.NextWrite(regionKey)
+            )
                 if (write.Write.ChangesData)
                     changes.Add(write);
             for (var ts = _safePoint; ts <= _lastTs + 1; ts++)
@@ -345,7 +400,8 @@ public class RandomHistoryTests
                 var value = Read(key, ts).Value;
                 Assert.True(
                     Equals(newest?.Kind == WriteKind.Put ? newest.ShortValue : null, value),
-                    $"seed {seed}: {key.ToStringUtf8()} at {ts} is {value?.ToStringUtf8()}, and was written by {newest?.StartTs}");
+                    $"seed {seed}: {key.ToStringUtf8()} at {ts} is {value?.ToStringUtf8()}, and was written by {newest?.StartTs}"
+                );
             }
         }
     }

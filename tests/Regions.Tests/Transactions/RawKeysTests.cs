@@ -16,9 +16,13 @@ public sealed class RawKeysTests
     {
         Assert.Null(RawKeys.CheckKey(Key(mode, RequestLimits.MaxKeyBytes), mode));
         Assert.Contains("max key size exceeded", RawKeys.CheckKey(Key(mode, RequestLimits.MaxKeyBytes + 1), mode));
-        Assert.Null(RawKeys.CheckRange(Key(mode, RequestLimits.MaxKeyBytes + 1), Key(mode, RequestLimits.MaxKeyBytes + 1), mode));
-        Assert.Contains("max key size exceeded", RawKeys.CheckRange(
-            Key(mode, RequestLimits.MaxKeyBytes + 2), Key(mode, RequestLimits.MaxKeyBytes + 2), mode));
+        Assert.Null(
+            RawKeys.CheckRange(Key(mode, RequestLimits.MaxKeyBytes + 1), Key(mode, RequestLimits.MaxKeyBytes + 1), mode)
+        );
+        Assert.Contains(
+            "max key size exceeded",
+            RawKeys.CheckRange(Key(mode, RequestLimits.MaxKeyBytes + 2), Key(mode, RequestLimits.MaxKeyBytes + 2), mode)
+        );
     }
 
     [Theory]
@@ -30,7 +34,11 @@ public sealed class RawKeysTests
     [InlineData(APIVersion.V3, APIVersion.V2, "the API modes are v1, v1ttl and v2")]
     [InlineData((APIVersion)9, APIVersion.V1, "the API modes are v1, v1ttl and v2")]
     [InlineData(APIVersion.V1, APIVersion.V1Ttl, null)]
-    public void Refusal_of_a_request_of_another_API_mode_names_the_remedy(APIVersion request, APIVersion cluster, string? remedy)
+    public void Refusal_of_a_request_of_another_API_mode_names_the_remedy(
+        APIVersion request,
+        APIVersion cluster,
+        string? remedy
+    )
     {
         var refusal = RawKeys.CheckMode(new Context { ApiVersion = request }, cluster);
         if (remedy is null)

@@ -55,10 +55,26 @@ public sealed class RawRangeTests
         IRegionRequest[] requests =
         [
             new RawDeleteRangeRequest { StartKey = start, EndKey = end },
-            new RawScanRequest { StartKey = start, EndKey = end, Limit = 1 },
-            new RawScanRequest { StartKey = end, EndKey = start, Limit = 1, Reverse = true },
+            new RawScanRequest
+            {
+                StartKey = start,
+                EndKey = end,
+                Limit = 1,
+            },
+            new RawScanRequest
+            {
+                StartKey = end,
+                EndKey = start,
+                Limit = 1,
+                Reverse = true,
+            },
             new RawBatchScanRequest { Ranges = { range }, EachLimit = 1 },
-            new RawBatchScanRequest { Ranges = { swapped }, EachLimit = 1, Reverse = true },
+            new RawBatchScanRequest
+            {
+                Ranges = { swapped },
+                EachLimit = 1,
+                Reverse = true,
+            },
             new RawChecksumRequest { Ranges = { range } },
         ];
         return Assert.Single(requests.Select(r => RequestFactory.Check(r, APIVersion.V2)).Distinct());

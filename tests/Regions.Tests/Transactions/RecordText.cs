@@ -22,7 +22,9 @@ internal static class RecordText
         if (timestamp == ulong.MaxValue)
             return "max";
         var (physical, logical) = (timestamp >> PhysicalShift, timestamp & ((1 << PhysicalShift) - 1));
-        return physical == 0 ? $"{logical}" : logical == 0 ? $"{physical}ms" : $"{physical}ms+{logical}";
+        return physical == 0 ? $"{logical}"
+            : logical == 0 ? $"{physical}ms"
+            : $"{physical}ms+{logical}";
     }
 
     public static string OfRegionKey(ReadOnlySpan<byte> key) => KeyText.Escape(Memcomparable.Decode(key));
@@ -31,9 +33,12 @@ internal static class RecordText
     {
         if (family == ColumnFamily.Lock)
             return $"{OfRegionKey(key)} lock {Of(LockRecord.Decode(key, value))}\n";
-        var of = $"{OfRegionKey(MvccKeys.RegionKeyOf(key))} {(family == ColumnFamily.Write ? "write" : "value")} "
+        var of =
+            $"{OfRegionKey(MvccKeys.RegionKeyOf(key))} {(family == ColumnFamily.Write ? "write" : "value")} "
             + $"{OfTimestamp(MvccKeys.TimestampOf(key))}";
-        return family == ColumnFamily.Write ? $"{of} {Of(WriteRecord.Decode(key, value))}\n" : $"{of} {KeyText.Brief(value)}\n";
+        return family == ColumnFamily.Write
+            ? $"{of} {Of(WriteRecord.Decode(key, value))}\n"
+            : $"{of} {KeyText.Brief(value)}\n";
     }
 
     private static string Of(LockRecord found)
@@ -84,7 +89,9 @@ internal static class RecordText
     private static void Append(StringBuilder text, LastChange last)
     {
         if (last.IsKnown)
-            text.Append(last.Exists ? $" last change {OfTimestamp(last.CommitTs)} ({last.Versions})" : " no last change");
+            text.Append(
+                last.Exists ? $" last change {OfTimestamp(last.CommitTs)} ({last.Versions})" : " no last change"
+            );
     }
 
     private static IEnumerable<string> FieldsOf(IMessage message)
@@ -104,23 +111,25 @@ internal static class RecordText
         }
     }
 
-    private static object? DefaultOf(FieldDescriptor field) => field.FieldType switch
-    {
-        FieldType.Message => null,
-        FieldType.String => "",
-        FieldType.Bytes => ByteString.Empty,
-        FieldType.Bool => false,
-        FieldType.UInt64 => 0ul,
-        FieldType.Int64 => 0L,
-        FieldType.Enum => Enum.ToObject(field.EnumType.ClrType, 0),
-        _ => throw new NotSupportedException(field.FullName),
-    };
+    private static object? DefaultOf(FieldDescriptor field) =>
+        field.FieldType switch
+        {
+            FieldType.Message => null,
+            FieldType.String => "",
+            FieldType.Bytes => ByteString.Empty,
+            FieldType.Bool => false,
+            FieldType.UInt64 => 0ul,
+            FieldType.Int64 => 0L,
+            FieldType.Enum => Enum.ToObject(field.EnumType.ClrType, 0),
+            _ => throw new NotSupportedException(field.FullName),
+        };
 
-    private static string Of(FieldDescriptor field, object value) => value switch
-    {
-        IMessage message => $"{{{string.Join(", ", FieldsOf(message))}}}",
-        ByteString bytes => KeyText.Brief(bytes.Span),
-        ulong number => field.Name.EndsWith("ttl", StringComparison.Ordinal) ? $"{number}" : OfTimestamp(number),
-        _ => Convert.ToString(value, CultureInfo.InvariantCulture)!,
-    };
+    private static string Of(FieldDescriptor field, object value) =>
+        value switch
+        {
+            IMessage message => $"{{{string.Join(", ", FieldsOf(message))}}}",
+            ByteString bytes => KeyText.Brief(bytes.Span),
+            ulong number => field.Name.EndsWith("ttl", StringComparison.Ordinal) ? $"{number}" : OfTimestamp(number),
+            _ => Convert.ToString(value, CultureInfo.InvariantCulture)!,
+        };
 }

@@ -13,7 +13,10 @@ public sealed class ResponseMemoryTests : IDisposable
     private const int Rows = 50;
     private const int ValueBytes = 10_000;
 
-    private static readonly ByteString[] _keys = [.. Enumerable.Range(0, Rows).Select(i => ByteString.CopyFromUtf8($"key{i:D2}"))];
+    private static readonly ByteString[] _keys =
+    [
+        .. Enumerable.Range(0, Rows).Select(i => ByteString.CopyFromUtf8($"key{i:D2}")),
+    ];
 
     private static readonly Dictionary<string, Func<IRegionRequest>> _reads = new()
     {
@@ -57,7 +60,17 @@ public sealed class ResponseMemoryTests : IDisposable
 
     [Fact]
     public void Small_read_needs_no_reservation() =>
-        Assert.Null(Answer(new ScanRequest { Limit = 10, Version = 1000, KeyOnly = true }, freeBytes: 0).Response.RegionError);
+        Assert.Null(
+            Answer(
+                new ScanRequest
+                {
+                    Limit = 10,
+                    Version = 1000,
+                    KeyOnly = true,
+                },
+                freeBytes: 0
+            ).Response.RegionError
+        );
 
     private (IRegionResponse Response, long Reserved) Answer(IRegionRequest request, long freeBytes)
     {

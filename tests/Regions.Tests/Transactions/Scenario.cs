@@ -36,44 +36,89 @@ internal sealed class Scenario
     public string Execute(string line)
     {
         var words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
-        _options = words.Skip(1).Where(w => w.Contains('=')).Select(w => w.Split('=', 2)).ToDictionary(w => w[0], w => w[1].Trim('(', ')'));
+        _options = words
+            .Skip(1)
+            .Where(w => w.Contains('='))
+            .Select(w => w.Split('=', 2))
+            .ToDictionary(w => w[0], w => w[1].Trim('(', ')'));
         _arguments = [.. words.Skip(1).Where(w => !w.Contains('='))];
         switch (words[0])
         {
             case "read":
-                _region.HighestReadTs = _arguments[0] == "unknown" ? null : Math.Max(_region.HighestReadTs ?? 0, Timestamp(0));
+                _region.HighestReadTs =
+                    _arguments[0] == "unknown" ? null : Math.Max(_region.HighestReadTs ?? 0, Timestamp(0));
                 return "";
             case "dump":
                 return Dump();
             default:
-                return Run(words[0] switch
-                {
-                    "prewrite" => Prewrite(),
-                    "commit" => new CommitRequest { StartVersion = Timestamp(0), CommitVersion = Timestamp(1), Keys = { KeysFrom(2) } },
-                    "rollback" => new BatchRollbackRequest { StartVersion = Timestamp(0), Keys = { KeysFrom(1) } },
-                    "cleanup" => new CleanupRequest
-                    { StartVersion = Timestamp(0), Key = Bytes(_arguments[1]), CurrentTs = Timestamp("now") },
-                    "lock" => Lock(),
-                    "unlock" => new PessimisticRollbackRequest
-                    { StartVersion = Timestamp(0), ForUpdateTs = Timestamp(1), Keys = { KeysFrom(2) } },
-                    "heartbeat" => new TxnHeartBeatRequest
-                    { StartVersion = Timestamp(0), PrimaryLock = Bytes(_arguments[1]), AdviseLockTtl = Number(_arguments[2]) },
-                    "check" => Check(),
-                    "check-secondaries" => new CheckSecondaryLocksRequest { StartVersion = Timestamp(0), Keys = { KeysFrom(1) } },
-                    "resolve" => new ResolveLockRequest
-                    { StartVersion = Timestamp(0), CommitVersion = Timestamp(1), Keys = { KeysFrom(2) } },
-                    "resolve-many" => new ResolveLockRequest { TxnInfos = { _arguments.Select(a => a.Split(':')).Select(OutcomeOf) } },
-                    "prepare-flashback" => new PrepareFlashbackToVersionRequest { StartTs = Timestamp(0), Version = Timestamp(1) },
-                    "flashback" => new FlashbackToVersionRequest
-                    { StartTs = Timestamp(0), CommitTs = Timestamp(1), Version = Timestamp(2) },
-                    "gc" => new GCRequest
+                return Run(
+                    words[0] switch
                     {
-                        OnePage = Take("page"),
-                        SafePoint = Timestamp(0),
-                        StartKey = _options.TryGetValue("from", out var from) ? RegionKeys.FromTxnKey(Bytes(from)) : ByteString.Empty,
-                    },
-                    _ => throw new InvalidOperationException($"unknown command: {words[0]}"),
-                });
+                        "prewrite" => Prewrite(),
+                        "commit" => new CommitRequest
+                        {
+                            StartVersion = Timestamp(0),
+                            CommitVersion = Timestamp(1),
+                            Keys = { KeysFrom(2) },
+                        },
+                        "rollback" => new BatchRollbackRequest { StartVersion = Timestamp(0), Keys = { KeysFrom(1) } },
+                        "cleanup" => new CleanupRequest
+                        {
+                            StartVersion = Timestamp(0),
+                            Key = Bytes(_arguments[1]),
+                            CurrentTs = Timestamp("now"),
+                        },
+                        "lock" => Lock(),
+                        "unlock" => new PessimisticRollbackRequest
+                        {
+                            StartVersion = Timestamp(0),
+                            ForUpdateTs = Timestamp(1),
+                            Keys = { KeysFrom(2) },
+                        },
+                        "heartbeat" => new TxnHeartBeatRequest
+                        {
+                            StartVersion = Timestamp(0),
+                            PrimaryLock = Bytes(_arguments[1]),
+                            AdviseLockTtl = Number(_arguments[2]),
+                        },
+                        "check" => Check(),
+                        "check-secondaries" => new CheckSecondaryLocksRequest
+                        {
+                            StartVersion = Timestamp(0),
+                            Keys = { KeysFrom(1) },
+                        },
+                        "resolve" => new ResolveLockRequest
+                        {
+                            StartVersion = Timestamp(0),
+                            CommitVersion = Timestamp(1),
+                            Keys = { KeysFrom(2) },
+                        },
+                        "resolve-many" => new ResolveLockRequest
+                        {
+                            TxnInfos = { _arguments.Select(a => a.Split(':')).Select(OutcomeOf) },
+                        },
+                        "prepare-flashback" => new PrepareFlashbackToVersionRequest
+                        {
+                            StartTs = Timestamp(0),
+                            Version = Timestamp(1),
+                        },
+                        "flashback" => new FlashbackToVersionRequest
+                        {
+                            StartTs = Timestamp(0),
+                            CommitTs = Timestamp(1),
+                            Version = Timestamp(2),
+                        },
+                        "gc" => new GCRequest
+                        {
+                            OnePage = Take("page"),
+                            SafePoint = Timestamp(0),
+                            StartKey = _options.TryGetValue("from", out var from)
+                                ? RegionKeys.FromTxnKey(Bytes(from))
+                                : ByteString.Empty,
+                        },
+                        _ => throw new InvalidOperationException($"unknown command: {words[0]}"),
+                    }
+                );
         }
     }
 
@@ -97,13 +142,20 @@ internal sealed class Scenario
         };
         foreach (var constraint in List("expected").Select(c => c.Split(':')))
         {
-            request.ForUpdateTsConstraints.Add(new PrewriteRequest.Types.ForUpdateTSConstraint
-            { Index = (uint)Number(constraint[0]), ExpectedForUpdateTs = ParseTimestamp(constraint[1]) });
+            request.ForUpdateTsConstraints.Add(
+                new PrewriteRequest.Types.ForUpdateTSConstraint
+                {
+                    Index = (uint)Number(constraint[0]),
+                    ExpectedForUpdateTs = ParseTimestamp(constraint[1]),
+                }
+            );
         }
 
-        for (var i = 1; i < _arguments.Count;)
+        for (var i = 1; i < _arguments.Count; )
             AddMutation(request, ref i);
-        request.PrimaryLock = Bytes(_options.GetValueOrDefault("primary", request.Mutations.FirstOrDefault()?.Key.ToStringUtf8() ?? ""));
+        request.PrimaryLock = Bytes(
+            _options.GetValueOrDefault("primary", request.Mutations.FirstOrDefault()?.Key.ToStringUtf8() ?? "")
+        );
         return request;
     }
 
@@ -134,7 +186,14 @@ internal sealed class Scenario
                 break;
             case "many":
                 for (var n = 0; n < int.Parse(_arguments[i], CultureInfo.InvariantCulture); n++)
-                    request.Mutations.Add(new Mutation { Op = Op.Put, Key = Bytes($"k{n:d4}"), Value = Bytes($"v{n}") });
+                    request.Mutations.Add(
+                        new Mutation
+                        {
+                            Op = Op.Put,
+                            Key = Bytes($"k{n:d4}"),
+                            Value = Bytes($"v{n}"),
+                        }
+                    );
                 i++;
                 break;
             default:
@@ -158,7 +217,9 @@ internal sealed class Scenario
             ReturnValues = Take("values"),
             CheckExistence = Take("existence"),
             LockOnlyIfExists = Take("only-if-exists"),
-            WakeUpMode = Take("force") ? PessimisticLockWakeUpMode.WakeUpModeForceLock : PessimisticLockWakeUpMode.WakeUpModeNormal,
+            WakeUpMode = Take("force")
+                ? PessimisticLockWakeUpMode.WakeUpModeForceLock
+                : PessimisticLockWakeUpMode.WakeUpModeNormal,
             StartVersion = Timestamp(0),
             ForUpdateTs = Timestamp(1),
             LockTtl = Option("ttl", 3000),
@@ -167,27 +228,35 @@ internal sealed class Scenario
         };
         foreach (var key in KeysFrom(2))
         {
-            request.Mutations.Add(new Mutation
-            { Op = Op.PessimisticLock, Key = key, Assertion = mustNotExist ? Assertion.NotExist : Assertion.None });
+            request.Mutations.Add(
+                new Mutation
+                {
+                    Op = Op.PessimisticLock,
+                    Key = key,
+                    Assertion = mustNotExist ? Assertion.NotExist : Assertion.None,
+                }
+            );
         }
 
         request.PrimaryLock = Bytes(_options.GetValueOrDefault("primary", request.Mutations[0].Key.ToStringUtf8()));
         return request;
     }
 
-    private CheckTxnStatusRequest Check() => new()
-    {
-        RollbackIfNotExist = Take("rollback"),
-        ForceSyncCommit = Take("force-sync"),
-        ResolvingPessimisticLock = Take("pessimistic"),
-        VerifyIsPrimary = Take("verify"),
-        LockTs = Timestamp(0),
-        PrimaryKey = Bytes(_arguments[1]),
-        CallerStartTs = Timestamp("caller"),
-        CurrentTs = Timestamp("now"),
-    };
+    private CheckTxnStatusRequest Check() =>
+        new()
+        {
+            RollbackIfNotExist = Take("rollback"),
+            ForceSyncCommit = Take("force-sync"),
+            ResolvingPessimisticLock = Take("pessimistic"),
+            VerifyIsPrimary = Take("verify"),
+            LockTs = Timestamp(0),
+            PrimaryKey = Bytes(_arguments[1]),
+            CallerStartTs = Timestamp("caller"),
+            CurrentTs = Timestamp("now"),
+        };
 
-    private static TxnInfo OutcomeOf(string[] pair) => new() { Txn = ParseTimestamp(pair[0]), Status = ParseTimestamp(pair[1]) };
+    private static TxnInfo OutcomeOf(string[] pair) =>
+        new() { Txn = ParseTimestamp(pair[0]), Status = ParseTimestamp(pair[1]) };
 
     private string Run(IRegionRequest message)
     {
@@ -197,9 +266,12 @@ internal sealed class Scenario
         var output = new StringBuilder(steps > 1 ? $"{steps} steps\n" : "");
         if (decision is TxnDecision.WaitForLock wait)
         {
-            output.Append(CultureInfo.InvariantCulture, $"{wait.StartTs} waits for {wait.Lock.StartTs} on ")
-                .Append(RecordText.OfRegionKey(wait.Key.Span)).Append(wait.Timeout is { } limit ? $" for {limit.TotalMilliseconds} ms" : "")
-                .Append(", else:\n").Append(RecordText.Of(wait.Refusal));
+            output
+                .Append(CultureInfo.InvariantCulture, $"{wait.StartTs} waits for {wait.Lock.StartTs} on ")
+                .Append(RecordText.OfRegionKey(wait.Key.Span))
+                .Append(wait.Timeout is { } limit ? $" for {limit.TotalMilliseconds} ms" : "")
+                .Append(", else:\n")
+                .Append(RecordText.Of(wait.Refusal));
             return output.ToString();
         }
 
@@ -238,7 +310,8 @@ internal sealed class Scenario
 
     private IEnumerable<string> List(string name) => _options.TryGetValue(name, out var list) ? list.Split(',') : [];
 
-    private ulong Option(string name, ulong otherwise) => _options.TryGetValue(name, out var value) ? Number(value) : otherwise;
+    private ulong Option(string name, ulong otherwise) =>
+        _options.TryGetValue(name, out var value) ? Number(value) : otherwise;
 
     private ulong Timestamp(int index) => ParseTimestamp(_arguments[index]);
 
@@ -251,11 +324,16 @@ internal sealed class Scenario
         if (text == "max")
             return ulong.MaxValue;
         var parts = text.Split("ms");
-        return parts.Length == 1 ? Number(text) : (Number(parts[0]) << PhysicalShift) + (parts[1].Length == 0 ? 0 : Number(parts[1][1..]));
+        return parts.Length == 1
+            ? Number(text)
+            : (Number(parts[0]) << PhysicalShift) + (parts[1].Length == 0 ? 0 : Number(parts[1][1..]));
     }
 
     /// <summary>Parses a key or value: <c>x*300</c> repeats the x 300 times, and <c>''</c> is empty.</summary>
-    private static ByteString Bytes(string text) => text.Split('*') is [var piece, var times]
-        ? ByteString.CopyFromUtf8(string.Concat(Enumerable.Repeat(piece, int.Parse(times, CultureInfo.InvariantCulture))))
-        : ByteString.CopyFromUtf8(text == "''" ? "" : text);
+    private static ByteString Bytes(string text) =>
+        text.Split('*') is [var piece, var times]
+            ? ByteString.CopyFromUtf8(
+                string.Concat(Enumerable.Repeat(piece, int.Parse(times, CultureInfo.InvariantCulture)))
+            )
+            : ByteString.CopyFromUtf8(text == "''" ? "" : text);
 }

@@ -15,13 +15,23 @@ public sealed class TxnKeysTests
     [InlineData(APIVersion.V2, APIVersion.V1Ttl, "set context.api_version")]
     [InlineData(APIVersion.V1Ttl, APIVersion.V1Ttl, "does not support transactions")]
     [InlineData(APIVersion.V1Ttl, APIVersion.V1, "does not support transactions")]
-    public void API_mode_decides_which_transactional_requests_are_served(APIVersion cluster, APIVersion request, string? refusal) =>
-        AssertRefused(refusal, RequestFactory.Check(new ScanLockRequest
-        {
-            Context = new Context { ApiVersion = request },
-            StartKey = ByteString.CopyFromUtf8(request == APIVersion.V2 ? "x\0\0\0" : ""),
-            EndKey = ByteString.CopyFromUtf8(request == APIVersion.V2 ? "x\0\0\u0001" : ""),
-        }, cluster));
+    public void API_mode_decides_which_transactional_requests_are_served(
+        APIVersion cluster,
+        APIVersion request,
+        string? refusal
+    ) =>
+        AssertRefused(
+            refusal,
+            RequestFactory.Check(
+                new ScanLockRequest
+                {
+                    Context = new Context { ApiVersion = request },
+                    StartKey = ByteString.CopyFromUtf8(request == APIVersion.V2 ? "x\0\0\0" : ""),
+                    EndKey = ByteString.CopyFromUtf8(request == APIVersion.V2 ? "x\0\0\u0001" : ""),
+                },
+                cluster
+            )
+        );
 
     [Theory]
     [InlineData(APIVersion.V2, "x\0\0\0a", null)]

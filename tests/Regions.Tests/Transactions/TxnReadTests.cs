@@ -25,12 +25,22 @@ public sealed class TxnReadTests : IDisposable
         _rows.Put("empty", 10, 11, "");
         _rows.Lock("locked", 5);
 
-        var found = Answer<GetResponse>(new GetRequest { Key = Bytes("a"), Version = 20, NeedCommitTs = true });
+        var found = Answer<GetResponse>(
+            new GetRequest
+            {
+                Key = Bytes("a"),
+                Version = 20,
+                NeedCommitTs = true,
+            }
+        );
         Assert.Equal(("one", 11ul, false), (found.Value.ToStringUtf8(), found.CommitTs, found.NotFound));
         Assert.False(Answer<GetResponse>(new GetRequest { Key = Bytes("empty"), Version = 20 }).NotFound);
         Assert.True(Answer<GetResponse>(new GetRequest { Key = Bytes("b"), Version = 20 }).NotFound);
         var locked = Answer<GetResponse>(new GetRequest { Key = Bytes("locked"), Version = 20 }).Error.Locked;
-        Assert.Equal(("locked", "primary", 5ul), (locked.Key.ToStringUtf8(), locked.PrimaryLock.ToStringUtf8(), locked.LockVersion));
+        Assert.Equal(
+            ("locked", "primary", 5ul),
+            (locked.Key.ToStringUtf8(), locked.PrimaryLock.ToStringUtf8(), locked.LockVersion)
+        );
     }
 
     [Fact]
@@ -38,7 +48,9 @@ public sealed class TxnReadTests : IDisposable
     {
         _rows.Put("a", 10, 11, "one");
         _rows.Lock("b", 5);
-        var response = Answer<BatchGetResponse>(new BatchGetRequest { Keys = { Bytes("a"), Bytes("b"), Bytes("c") }, Version = 20 });
+        var response = Answer<BatchGetResponse>(
+            new BatchGetRequest { Keys = { Bytes("a"), Bytes("b"), Bytes("c") }, Version = 20 }
+        );
         Assert.Equal(["a=one", "b locked"], response.Pairs.Select(Describe));
     }
 
@@ -49,8 +61,28 @@ public sealed class TxnReadTests : IDisposable
             _rows.Put($"{key}", 10, 11, $"{key}");
         _rows.Lock("c", 5);
 
-        Assert.Equal(["b=b", "c locked", "d=d"], Scan(new ScanRequest { StartKey = Bytes("b"), EndKey = Bytes("e"), Limit = 10 }));
-        Assert.Equal(["d=d", "c locked"], Scan(new ScanRequest { StartKey = Bytes("e"), Limit = 2, Reverse = true }));
+        Assert.Equal(
+            ["b=b", "c locked", "d=d"],
+            Scan(
+                new ScanRequest
+                {
+                    StartKey = Bytes("b"),
+                    EndKey = Bytes("e"),
+                    Limit = 10,
+                }
+            )
+        );
+        Assert.Equal(
+            ["d=d", "c locked"],
+            Scan(
+                new ScanRequest
+                {
+                    StartKey = Bytes("e"),
+                    Limit = 2,
+                    Reverse = true,
+                }
+            )
+        );
         Assert.Equal(["a=a", "c locked", "d=d", "f=f"], Scan(new ScanRequest { Limit = 10, SampleStep = 2 }));
         Assert.Equal(["a=", "b="], Scan(new ScanRequest { Limit = 2, KeyOnly = true }));
     }
@@ -62,7 +94,13 @@ public sealed class TxnReadTests : IDisposable
     {
         for (var i = 0; i < 100; i++)
             _rows.Put($"key{i:D2}", 10, 11, new string('v', i));
-        var request = new ScanRequest { Limit = 1000, Reverse = isReverse, SampleStep = 3, Version = 20 };
+        var request = new ScanRequest
+        {
+            Limit = 1000,
+            Reverse = isReverse,
+            SampleStep = 3,
+            Version = 20,
+        };
         var expected = Scan(request.Clone());
         var found = new List<string>();
         var pages = 0;
@@ -73,12 +111,19 @@ public sealed class TxnReadTests : IDisposable
             found.AddRange(page.Pairs.Select(Describe));
             request.StartKey = page.ResumeKey;
             pages++;
-        }
-        while (!request.StartKey.IsEmpty);
+        } while (!request.StartKey.IsEmpty);
 
         Assert.Equal(expected, found);
         Assert.True(pages > 5);
-        var tooSmall = Answer<ScanResponse>(new ScanRequest { StartKey = Bytes("key99"), Limit = 1, Version = 20 }, maxResponseBytes: 50);
+        var tooSmall = Answer<ScanResponse>(
+            new ScanRequest
+            {
+                StartKey = Bytes("key99"),
+                Limit = 1,
+                Version = 20,
+            },
+            maxResponseBytes: 50
+        );
         Assert.Contains("raise max_response_bytes", tooSmall.Error.Abort);
     }
 
@@ -89,11 +134,25 @@ public sealed class TxnReadTests : IDisposable
             _rows.Lock($"{key}", 10);
         _rows.Lock("d", 30, LockKind.Pessimistic);
 
-        string[] Locks(ScanLockRequest request) => [.. Answer<ScanLockResponse>(request).Locks.Select(l => l.Key.ToStringUtf8())];
+        string[] Locks(ScanLockRequest request) =>
+            [.. Answer<ScanLockResponse>(request).Locks.Select(l => l.Key.ToStringUtf8())];
         Assert.Equal(["a", "b", "c"], Locks(new ScanLockRequest { MaxVersion = 29 }));
         Assert.Equal(["a", "b", "c", "d"], Locks(new ScanLockRequest { MaxVersion = 30 }));
-        Assert.Equal(["b", "c"], Locks(new ScanLockRequest { MaxVersion = 30, StartKey = Bytes("b"), Limit = 2 }));
-        Assert.Contains("do not fit", Answer<ScanLockResponse>(new ScanLockRequest { MaxVersion = 30 }, maxResponseBytes: 60).Error.Abort);
+        Assert.Equal(
+            ["b", "c"],
+            Locks(
+                new ScanLockRequest
+                {
+                    MaxVersion = 30,
+                    StartKey = Bytes("b"),
+                    Limit = 2,
+                }
+            )
+        );
+        Assert.Contains(
+            "do not fit",
+            Answer<ScanLockResponse>(new ScanLockRequest { MaxVersion = 30 }, maxResponseBytes: 60).Error.Abort
+        );
     }
 
     [Fact]
@@ -107,10 +166,16 @@ public sealed class TxnReadTests : IDisposable
 
         var info = Answer<MvccGetByKeyResponse>(new MvccGetByKeyRequest { Key = Bytes("a") }).Info;
         Assert.Equal(30ul, info.Lock.StartTs);
-        Assert.Equal([(Op.Del, 20ul, 21ul), (Op.Put, 10ul, 11ul)], info.Writes.Select(w => (w.Type, w.StartTs, w.CommitTs)));
+        Assert.Equal(
+            [(Op.Del, 20ul, 21ul), (Op.Put, 10ul, 11ul)],
+            info.Writes.Select(w => (w.Type, w.StartTs, w.CommitTs))
+        );
         Assert.Equal([(10ul, longValue)], info.Values.Select(v => (v.StartTs, v.Value.ToStringUtf8())));
         foreach (var startTs in new ulong[] { 20, 30 })
-            Assert.Equal("a", Answer<MvccGetByStartTsResponse>(new MvccGetByStartTsRequest { StartTs = startTs }).Key.ToStringUtf8());
+            Assert.Equal(
+                "a",
+                Answer<MvccGetByStartTsResponse>(new MvccGetByStartTsRequest { StartTs = startTs }).Key.ToStringUtf8()
+            );
         Assert.Null(Answer<MvccGetByStartTsResponse>(new MvccGetByStartTsRequest { StartTs = 99 }).Info);
     }
 
@@ -138,7 +203,11 @@ public sealed class TxnReadTests : IDisposable
         var now = _clock.UnixMilliseconds + (400L * 24 * 60 * 60 * 1000);
         Assert.Null(RefusalAt(now, known: null));
         Assert.Null(RefusalAt(now, known: now));
-        Assert.StartsWith("invalid max_ts update", RefusalAt(now + (25 * 60 * 60 * 1000), known: now), StringComparison.Ordinal);
+        Assert.StartsWith(
+            "invalid max_ts update",
+            RefusalAt(now + (25 * 60 * 60 * 1000), known: now),
+            StringComparison.Ordinal
+        );
     }
 
     /// <param name="milliseconds">Physical part of the timestamp at which a key is read.</param>

@@ -33,7 +33,12 @@ public abstract class JournalPluginTests : PluginTests
     [InlineData(2, 4, 1, new long[] { 2 })]
     [InlineData(2, 4, 0, new long[] { })]
     [InlineData(3, 2, All, new long[] { })]
-    public async Task Replay_returns_the_events_within_its_bounds_and_its_limit(long from, long to, long max, long[] expected)
+    public async Task Replay_returns_the_events_within_its_bounds_and_its_limit(
+        long from,
+        long to,
+        long max,
+        long[] expected
+    )
     {
         await Write(Id, 1, 5);
         await Write($"{Id}2", 1, 2);
@@ -199,13 +204,17 @@ public abstract class JournalPluginTests : PluginTests
     public async Task Concurrent_writes_of_different_ids_do_not_mix()
     {
         const int ids = 200;
-        await Task.WhenAll(Enumerable.Range(0, ids).Select(async i =>
-        {
-            await Write($"id/{i}", 1, 1 + i % 5);
-            if (i % 3 == 0)
-                await Delete($"id/{i}", 1);
-            await Write($"id/{i}", 2 + i % 5, 8);
-        }));
+        await Task.WhenAll(
+            Enumerable
+                .Range(0, ids)
+                .Select(async i =>
+                {
+                    await Write($"id/{i}", 1, 1 + i % 5);
+                    if (i % 3 == 0)
+                        await Delete($"id/{i}", 1);
+                    await Write($"id/{i}", 2 + i % 5, 8);
+                })
+        );
         await HoldsAlsoAfterReopening(async () =>
         {
             var replays = await Task.WhenAll(Enumerable.Range(0, ids).Select(i => Replay($"id/{i}")));
@@ -284,13 +293,19 @@ public abstract class JournalPluginTests : PluginTests
         return answers;
     }
 
-    protected WriteMessages Writes(string id, long first, long last, IActorRef actor) => new(
-        [
-            .. Enumerable.Range(0, (int)(last - first + 1))
-                .Select(i => new AtomicWrite(Represent(first + i, Event($"{id} {first + i}"), actor, id))),
-        ], actor, 1);
+    protected WriteMessages Writes(string id, long first, long last, IActorRef actor) =>
+        new(
+            [
+                .. Enumerable
+                    .Range(0, (int)(last - first + 1))
+                    .Select(i => new AtomicWrite(Represent(first + i, Event($"{id} {first + i}"), actor, id))),
+            ],
+            actor,
+            1
+        );
 
-    protected AtomicWrite Single(long number, object payload, IActorRef actor) => new(Represent(number, payload, actor));
+    protected AtomicWrite Single(long number, object payload, IActorRef actor) =>
+        new(Represent(number, payload, actor));
 
     protected Persistent Represent(long number, object payload, IActorRef actor, string? id = null) =>
         new(payload, number, id ?? Id, "", false, actor, Writer, 1_700_000_000);

@@ -19,22 +19,40 @@ public abstract class PluginTests : IAsyncLifetime
     /// <summary>One message of each kind that actors of this project persist.</summary>
     public static TheoryData<string> Payloads => [.. Samples.Keys];
 
-    protected static IReadOnlyDictionary<string, IMessage> Samples { get; } = new Dictionary<string, IMessage>
-    {
-        ["jRA"] = Event("command"),
-        ["jRT"] = new RaftTruncated { HardState = new HardState { Term = 3, Vote = 4, Commit = 5 }, Index = 6, Term = 3 },
-        ["dCI"] = new ClusterIdentityDecided { ClusterId = 77, ApiVersion = APIVersion.V1Ttl },
-        ["dIW"] = new IdWindowExtended { End = 2000 },
-        ["dST"] = new StoreTableChanged { Store = new Store { Id = 1, Address = "127.0.0.1:2551" } },
-        ["dCB"] = new ClusterBootstrapped { FirstRegion = RegionOf(2, "", "") },
-        ["dRT"] = new RegionTableChanged { Regions = { RegionOf(2, "", "m"), RegionOf(4, "m", "") }, RemovedRegionIds = { 9 } },
-        ["dPS"] = new PlacementSnapshot
+    protected static IReadOnlyDictionary<string, IMessage> Samples { get; } =
+        new Dictionary<string, IMessage>
         {
-            Identity = new ClusterIdentityDecided { ClusterId = 77 },
-            IdWindowEnd = 2000,
-            Regions = { RegionOf(2, "", "") },
-        },
-    };
+            ["jRA"] = Event("command"),
+            ["jRT"] = new RaftTruncated
+            {
+                HardState = new HardState
+                {
+                    Term = 3,
+                    Vote = 4,
+                    Commit = 5,
+                },
+                Index = 6,
+                Term = 3,
+            },
+            ["dCI"] = new ClusterIdentityDecided { ClusterId = 77, ApiVersion = APIVersion.V1Ttl },
+            ["dIW"] = new IdWindowExtended { End = 2000 },
+            ["dST"] = new StoreTableChanged
+            {
+                Store = new Store { Id = 1, Address = "127.0.0.1:2551" },
+            },
+            ["dCB"] = new ClusterBootstrapped { FirstRegion = RegionOf(2, "", "") },
+            ["dRT"] = new RegionTableChanged
+            {
+                Regions = { RegionOf(2, "", "m"), RegionOf(4, "m", "") },
+                RemovedRegionIds = { 9 },
+            },
+            ["dPS"] = new PlacementSnapshot
+            {
+                Identity = new ClusterIdentityDecided { ClusterId = 77 },
+                IdWindowEnd = 2000,
+                Regions = { RegionOf(2, "", "") },
+            },
+        };
 
     /// <summary>The persistence id of this test. It is unique, because several tests may share a store.</summary>
     protected string Id { get; } = $"region/{Guid.NewGuid()}/2";
@@ -56,20 +74,33 @@ public abstract class PluginTests : IAsyncLifetime
         await assertions();
     }
 
-    protected static RaftAdvanced Event(string text) => new()
-    {
-        HardState = new HardState { Term = 1 },
-        Entries = { new Entry { Index = 6, Term = 1, Data = ByteString.CopyFromUtf8(text) } },
-    };
+    protected static RaftAdvanced Event(string text) =>
+        new()
+        {
+            HardState = new HardState { Term = 1 },
+            Entries =
+            {
+                new Entry
+                {
+                    Index = 6,
+                    Term = 1,
+                    Data = ByteString.CopyFromUtf8(text),
+                },
+            },
+        };
 
-    private static Region RegionOf(ulong id, string start, string end) => new()
-    {
-        Id = id,
-        StartKey = ByteString.CopyFromUtf8(start),
-        EndKey = ByteString.CopyFromUtf8(end),
-        RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
-        Peers = { new Peer { Id = id + 1, StoreId = 1 } },
-    };
+    private static Region RegionOf(ulong id, string start, string end) =>
+        new()
+        {
+            Id = id,
+            StartKey = ByteString.CopyFromUtf8(start),
+            EndKey = ByteString.CopyFromUtf8(end),
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
+            Peers =
+            {
+                new Peer { Id = id + 1, StoreId = 1 },
+            },
+        };
 
     /// <summary>Receives the responses of a plugin, in order.</summary>
     protected sealed class Listener : ReceiveActor

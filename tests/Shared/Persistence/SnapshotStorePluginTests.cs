@@ -11,7 +11,8 @@ public abstract class SnapshotStorePluginTests : PluginTests
 
     protected abstract string PluginId { get; }
 
-    private IActorRef Snapshots => global::Akka.Persistence.Persistence.Instance.Apply(System).SnapshotStoreFor(PluginId);
+    private IActorRef Snapshots =>
+        global::Akka.Persistence.Persistence.Instance.Apply(System).SnapshotStoreFor(PluginId);
 
     // ---- Selection. There are five snapshots, with the numbers 10 to 50. The first one was taken at noon,
     // and each following one a minute later.
@@ -56,7 +57,11 @@ public abstract class SnapshotStorePluginTests : PluginTests
     {
         await SaveFive();
         await HoldsAlsoAfterReopening(async () =>
-            Assert.Equal(expected, (await Load(new SnapshotSelectionCriteria(max, DateTime.MaxValue, min)))?.Metadata.SequenceNr));
+            Assert.Equal(
+                expected,
+                (await Load(new SnapshotSelectionCriteria(max, DateTime.MaxValue, min)))?.Metadata.SequenceNr
+            )
+        );
     }
 
     [Theory]
@@ -73,8 +78,13 @@ public abstract class SnapshotStorePluginTests : PluginTests
         await SaveFive();
         var min = minMinute is { } minute ? Noon.AddMinutes(minute) : (DateTime?)null;
         await HoldsAlsoAfterReopening(async () =>
-            Assert.Equal(expected,
-                (await Load(new SnapshotSelectionCriteria(long.MaxValue, Noon.AddMinutes(maxMinute), 0, min)))?.Metadata.SequenceNr));
+            Assert.Equal(
+                expected,
+                (await Load(new SnapshotSelectionCriteria(long.MaxValue, Noon.AddMinutes(maxMinute), 0, min)))
+                    ?.Metadata
+                    .SequenceNr
+            )
+        );
     }
 
     [Theory]
@@ -82,11 +92,19 @@ public abstract class SnapshotStorePluginTests : PluginTests
     [InlineData(20, 3, 20L)]
     [InlineData(9, 3, null)]
     [InlineData(40, -1, null)]
-    public async Task Selection_is_limited_by_sequence_numbers_and_timestamps_together(long max, int maxMinute, long? expected)
+    public async Task Selection_is_limited_by_sequence_numbers_and_timestamps_together(
+        long max,
+        int maxMinute,
+        long? expected
+    )
     {
         await SaveFive();
         await HoldsAlsoAfterReopening(async () =>
-            Assert.Equal(expected, (await Load(new SnapshotSelectionCriteria(max, Noon.AddMinutes(maxMinute))))?.Metadata.SequenceNr));
+            Assert.Equal(
+                expected,
+                (await Load(new SnapshotSelectionCriteria(max, Noon.AddMinutes(maxMinute))))?.Metadata.SequenceNr
+            )
+        );
     }
 
     [Fact]
@@ -133,12 +151,21 @@ public abstract class SnapshotStorePluginTests : PluginTests
     [InlineData(0, long.MaxValue, 1, 3, new long[] { 10, 50 })]
     [InlineData(0, long.MaxValue, null, 99, new long[] { })]
     public async Task Snapshots_are_deleted_by_ranges_of_numbers_and_timestamps(
-        long min, long max, int? minMinute, int maxMinute, long[] left)
+        long min,
+        long max,
+        int? minMinute,
+        int maxMinute,
+        long[] left
+    )
     {
         await SaveFive();
         await Save(Metadata(10, 0, $"{Id}2"));
         var criteria = new SnapshotSelectionCriteria(
-            max, Noon.AddMinutes(maxMinute), min, minMinute is { } minute ? Noon.AddMinutes(minute) : null);
+            max,
+            Noon.AddMinutes(maxMinute),
+            min,
+            minMinute is { } minute ? Noon.AddMinutes(minute) : null
+        );
         Assert.Equal(criteria, (await Succeeds<DeleteSnapshotsSuccess>(new DeleteSnapshots(Id, criteria))).Criteria);
         await HoldsAlsoAfterReopening(async () =>
         {
@@ -211,7 +238,9 @@ public abstract class SnapshotStorePluginTests : PluginTests
     {
         var large = Event(new string('x', 5_000_000));
         await Save(Metadata(10, 0), large);
-        await HoldsAlsoAfterReopening(async () => Assert.Equal(large, (await Load(SnapshotSelectionCriteria.Latest))!.Snapshot));
+        await HoldsAlsoAfterReopening(async () =>
+            Assert.Equal(large, (await Load(SnapshotSelectionCriteria.Latest))!.Snapshot)
+        );
     }
 
     [Theory]
@@ -229,7 +258,8 @@ public abstract class SnapshotStorePluginTests : PluginTests
     /// <summary>Returns the stored serializer id and manifest of the only snapshot of <see cref="PluginTests.Id"/>.</summary>
     protected abstract (int SerializerId, string Manifest) StoredWith();
 
-    private SnapshotMetadata Metadata(long number, int minute, string? id = null) => new(id ?? Id, number, Noon.AddMinutes(minute));
+    private SnapshotMetadata Metadata(long number, int minute, string? id = null) =>
+        new(id ?? Id, number, Noon.AddMinutes(minute));
 
     protected async Task SaveFive()
     {
@@ -238,18 +268,30 @@ public abstract class SnapshotStorePluginTests : PluginTests
     }
 
     private async Task Save(SnapshotMetadata metadata, object? snapshot = null) =>
-        Assert.Equal(metadata,
-            (await Succeeds<SaveSnapshotSuccess>(new SaveSnapshot(metadata, snapshot ?? Event($"{metadata.SequenceNr}")))).Metadata);
+        Assert.Equal(
+            metadata,
+            (
+                await Succeeds<SaveSnapshotSuccess>(
+                    new SaveSnapshot(metadata, snapshot ?? Event($"{metadata.SequenceNr}"))
+                )
+            ).Metadata
+        );
 
-    private async Task<SelectedSnapshot?> Load(SnapshotSelectionCriteria criteria, long to = long.MaxValue, string? id = null) =>
-        (await Succeeds<LoadSnapshotResult>(new LoadSnapshot(id ?? Id, criteria, to))).Snapshot;
+    private async Task<SelectedSnapshot?> Load(
+        SnapshotSelectionCriteria criteria,
+        long to = long.MaxValue,
+        string? id = null
+    ) => (await Succeeds<LoadSnapshotResult>(new LoadSnapshot(id ?? Id, criteria, to))).Snapshot;
 
     /// <summary>Returns the numbers of all snapshots of an id, in ascending order.</summary>
     protected async Task<IEnumerable<long>> Numbers(string? id = null)
     {
         var numbers = new List<long>();
-        for (var criteria = SnapshotSelectionCriteria.Latest; await Load(criteria, id: id) is { } found;
-            criteria = new SnapshotSelectionCriteria(found.Metadata.SequenceNr - 1))
+        for (
+            var criteria = SnapshotSelectionCriteria.Latest;
+            await Load(criteria, id: id) is { } found;
+            criteria = new SnapshotSelectionCriteria(found.Metadata.SequenceNr - 1)
+        )
             numbers.Insert(0, found.Metadata.SequenceNr);
         return numbers;
     }

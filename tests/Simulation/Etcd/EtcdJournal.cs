@@ -44,6 +44,11 @@ internal sealed class EtcdJournal(World world)
         return store;
     }
 
-    public IEnumerable<KeyValue> KeysAt(long revision) => Writes.TakeWhile(w => w.ModRevision <= revision)
-        .Reverse().DistinctBy(w => w.Key).Where(w => w.Version > 0).OrderBy(w => w.Key, KeyInterval.Order);
+    public IEnumerable<KeyValue> KeysAt(long revision) =>
+        Writes
+            .TakeWhile(w => w.ModRevision <= revision)
+            .Reverse()
+            .DistinctBy(w => w.Key)
+            .Where(w => w.Version > 0)
+            .OrderBy(w => w.Key, KeyInterval.Order);
 }

@@ -72,25 +72,33 @@ internal sealed class EtcdSimulation(World world)
         _isHealed = true;
         var deadline = world.Now + TimeSpan.FromSeconds(120);
         while (_journal.LeaseEnds.ContainsValue(null) || _positions.Any(p => p < _journal.Writes.Count))
-            World.Check(world.Now < deadline && world.Step(), () => "liveness: a lease doesn't expire, or a watcher doesn't catch up");
+            World.Check(world.Now < deadline && world.Step(), () =>
+                "liveness: a lease doesn't expire, or a watcher doesn't catch up"
+            );
         foreach (var (id, promised) in _promises)
-            World.Check(_journal.LeaseEnds[id] >= promised, () => $"lease {id} ended at {_journal.LeaseEnds[id]}, before {promised}");
-        World.Check(_journal.KeysAt(_journal.Revision).All(pair => pair.Lease == 0), () => "a key has outlived its lease");
+            World.Check(_journal.LeaseEnds[id] >= promised, () =>
+                $"lease {id} ended at {_journal.LeaseEnds[id]}, before {promised}"
+            );
+        World.Check(_journal.KeysAt(_journal.Revision).All(pair => pair.Lease == 0), () =>
+            "a key has outlived its lease"
+        );
     }
 
     private void InjectFault() => Later(10, () =>
-    {
-        _faults++;
-        var keeper = ChooseKeeper();
-        world.Pick<Action>(
-        [
-            keeper.Stop, () => keeper.IsAlive = false, () => keeper.PausedUntil = world.Now + UpTo(8),
-            () => keeper.CutUntil = world.Now + UpTo(8), StartKeeper,
-        ])();
-        if (world.Chance(0.3))
-            StartKeeper();
-        InjectFault();
-    });
+        {
+            _faults++;
+            var keeper = ChooseKeeper();
+            world.Pick<Action>([
+                keeper.Stop,
+                () => keeper.IsAlive = false,
+                () => keeper.PausedUntil = world.Now + UpTo(8),
+                () => keeper.CutUntil = world.Now + UpTo(8),
+                StartKeeper,
+            ])();
+            if (world.Chance(0.3))
+                StartKeeper();
+            InjectFault();
+        });
 
     private void StartKeeper() => _keepers.Add(new SimKeeper(world, _journal));
 
@@ -105,92 +113,127 @@ internal sealed class EtcdSimulation(World world)
     // ---- Clients
 
     private void Write() => Later(_writePause, () =>
-    {
-        if (world.Chance(0.1))
-            Ask(new() { Operation = new() { RequestDeleteRange = new() { Key = AnyKey(), RangeEnd = _zero } } }, _ => Write());
-        else
-            Put(lease: 0, Write);
-    });
+        {
+            if (world.Chance(0.1))
+                Ask(
+                    new()
+                    {
+                        Operation = new()
+                        {
+                            RequestDeleteRange = new() { Key = AnyKey(), RangeEnd = _zero },
+                        },
+                    },
+                    _ => Write()
+                );
+            else
+                Put(lease: 0, Write);
+        });
 
     private void Put(long lease, Action then)
     {
-        var put = new PutRequest { Key = AnyKey(), Value = ByteString.CopyFromUtf8($"{world.Steps}"), Lease = lease };
+        var put = new PutRequest
+        {
+            Key = AnyKey(),
+            Value = ByteString.CopyFromUtf8($"{world.Steps}"),
+            Lease = lease,
+        };
         Ask(new() { Operation = new() { RequestPut = put } }, answer =>
         {
             World.Check(
-                answer is null || _journal.Writes.Exists(w => w.Value == put.Value && w.ModRevision == answer.Header.Revision),
-                () => $"an acknowledged write is lost: {put}");
+                answer is null
+                    || _journal.Writes.Exists(w => w.Value == put.Value && w.ModRevision == answer.Header.Revision),
+                () => $"an acknowledged write is lost: {put}"
+            );
             then();
         });
     }
 
-    private void Read() => Later(1, () => Ask(new() { Operation = new() { RequestRange = new() { Key = _zero, RangeEnd = _zero } } }, got =>
-    {
-        World.Check(
-            got is null || got.Operation.ResponseRange.Kvs.SequenceEqual(_journal.KeysAt(got.Header.Revision)),
-            () => $"a read differs from the journal: {got}");
-        Read();
-    }));
+    private void Read() => Later(1, () => Ask(
+                new()
+                {
+                    Operation = new()
+                    {
+                        RequestRange = new() { Key = _zero, RangeEnd = _zero },
+                    },
+                },
+                got =>
+                {
+                    World.Check(
+                        got is null
+                            || got.Operation.ResponseRange.Kvs.SequenceEqual(_journal.KeysAt(got.Header.Revision)),
+                        () => $"a read differs from the journal: {got}"
+                    );
+                    Read();
+                }
+            ));
 
     private void Acquire() => Later(2, () =>
-    {
-        var sent = world.Now;
-        Ask(new() { Grant = new() { TTL = world.Random.Next(2, 6) } }, answer =>
         {
-            if (answer?.Grant is not { } lease)
+            var sent = world.Now;
+            Ask(new() { Grant = new() { TTL = world.Random.Next(2, 6) } }, answer =>
             {
-                Acquire();
-                return;
-            }
+                if (answer?.Grant is not { } lease)
+                {
+                    Acquire();
+                    return;
+                }
 
-            _promises[lease.ID] = sent + TimeSpan.FromSeconds(lease.TTL);
-            Put(lease.ID, () => Renew(lease.ID));
+                _promises[lease.ID] = sent + TimeSpan.FromSeconds(lease.TTL);
+                Put(lease.ID, () => Renew(lease.ID));
+            });
         });
-    });
 
     private void Renew(long id) => Later(1.5, () =>
-    {
-        var sent = world.Now;
-        Ask(new() { KeepAlive = new() { ID = id } }, answer =>
         {
-            if (answer?.KeepAlive.TTL is > 0 and var ttl)
-                _promises[id] = sent + TimeSpan.FromSeconds(ttl);
-            var hasExpired = answer?.KeepAlive.TTL == 0;
-            if (hasExpired)
-                world.Coverage.Count("etcd: a lease expired while its holder tried to renew it");
-            if (hasExpired || world.Chance(0.03))
-                Acquire();
-            else
-                Renew(id);
+            var sent = world.Now;
+            Ask(new() { KeepAlive = new() { ID = id } }, answer =>
+            {
+                if (answer?.KeepAlive.TTL is > 0 and var ttl)
+                    _promises[id] = sent + TimeSpan.FromSeconds(ttl);
+                var hasExpired = answer?.KeepAlive.TTL == 0;
+                if (hasExpired)
+                    world.Coverage.Count("etcd: a lease expired while its holder tried to renew it");
+                if (hasExpired || world.Chance(0.03))
+                    Acquire();
+                else
+                    Renew(id);
+            });
         });
-    });
 
     private void Watch(int watcher, long from)
     {
         var watches = new WatchSet(streamId: watcher + 1);
-        watches.Handle(new WatchRequest { CreateRequest = new() { RangeEnd = _zero, StartRevision = from } }, new ResponseHeader());
+        watches.Handle(
+            new WatchRequest
+            {
+                CreateRequest = new() { RangeEnd = _zero, StartRevision = from },
+            },
+            new ResponseHeader()
+        );
         _positions[watcher] = _journal.Writes.Count(w => w.ModRevision < from);
         Poll(watcher, watches);
     }
 
     private void Poll(int watcher, WatchSet watches) => Ask(watches.NextPoll(), answer =>
-    {
-        var responses = answer is null ? [] : watches.Deliver(answer, world.Now);
-        foreach (var change in responses.SelectMany(r => r.Events))
         {
-            var expected = _journal.Writes.ElementAtOrDefault(_positions[watcher]++);
-            World.Check(change.Kv.Equals(expected), () => $"watcher {watcher} got {change.Kv} instead of {expected}");
-        }
+            var responses = answer is null ? [] : watches.Deliver(answer, world.Now);
+            foreach (var change in responses.SelectMany(r => r.Events))
+            {
+                var expected = _journal.Writes.ElementAtOrDefault(_positions[watcher]++);
+                World.Check(change.Kv.Equals(expected), () =>
+                    $"watcher {watcher} got {change.Kv} instead of {expected}"
+                );
+            }
 
-        if (responses is not [{ Canceled: true, CompactRevision: var oldest }])
-        {
-            world.After(UpTo(world.Chance(0.05) ? 5 : 0.1), () => Poll(watcher, watches));
-            return;
-        }
+            if (responses is not [{ Canceled: true, CompactRevision: var oldest }])
+            {
+                world.After(UpTo(world.Chance(0.05) ? 5 : 0.1), () => Poll(watcher, watches));
+                return;
+            }
 
-        world.Coverage.Count("etcd: a watch was compacted");
-        Watch(watcher, oldest);
-    });
+            world.Coverage.Count("etcd: a watch was compacted");
+            Watch(watcher, oldest);
+        });
 
     /// <summary>Sends a request over a network that delays and loses messages.</summary>
     /// <param name="then">Called once: with the answer, or with null after an error or a timeout.</param>
@@ -207,7 +250,9 @@ internal sealed class EtcdSimulation(World world)
             isOver = true;
             if (world.IsTracing)
                 world.Trace($"{request} -> {answer}");
-            World.Check(answer is null || answer.Header.Revision >= committed, () => $"an answer is older than {committed}: {answer}");
+            World.Check(answer is null || answer.Header.Revision >= committed, () =>
+                $"an answer is older than {committed}: {answer}"
+            );
             then(answer);
         }
     }
@@ -220,10 +265,10 @@ internal sealed class EtcdSimulation(World world)
 
     /// <summary>Continues after a random pause, unless the trouble is over by then.</summary>
     private void Later(double maxSeconds, Action step) => world.After(UpTo(maxSeconds), () =>
-    {
-        if (!_isHealed)
-            step();
-    });
+        {
+            if (!_isHealed)
+                step();
+        });
 
     private TimeSpan UpTo(double seconds) => world.Between(TimeSpan.Zero, TimeSpan.FromSeconds(seconds));
 

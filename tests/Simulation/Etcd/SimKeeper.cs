@@ -27,12 +27,13 @@ internal sealed class SimKeeper
     /// <summary>Until when requests to the journal are held up on their way.</summary>
     public TimeSpan CutUntil { get; set; }
 
-    public void Receive(EtcdRequest request, Action<EtcdResponse> reply) => Run(() =>
-    {
-        if (_server.Enqueue(reply, request) is { } refusal)
-            reply(refusal);
-        BeginRound();
-    });
+    public void Receive(EtcdRequest request, Action<EtcdResponse> reply) =>
+        Run(() =>
+        {
+            if (_server.Enqueue(reply, request) is { } refusal)
+                reply(refusal);
+            BeginRound();
+        });
 
     public void Stop()
     {
@@ -41,11 +42,12 @@ internal sealed class SimKeeper
             reply(response);
     }
 
-    private void Tick() => Run(() =>
-    {
-        BeginRound();
-        _world.After(EtcdServer<int>.TickInterval, Tick);
-    });
+    private void Tick() =>
+        Run(() =>
+        {
+            BeginRound();
+            _world.After(EtcdServer<int>.TickInterval, Tick);
+        });
 
     private void BeginRound()
     {

@@ -13,7 +13,10 @@ internal sealed class BankClient(StoreCluster cluster, int number) : Transaction
     private const int Opening = 100;
 
     // None of these keys is raw in either API mode. The raw keys lie between them, so that splits put the accounts into different regions.
-    private static readonly ByteString[] Accounts = [.. new[] { "j0", "j1", "s0", "s1" }.Select(ByteString.CopyFromUtf8)];
+    private static readonly ByteString[] Accounts =
+    [
+        .. new[] { "j0", "j1", "s0", "s1" }.Select(ByteString.CopyFromUtf8),
+    ];
 
     public static bool IsBalanced(Dictionary<string, string> copy) =>
         Accounts.Sum(account => Balance(copy.GetValueOrDefault(account.ToStringUtf8()))) == Opening * Accounts.Length;
@@ -23,14 +26,20 @@ internal sealed class BankClient(StoreCluster cluster, int number) : Transaction
         var sum = 0;
         foreach (var account in Accounts)
             sum += Balance(await ReadAsync(account, timestamp));
-        Cluster.Checker.Check(sum == Opening * Accounts.Length, () => $"bank client {number} finds {sum} at {timestamp}");
+        Cluster.Checker.Check(sum == Opening * Accounts.Length, () =>
+            $"bank client {number} finds {sum} at {timestamp}"
+        );
         World.Coverage.Count("bank: audits");
     }
 
     protected override async Task TransactAsync()
     {
         var from = World.Random.Next(Accounts.Length);
-        ByteString[] accounts = [Accounts[from], Accounts[(from + World.Random.Next(1, Accounts.Length)) % Accounts.Length]];
+        ByteString[] accounts =
+        [
+            Accounts[from],
+            Accounts[(from + World.Random.Next(1, Accounts.Length)) % Accounts.Length],
+        ];
         var start = await TimestampAsync();
         if (await ReadAsync(start, accounts, isPessimistic: World.Chance(0.4)) is not var (forUpdate, found))
             return;
@@ -48,5 +57,6 @@ internal sealed class BankClient(StoreCluster cluster, int number) : Transaction
         return new Mutation { Op = Op.Del, Key = account };
     }
 
-    private static int Balance(string? found) => found is null ? Opening : int.Parse(found, CultureInfo.InvariantCulture);
+    private static int Balance(string? found) =>
+        found is null ? Opening : int.Parse(found, CultureInfo.InvariantCulture);
 }

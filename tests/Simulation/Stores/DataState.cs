@@ -19,26 +19,29 @@ internal sealed record DataState
     public ImmutableSortedDictionary<ulong, RegionLocalState> Regions { get; init; } =
         ImmutableSortedDictionary<ulong, RegionLocalState>.Empty;
 
-    public ImmutableSortedDictionary<ulong, RaftApplyState> Applied { get; init; } = ImmutableSortedDictionary<ulong, RaftApplyState>.Empty;
+    public ImmutableSortedDictionary<ulong, RaftApplyState> Applied { get; init; } =
+        ImmutableSortedDictionary<ulong, RaftApplyState>.Empty;
 
     public ImmutableSortedDictionary<ulong, ApplyingSnapshot> Applying { get; init; } =
         ImmutableSortedDictionary<ulong, ApplyingSnapshot>.Empty;
 
-    public Rows this[ColumnFamily family] => family switch
-    {
-        ColumnFamily.Default => Default,
-        ColumnFamily.Lock => Lock,
-        ColumnFamily.Write => Write,
-        _ => throw new ArgumentOutOfRangeException(nameof(family), family, null),
-    };
+    public Rows this[ColumnFamily family] =>
+        family switch
+        {
+            ColumnFamily.Default => Default,
+            ColumnFamily.Lock => Lock,
+            ColumnFamily.Write => Write,
+            _ => throw new ArgumentOutOfRangeException(nameof(family), family, null),
+        };
 
-    public DataState With(ColumnFamily family, Rows rows) => family switch
-    {
-        ColumnFamily.Default => this with { Default = rows },
-        ColumnFamily.Lock => this with { Lock = rows },
-        ColumnFamily.Write => this with { Write = rows },
-        _ => throw new ArgumentOutOfRangeException(nameof(family), family, null),
-    };
+    public DataState With(ColumnFamily family, Rows rows) =>
+        family switch
+        {
+            ColumnFamily.Default => this with { Default = rows },
+            ColumnFamily.Lock => this with { Lock = rows },
+            ColumnFamily.Write => this with { Write = rows },
+            _ => throw new ArgumentOutOfRangeException(nameof(family), family, null),
+        };
 
     /// <summary>
     /// Returns a hash of everything that replicas must agree on at the same applied index: the region itself, and its rows in all families.

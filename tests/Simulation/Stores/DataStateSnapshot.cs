@@ -9,16 +9,18 @@ internal sealed class DataStateSnapshot(DataState state) : IDataSnapshot
 {
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> regionKey) => state[family].Get(regionKey);
 
-    public IRangeCursor OpenCursor(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, bool fillCache = true) =>
-        new Cursor(state[family].In(start, end).ToArray());
+    public IRangeCursor OpenCursor(
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool fillCache = true
+    ) => new Cursor(state[family].In(start, end).ToArray());
 
     public RegionLocalState? ReadRegionState(ulong regionId) => state.Regions.GetValueOrDefault(regionId);
 
     public RaftApplyState? ReadApplyState(ulong regionId) => state.Applied.GetValueOrDefault(regionId);
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 
     private sealed class Cursor(KeyValuePair<ByteString, byte[]>[] rows) : IRangeCursor
     {
@@ -36,7 +38,7 @@ internal sealed class DataStateSnapshot(DataState state) : IDataSnapshot
 
         public void Seek(ReadOnlySpan<byte> regionKey)
         {
-            for (_at = 0; _at < rows.Length && rows[_at].Key.Span.SequenceCompareTo(regionKey) < 0;)
+            for (_at = 0; _at < rows.Length && rows[_at].Key.Span.SequenceCompareTo(regionKey) < 0; )
                 _at++;
         }
 
@@ -44,8 +46,6 @@ internal sealed class DataStateSnapshot(DataState state) : IDataSnapshot
 
         public void Prev() => _at--;
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 }

@@ -21,7 +21,8 @@ internal sealed class FaultPlan(StoreCluster cluster)
     private sealed record Plan(SimStore? Store, string Name, PointFault Fault, int Skip);
 
     /// <summary>The names of all fail points except those of merges.</summary>
-    public static IReadOnlyList<string> Names { get; } = NamesIn(typeof(FailPoints), typeof(RegionFailPoints), typeof(StoreFailPoints));
+    public static IReadOnlyList<string> Names { get; } =
+        NamesIn(typeof(FailPoints), typeof(RegionFailPoints), typeof(StoreFailPoints));
 
     public static IReadOnlyList<string> MergeNames { get; } = NamesIn(typeof(MergeFailPoints));
 
@@ -29,18 +30,26 @@ internal sealed class FaultPlan(StoreCluster cluster)
     public IReadOnlyList<string> Possible { get; } =
         cluster.Profile.MergeWeight > 0 ? [.. Names, .. MergeNames, .. MergeNames, .. MergeNames] : Names;
 
-    private static IReadOnlyList<string> NamesIn(params Type[] types) => [.. types
-        .SelectMany(t => t.GetFields(BindingFlags.Public | BindingFlags.Static))
-        .Where(f => f.IsLiteral && f.FieldType == typeof(string))
-        .Select(f => (string)f.GetRawConstantValue()!)
-        .Order(StringComparer.Ordinal)];
+    private static IReadOnlyList<string> NamesIn(params Type[] types) =>
+        [
+            .. types
+                .SelectMany(t => t.GetFields(BindingFlags.Public | BindingFlags.Static))
+                .Where(f => f.IsLiteral && f.FieldType == typeof(string))
+                .Select(f => (string)f.GetRawConstantValue()!)
+                .Order(StringComparer.Ordinal),
+        ];
 
     // An exception at these fail points would end the store's own actors, or the journal and with it the process. The nemesis kills the
     // process there instead.
     private static readonly HashSet<string> CannotThrow =
     [
-        .. typeof(StoreFailPoints).GetFields(BindingFlags.Public | BindingFlags.Static).Select(f => (string)f.GetRawConstantValue()!),
-        FailPoints.JournalCommit, FailPoints.JournalDeletion, MergeFailPoints.MergedPeerRestarts, MergeFailPoints.MergedRegionCalled,
+        .. typeof(StoreFailPoints)
+            .GetFields(BindingFlags.Public | BindingFlags.Static)
+            .Select(f => (string)f.GetRawConstantValue()!),
+        FailPoints.JournalCommit,
+        FailPoints.JournalDeletion,
+        MergeFailPoints.MergedPeerRestarts,
+        MergeFailPoints.MergedRegionCalled,
     ];
 
     private readonly Dictionary<string, long> _counts = [];
@@ -107,7 +116,10 @@ internal sealed class FaultPlan(StoreCluster cluster)
         }
 
         store.Crash(powerFails: fault == PointFault.LosePower);
-        world.After(world.Between(TimeSpan.Zero, world.Chance(0.5) ? cluster.Timeout / 10 : cluster.Timeout * 4), store.Start);
+        world.After(
+            world.Between(TimeSpan.Zero, world.Chance(0.5) ? cluster.Timeout / 10 : cluster.Timeout * 4),
+            store.Start
+        );
         throw new CrashException();
     }
 }

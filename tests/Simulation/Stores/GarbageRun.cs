@@ -66,13 +66,18 @@ internal sealed class GarbageRun(StoreCluster cluster)
     private async Task<ulong> CollectAsync(ulong safePoint)
     {
         var removed = 0ul;
-        for (var (start, from) = (ByteString.Empty, ByteString.Empty); ;)
+        for (var (start, from) = (ByteString.Empty, ByteString.Empty); ; )
         {
             Protocol.Metapb.Region region = null!;
             var page = await _requests.AskAsync<GCResponse>(start, new Context(), asked =>
             {
                 region = asked;
-                return new GCRequest { SafePoint = safePoint, OnePage = true, StartKey = from };
+                return new GCRequest
+                {
+                    SafePoint = safePoint,
+                    OnePage = true,
+                    StartKey = from,
+                };
             });
             cluster.Checker.Check(page.Error is null, () => $"region {region.Id} cannot be collected: {page.Error}");
             removed += page.Removed;

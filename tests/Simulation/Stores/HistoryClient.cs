@@ -9,20 +9,29 @@ namespace TiKvActors.Simulation.Stores;
 /// effect, and <see cref="IsolationChecker"/> checks whether snapshot isolation allows it. Some transactions lock keys that they only read,
 /// some write without reading.
 /// </summary>
-internal sealed class HistoryClient(StoreCluster cluster, int number) : TransactionClient(cluster, $"history client {number}")
+internal sealed class HistoryClient(StoreCluster cluster, int number)
+    : TransactionClient(cluster, $"history client {number}")
 {
-    private const string List = "4", Register = "5";
+    private const string List = "4",
+        Register = "5";
 
     // On both sides of the raw keys, like the bank's accounts.
     private static readonly ByteString[] Keys =
-        [.. new[] { $"j{List}", $"j{Register}", $"s{List}", $"s{Register}" }.Select(ByteString.CopyFromUtf8)];
+    [
+        .. new[] { $"j{List}", $"j{Register}", $"s{List}", $"s{Register}" }.Select(ByteString.CopyFromUtf8),
+    ];
 
     private int _written;
 
     protected override async Task AuditAsync(ulong timestamp)
     {
         if (await ReadAsync(timestamp, Keys, isPessimistic: false) is var (_, found))
-            Record(timestamp, HistoryOutcome.Ok, [.. Keys.Zip(found, (key, value) => Read(key, value, isLocked: false))], []);
+            Record(
+                timestamp,
+                HistoryOutcome.Ok,
+                [.. Keys.Zip(found, (key, value) => Read(key, value, isLocked: false))],
+                []
+            );
     }
 
     protected override async Task TransactAsync()
@@ -35,7 +44,10 @@ internal sealed class HistoryClient(StoreCluster cluster, int number) : Transact
         var isPessimistic = World.Chance(0.4);
         var isLocked = isPessimistic || World.Chance(0.1);
         // A lock request returns the value of its key. A transaction that appends to a list has to know the value.
-        ByteString[] read = [.. keys.Where(k => isPessimistic || IsList(k) || !changed.Contains(k) || World.Chance(0.7))];
+        ByteString[] read =
+        [
+            .. keys.Where(k => isPessimistic || IsList(k) || !changed.Contains(k) || World.Chance(0.7)),
+        ];
         var start = await TimestampAsync();
         if (await ReadAsync(start, read, isPessimistic) is not var (forUpdate, found))
             return;
@@ -59,17 +71,25 @@ internal sealed class HistoryClient(StoreCluster cluster, int number) : Transact
     /// Records a transaction for the checker. PD's timestamps serve as its clock: a snapshot must contain every commit that was
     /// acknowledged before the snapshot's timestamp was issued.
     /// </summary>
-    private void Record(ulong start, HistoryOutcome outcome, IReadOnlyList<TxnRead> reads, IReadOnlyList<TxnWrite> writes)
+    private void Record(
+        ulong start,
+        HistoryOutcome outcome,
+        IReadOnlyList<TxnRead> reads,
+        IReadOnlyList<TxnWrite> writes
+    )
     {
         World.Coverage.Count($"history: {(writes.Count == 0 ? "only read" : outcome)}");
-        Cluster.Transactions.Add(new CheckedTransaction($"{number}@{start}", outcome, reads, writes)
-        {
-            Began = (long)start,
-            Ended = outcome == HistoryOutcome.Ok ? (long)Cluster.Pd.NextTimestamp(1) : RegisterOperation.Never,
-        });
+        Cluster.Transactions.Add(
+            new CheckedTransaction($"{number}@{start}", outcome, reads, writes)
+            {
+                Began = (long)start,
+                Ended = outcome == HistoryOutcome.Ok ? (long)Cluster.Pd.NextTimestamp(1) : RegisterOperation.Never,
+            }
+        );
     }
 
     private static bool IsList(ByteString key) => key.ToStringUtf8().EndsWith(List, StringComparison.Ordinal);
 
-    private static TxnRead Read(ByteString key, string? value, bool isLocked) => new(key.ToStringUtf8(), value?.Split(' ') ?? [], isLocked);
+    private static TxnRead Read(ByteString key, string? value, bool isLocked) =>
+        new(key.ToStringUtf8(), value?.Split(' ') ?? [], isLocked);
 }

@@ -19,8 +19,14 @@ internal sealed class ImportRun
 {
     public static readonly IReadOnlyList<string> Probes =
     [
-        "imports: committed", "imports: discarded", "imports: given up while closing", "imports: late requests refused",
-        "imports: reads refused", "imports: reads of a row", "imports: reads of nothing", "imports: range not empty",
+        "imports: committed",
+        "imports: discarded",
+        "imports: given up while closing",
+        "imports: late requests refused",
+        "imports: reads refused",
+        "imports: reads of a row",
+        "imports: reads of nothing",
+        "imports: range not empty",
     ];
 
     private readonly StoreCluster _cluster;
@@ -63,7 +69,8 @@ internal sealed class ImportRun
             var visible = _rounds.Find(r => r.IsCommitted && r.CommitTs <= timestamp && timestamp < r.DeletedAt[key]);
             Check(
                 value == (visible?.Value ?? ByteString.Empty),
-                $"a read of {key.ToStringUtf8()} at {timestamp} found '{value.ToStringUtf8()}' instead of '{visible?.Id}'");
+                $"a read of {key.ToStringUtf8()} at {timestamp} found '{value.ToStringUtf8()}' instead of '{visible?.Id}'"
+            );
         }
     }
 
@@ -94,7 +101,10 @@ internal sealed class ImportRun
         var isAcknowledged = await foreignPut;
         var rows = await ExportAsync(importId: 0);
         Check(!isAcknowledged || rows.ContainsKey(foreignKey), $"import {round.Id} has deleted a client's key");
-        Check(_keys.All(k => rows.GetValueOrDefault(k) == (round.IsCommitted ? round.Value : null)), $"import {round.Id} left wrong rows");
+        Check(
+            _keys.All(k => rows.GetValueOrDefault(k) == (round.IsCommitted ? round.Value : null)),
+            $"import {round.Id} left wrong rows"
+        );
         round.IsBeingDeleted = true;
         foreach (var key in rows.Keys)
             await DeleteAsync(round, key);
@@ -118,23 +128,36 @@ internal sealed class ImportRun
 
     private async Task FenceAsync(Round round, Change change, ByteString until)
     {
-        for (var at = RegionKeyOf(_keys[0]); !at.IsEmpty && KeyRanges.Compare(at, RegionKeyOf(until)) < 0;)
+        for (var at = RegionKeyOf(_keys[0]); !at.IsEmpty && KeyRanges.Compare(at, RegionKeyOf(until)) < 0; )
         {
-            var (answer, region) = await AskAsync(at, r => change == Change.Close && BoundsWithin(r) is { Count: > 0 } bounds
-                ? new SplitRegionRequest { SplitKeys = { bounds }, IsRawKv = IsRaw }
-                : Fence(round, change));
+            var (answer, region) = await AskAsync(at, r =>
+                change == Change.Close && BoundsWithin(r) is { Count: > 0 } bounds
+                    ? new SplitRegionRequest { SplitKeys = { bounds }, IsRawKv = IsRaw }
+                    : Fence(round, change)
+            );
             if (answer is FenceRegionResponse)
                 at = region.EndKey;
         }
 
         List<ByteString> BoundsWithin(Region region) =>
-            [.. new[] { _keys[0], _end }.Where(k => KeyRanges.Contains(region, RegionKeyOf(k)) && RegionKeyOf(k) != region.StartKey)];
+            [
+                .. new[] { _keys[0], _end }.Where(k =>
+                    KeyRanges.Contains(region, RegionKeyOf(k)) && RegionKeyOf(k) != region.StartKey
+                ),
+            ];
     }
 
     private async Task<Dictionary<ByteString, ByteString>> ExportAsync(ulong importId)
     {
         var rows = new Dictionary<ByteString, ByteString>();
-        var request = new ExportRowsRequest { Space = _space, StartKey = _keys[0], EndKey = _end, ImportId = importId, PageBytes = 400 };
+        var request = new ExportRowsRequest
+        {
+            Space = _space,
+            StartKey = _keys[0],
+            EndKey = _end,
+            ImportId = importId,
+            PageBytes = 400,
+        };
         request.Version = await _caller.TimestampAsync();
         while (request.StartKey != _end)
         {
@@ -157,10 +180,19 @@ internal sealed class ImportRun
         }
 
         var (startTs, delete) = (await _caller.TimestampAsync(), new Mutation { Op = Op.Del, Key = key });
-        await AskAsync(RegionKeyOf(key), _ => new PrewriteRequest { Mutations = { delete }, PrimaryLock = key, StartVersion = startTs });
+        await AskAsync(RegionKeyOf(key), _ => new PrewriteRequest
+        {
+            Mutations = { delete },
+            PrimaryLock = key,
+            StartVersion = startTs,
+        });
         var commitTs = round.DeletedAt[key] = await _caller.TimestampAsync();
-        var (answer, _) = await AskAsync(
-            RegionKeyOf(key), _ => new CommitRequest { Keys = { key }, StartVersion = startTs, CommitVersion = commitTs });
+        var (answer, _) = await AskAsync(RegionKeyOf(key), _ => new CommitRequest
+        {
+            Keys = { key },
+            StartVersion = startTs,
+            CommitVersion = commitTs,
+        });
         Check(answer is CommitResponse { Error: null }, $"an imported key cannot be deleted: {answer}");
     }
 
@@ -182,7 +214,10 @@ internal sealed class ImportRun
             return;
         }
 
-        var answer = await TryAsync(key, round.CommitTs != 0 && _world.Chance(0.5) ? Write(round, key) : Fence(round, Change.Close));
+        var answer = await TryAsync(
+            key,
+            round.CommitTs != 0 && _world.Chance(0.5) ? Write(round, key) : Fence(round, Change.Close)
+        );
         Check(answer is not { RegionError: null }, $"a region accepts a late request of import {round.Id}");
         if (answer?.RegionError?.FlashbackNotPrepared is not null)
             Count("late requests refused");
@@ -192,17 +227,27 @@ internal sealed class ImportRun
     {
         var (key, now) = (_world.Pick(_keys), await _caller.TimestampAsync());
         var committed = _rounds.FindLast(r => r.IsCommitted);
-        var timestamp = _world.Pick([now, committed?.CommitTs ?? now, Math.Max(1, _rounds.LastOrDefault()?.CommitTs ?? now)]);
+        var timestamp = _world.Pick([
+            now,
+            committed?.CommitTs ?? now,
+            Math.Max(1, _rounds.LastOrDefault()?.CommitTs ?? now),
+        ]);
         var context = _world.Pick<Context>([new(), new() { ReplicaRead = true }, new() { StaleRead = !IsRaw }]);
         var answer = await TryAsync(
-            key, IsRaw ? new RawGetRequest { Key = key } : new GetRequest { Key = key, Version = timestamp }, context);
+            key,
+            IsRaw ? new RawGetRequest { Key = key } : new GetRequest { Key = key, Version = timestamp },
+            context
+        );
         if (answer?.RegionError?.FlashbackInProgress is not null)
             Count("reads refused");
         if (answer is not { RegionError: null } or GetResponse { Error: not null })
             return;
         var value = answer is GetResponse get ? get.Value : ((RawGetResponse)answer).Value;
         Count(value.IsEmpty ? "reads of nothing" : "reads of a row");
-        Check(value.IsEmpty || _rounds.Exists(r => r.IsCommitted && r.Value == value), $"{value.ToStringUtf8()} is read uncommitted");
+        Check(
+            value.IsEmpty || _rounds.Exists(r => r.IsCommitted && r.Value == value),
+            $"{value.ToStringUtf8()} is read uncommitted"
+        );
         if (!IsRaw)
             _snapshotReads.Add((key, timestamp, value));
         else if (committed is { IsBeingDeleted: false })
@@ -210,18 +255,28 @@ internal sealed class ImportRun
     }
 
     private FenceRegionRequest Fence(Round round, Change change) =>
-        new() { Kind = _space.Kind, Fence = new Fence { ImportId = round.Id, Change = change } };
+        new()
+        {
+            Kind = _space.Kind,
+            Fence = new Fence { ImportId = round.Id, Change = change },
+        };
 
-    private ImportRowsRequest Write(Round round, ByteString key) => new()
-    {
-        Space = _space,
-        ImportId = round.Id,
-        CommitTs = round.CommitTs,
-        Rows = ByteString.CopyFrom(PackedRow.Write(new ArrayBufferWriter<byte>(), key.Span, round.Value.Span, livesUntil: 0).Bytes),
-    };
+    private ImportRowsRequest Write(Round round, ByteString key) =>
+        new()
+        {
+            Space = _space,
+            ImportId = round.Id,
+            CommitTs = round.CommitTs,
+            Rows = ByteString.CopyFrom(
+                PackedRow.Write(new ArrayBufferWriter<byte>(), key.Span, round.Value.Span, livesUntil: 0).Bytes
+            ),
+        };
 
     /// <summary>Repeats a request until it succeeds. It finds regions only in PD's table, which must therefore follow the fences.</summary>
-    private async Task<(IRegionResponse Answer, Region Region)> AskAsync(ByteString regionKey, Func<Region, IRegionRequest> build)
+    private async Task<(IRegionResponse Answer, Region Region)> AskAsync(
+        ByteString regionKey,
+        Func<Region, IRegionRequest> build
+    )
     {
         for (MetaPeer? hint = null; ; await _caller.PauseAsync(0.2))
         {
@@ -239,11 +294,19 @@ internal sealed class ImportRun
     {
         if (_cluster.Pd.Regions.FindByKey(RegionKeyOf(key)) is not { Region: var region, Leader: var leader })
             return null;
-        var peer = leader is null || context is { ReplicaRead: true } or { StaleRead: true } ? _world.Pick(region.Peers) : leader;
+        var peer =
+            leader is null || context is { ReplicaRead: true } or { StaleRead: true }
+                ? _world.Pick(region.Peers)
+                : leader;
         return await SendAsync(request, region, peer, context);
     }
 
-    private async Task<IRegionResponse?> SendAsync(IRegionRequest request, Region region, MetaPeer peer, Context? context = null)
+    private async Task<IRegionResponse?> SendAsync(
+        IRegionRequest request,
+        Region region,
+        MetaPeer peer,
+        Context? context = null
+    )
     {
         var sent = TxnCaller.At(request, region, peer);
         sent.Context.MergeFrom(context);
@@ -254,7 +317,8 @@ internal sealed class ImportRun
     private ByteString KeyOf(string name) =>
         IsRaw ? _cluster.Keys.Raw.ToRequestKey(Encoding.ASCII.GetBytes(name)) : ByteString.CopyFromUtf8(name);
 
-    private ByteString RegionKeyOf(ByteString key) => IsRaw ? RegionKeys.FromRawRequestKey(_cluster.Mode, key) : RegionKeys.FromTxnKey(key);
+    private ByteString RegionKeyOf(ByteString key) =>
+        IsRaw ? RegionKeys.FromRawRequestKey(_cluster.Mode, key) : RegionKeys.FromTxnKey(key);
 
     private void Count(string what) => _world.Coverage.Count($"imports: {what}");
 

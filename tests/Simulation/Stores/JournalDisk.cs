@@ -34,11 +34,14 @@ internal sealed class JournalDisk
         {
             if (Snapshot is { } truncated && index == truncated.Index)
                 return truncated.Term;
-            return index < _firstIndex || index >= _firstIndex + (ulong)_terms.Count ? null : _terms[(int)(index - _firstIndex)];
+            return index < _firstIndex || index >= _firstIndex + (ulong)_terms.Count
+                ? null
+                : _terms[(int)(index - _firstIndex)];
         }
 
         /// <summary>Returns whether a restarted peer would find the entry, or a snapshot that covers it.</summary>
-        public bool Holds(ulong index, ulong term) => (Snapshot is { } truncated && index < truncated.Index) || TermAt(index) == term;
+        public bool Holds(ulong index, ulong term) =>
+            (Snapshot is { } truncated && index < truncated.Index) || TermAt(index) == term;
 
         /// <summary>Returns the events of a range. Stops after <paramref name="maxBytes"/>, but returns at least one event.</summary>
         public IEnumerable<RaftAdvanced> Read(long from, long to, long maxBytes)
@@ -83,7 +86,8 @@ internal sealed class JournalDisk
 
         private void Rebuild()
         {
-            (SnapshotNr, Snapshot) = _snapshots.Count == 0 ? (0, null) : (_snapshots.Last().Key, _snapshots.Last().Value);
+            (SnapshotNr, Snapshot) =
+                _snapshots.Count == 0 ? (0, null) : (_snapshots.Last().Key, _snapshots.Last().Value);
             HardState = Snapshot?.HardState;
             _terms.Clear();
             _firstIndex = 0;
@@ -103,7 +107,9 @@ internal sealed class JournalDisk
                 _firstIndex = first;
             }
 
-            World.Check(first <= _firstIndex + (ulong)_terms.Count, () => $"journal: entry {first} leaves a hole after {LastIndex}");
+            World.Check(first <= _firstIndex + (ulong)_terms.Count, () =>
+                $"journal: entry {first} leaves a hole after {LastIndex}"
+            );
             _terms.RemoveRange((int)(first - _firstIndex), _terms.Count - (int)(first - _firstIndex));
             foreach (var entry in advanced.Entries)
                 _terms.Add(entry.Term);

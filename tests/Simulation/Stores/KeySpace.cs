@@ -14,7 +14,12 @@ internal sealed class KeySpace
     {
         Mode = mode;
         Raw = new RawKeySpace(mode, new KeyspaceId(0));
-        Request = [.. Enumerable.Range(0, count).Select(i => Raw.ToRequestKey(System.Text.Encoding.ASCII.GetBytes($"k{i:00}")))];
+        Request =
+        [
+            .. Enumerable
+                .Range(0, count)
+                .Select(i => Raw.ToRequestKey(System.Text.Encoding.ASCII.GetBytes($"k{i:00}"))),
+        ];
         Region = [.. Request.Select(k => RegionKeys.FromRawRequestKey(mode, k))];
         Names = [.. Enumerable.Range(0, count).Select(i => $"k{i:00}")];
     }
@@ -31,7 +36,15 @@ internal sealed class KeySpace
 
     public int Count => Request.Count;
 
-    public string FamilyOf(int key) => Mode == APIVersion.V2 ? "" : (key % 6) switch { 2 => "lock", 5 => "write", _ => "" };
+    public string FamilyOf(int key) =>
+        Mode == APIVersion.V2
+            ? ""
+            : (key % 6) switch
+            {
+                2 => "lock",
+                5 => "write",
+                _ => "",
+            };
 
     /// <summary>
     /// Returns whether a region key belongs to a raw row. The keys of the <see cref="TransactionClient"/>s begin with other letters.

@@ -50,7 +50,8 @@ internal sealed class Rows
 
     private int Find(ReadOnlySpan<byte> key)
     {
-        int low = 0, high = _rows.Length - 1;
+        int low = 0,
+            high = _rows.Length - 1;
         while (low <= high)
         {
             var middle = (low + high) >>> 1;

@@ -7,7 +7,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>A data engine that was opened on a <see cref="DataDisk"/>. It throws on each use after its process has ended.</summary>
-internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkBytes, Action<bool, Func<string>> check) : IDataEngine
+internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkBytes, Action<bool, Func<string>> check)
+    : IDataEngine
 {
     // Regions for which a snapshot is being staged.
     private readonly HashSet<ulong> _staging = [];
@@ -45,7 +46,8 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
         disk.Write(state);
         Written?.Invoke(
             [.. ops.Where(o => o.RegionId != 0).Select(o => o.RegionId).Distinct()],
-            [.. ops.Where(o => o.Put is not null).Select(o => o.Put!)]);
+            [.. ops.Where(o => o.Put is not null).Select(o => o.Put!)]
+        );
         failPoints.Hit(FailPoints.DataWritten);
     }
 
@@ -73,12 +75,12 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
     public IStagedSnapshot BeginStaged(ulong regionId, ulong index, ulong term)
     {
         CheckOpen();
-        check(
-            !_staging.Contains(regionId),
-            () => $"two snapshots of region {regionId} are being staged: the second one deletes the first one's folder");
-        check(
-            disk.State.Regions.GetValueOrDefault(regionId)?.State != PeerState.Applying,
-            () => $"a snapshot of region {regionId} is being staged, and the one that is being installed is deleted");
+        check(!_staging.Contains(regionId), () =>
+            $"two snapshots of region {regionId} are being staged: the second one deletes the first one's folder"
+        );
+        check(disk.State.Regions.GetValueOrDefault(regionId)?.State != PeerState.Applying, () =>
+            $"a snapshot of region {regionId} is being staged, and the one that is being installed is deleted"
+        );
         foreach (var old in disk.Staging.Keys.Where(f => f.RegionId == regionId).ToList())
             disk.DeleteStaged(old);
         disk.Staging[(regionId, index, term)] = new DataDisk.Staged();
@@ -119,7 +121,12 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
 
     /// <param name="RegionId">The region whose applied index or state is changed; 0 if there is none.</param>
     /// <param name="Put">The value of a raw row.</param>
-    private readonly record struct Op(Func<DataState, DataState> Change, ulong RegionId, byte[]? Put = null, ByteString? RecordKey = null);
+    private readonly record struct Op(
+        Func<DataState, DataState> Change,
+        ulong RegionId,
+        byte[]? Put = null,
+        ByteString? RecordKey = null
+    );
 
     private sealed class Batch : IDataBatch
     {
@@ -132,9 +139,14 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
         public void Put(ColumnFamily family, ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> value)
         {
             var (key, bytes) = (ByteString.CopyFrom(regionKey), value.ToArray());
-            Ops.Add(new Op(
-                s => s.With(family, s[family].With(key, bytes)), 0, KeySpace.IsRaw(key) ? bytes : null,
-                family == ColumnFamily.Write ? key : null));
+            Ops.Add(
+                new Op(
+                    s => s.With(family, s[family].With(key, bytes)),
+                    0,
+                    KeySpace.IsRaw(key) ? bytes : null,
+                    family == ColumnFamily.Write ? key : null
+                )
+            );
             PutBytes += regionKey.Length + value.Length;
         }
 
@@ -161,9 +173,11 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
         public void PutApplyingSnapshot(ulong regionId, ApplyingSnapshot snapshot) =>
             Ops.Add(new Op(s => s with { Applying = s.Applying.SetItem(regionId, snapshot) }, 0));
 
-        public void DeleteApplyingSnapshot(ulong regionId) => Ops.Add(new Op(s => s with { Applying = s.Applying.Remove(regionId) }, 0));
+        public void DeleteApplyingSnapshot(ulong regionId) =>
+            Ops.Add(new Op(s => s with { Applying = s.Applying.Remove(regionId) }, 0));
 
-        public void DeleteApplyState(ulong regionId) => Ops.Add(new Op(s => s with { Applied = s.Applied.Remove(regionId) }, 0));
+        public void DeleteApplyState(ulong regionId) =>
+            Ops.Add(new Op(s => s with { Applied = s.Applied.Remove(regionId) }, 0));
 
         public void SetSavePoint() => _savePoints.Push((Ops.Count, PutBytes));
 
@@ -182,17 +196,18 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
             PutBytes = 0;
         }
 
-        public void Dispose()
-        {
-        }
+        public void Dispose() { }
     }
 
     /// <summary>
     /// The rows of a snapshot in its staging folder. The folder is found by its name, as on a real disk: if one object deletes it, it is
     /// gone for all of them.
     /// </summary>
-    private sealed class StagedRows(SimEngine engine, (ulong RegionId, ulong Index, ulong Term) folder, DataDisk.Staged staged)
-        : IStagedSnapshot
+    private sealed class StagedRows(
+        SimEngine engine,
+        (ulong RegionId, ulong Index, ulong Term) folder,
+        DataDisk.Staged staged
+    ) : IStagedSnapshot
     {
         private readonly DataDisk _disk = engine.Disk;
         private readonly bool _isPull = !staged.IsComplete;

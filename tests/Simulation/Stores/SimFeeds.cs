@@ -52,19 +52,20 @@ internal sealed class SimFeeds : IFeedHost
 
     public MonotonicClock Clock => _store.Clock;
 
-    public void Post(Action<FeedHub> call) => _mailbox.Post(() =>
-    {
-        call(_hub);
-        ScheduleWork();
-        if (_isTicking || _hub.IsIdle)
-            return;
-        _isTicking = true;
-        _store.Outside(_tick, () => Post(hub =>
+    public void Post(Action<FeedHub> call) =>
+        _mailbox.Post(() =>
         {
-            _isTicking = false;
-            hub.Tick();
-        }));
-    });
+            call(_hub);
+            ScheduleWork();
+            if (_isTicking || _hub.IsIdle)
+                return;
+            _isTicking = true;
+            _store.Outside(_tick, () => Post(hub =>
+                {
+                    _isTicking = false;
+                    hub.Tick();
+                }));
+        });
 
     public void Advance(IReadOnlyList<ulong> regionIds) => _store.BeginRound(regionIds);
 
@@ -72,7 +73,10 @@ internal sealed class SimFeeds : IFeedHost
     {
         var caller = new TxnCaller(_store.Cluster, $"store {_store.Id}");
         using var reader = new MvccReader(Engine.NewSnapshot());
-        var locks = regions.SelectMany(r => reader.ReadLocks(r.StartKey, r.EndKey)).Select(l => l.Lock.ToLockInfo(l.Key.Span)).ToList();
+        var locks = regions
+            .SelectMany(r => reader.ReadLocks(r.StartKey, r.EndKey))
+            .Select(l => l.Lock.ToLockInfo(l.Key.Span))
+            .ToList();
         try
         {
             if (locks.Count > 0)

@@ -37,17 +37,19 @@ internal sealed class SimJournal
     /// <summary>Writes without the actors' mailboxes, so it may overtake the messages that wait there.</summary>
     public void Purge(Action<JournalDisk> write, Action done) => Submit(write, done);
 
-    public void Delete(Action<JournalDisk> write, Action done) => _journal.Post(() =>
-    {
-        _store.FailPoints.Hit(FailPoints.JournalDeletion);
-        Submit(write, done);
-    });
+    public void Delete(Action<JournalDisk> write, Action done) =>
+        _journal.Post(() =>
+        {
+            _store.FailPoints.Hit(FailPoints.JournalDeletion);
+            Submit(write, done);
+        });
 
     /// <summary>
     /// Reads the disk for a recovery: first through the snapshot store, then through the journal. Each waits until all writes that were
     /// submitted before are durable.
     /// </summary>
-    public void Read(Action<JournalDisk> read) => _snapshots.Post(() => Enqueue(() => _journal.Post(() => Enqueue(() => read(_disk)))));
+    public void Read(Action<JournalDisk> read) =>
+        _snapshots.Post(() => Enqueue(() => _journal.Post(() => Enqueue(() => read(_disk)))));
 
     private void Enqueue(Action read)
     {
@@ -61,7 +63,9 @@ internal sealed class SimJournal
         if (_writing.Count == 0)
             return;
         var survives = _store.World.Chance(0.5);
-        _store.World.Coverage.Count(survives ? "disk: unacknowledged journal batch survived" : "disk: journal batch in flight lost");
+        _store.World.Coverage.Count(
+            survives ? "disk: unacknowledged journal batch survived" : "disk: journal batch in flight lost"
+        );
         if (!survives)
             return;
         foreach (var (write, _) in _writing)

@@ -62,12 +62,18 @@ internal sealed class SimPd(StoreCluster cluster)
         {
             case RegionHeartbeatRequest heartbeat:
                 Learn(heartbeat.Region);
-                if (Regions.Find(heartbeat.Region.Id) is { } known && known.Region.RegionEpoch.Equals(heartbeat.Region.RegionEpoch))
+                if (
+                    Regions.Find(heartbeat.Region.Id) is { } known
+                    && known.Region.RegionEpoch.Equals(heartbeat.Region.RegionEpoch)
+                )
                     Regions.Report(heartbeat.Region.Id, heartbeat.Leader, heartbeat.Term);
                 return null;
             case RegionHeartbeat heartbeat:
-                return Regions.Find(heartbeat.RegionId) is { Leader: { } leader } told && leader.Id == heartbeat.LeaderId
-                    && told.Term == heartbeat.Term && told.Region.RegionEpoch.Equals(heartbeat.Epoch)
+                return
+                    Regions.Find(heartbeat.RegionId) is { Leader: { } leader } told
+                    && leader.Id == heartbeat.LeaderId
+                    && told.Term == heartbeat.Term
+                    && told.Region.RegionEpoch.Equals(heartbeat.Epoch)
                     ? null
                     : PeerMessage.ReportToPd.Instance;
             case ReportBatchSplitRequest report:
@@ -80,7 +86,11 @@ internal sealed class SimPd(StoreCluster cluster)
                 {
                     Header = new ResponseHeader(),
                     Count = request.Count,
-                    Timestamp = new Timestamp { Physical = TimestampLayout.Physical(issued), Logical = TimestampLayout.Logical(issued) },
+                    Timestamp = new Timestamp
+                    {
+                        Physical = TimestampLayout.Physical(issued),
+                        Logical = TimestampLayout.Logical(issued),
+                    },
                 };
             case ReportLockWaitsRequest request:
                 return new ReportLockWaitsResponse
@@ -93,7 +103,9 @@ internal sealed class SimPd(StoreCluster cluster)
                     cluster.World.Coverage.Count("splits by size");
                 var response = new AskBatchSplitResponse { Header = new ResponseHeader() };
                 for (var i = 0; i < ask.SplitCount; i++)
-                    response.Ids.Add(new SplitID { NewRegionId = NextId(), NewPeerIds = { ask.Region.Peers.Select(_ => NextId()) } });
+                    response.Ids.Add(
+                        new SplitID { NewRegionId = NextId(), NewPeerIds = { ask.Region.Peers.Select(_ => NextId()) } }
+                    );
                 return response;
             default:
                 return null;

@@ -36,7 +36,9 @@ internal sealed class SimPeer : IPeerHost
         _persistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
         Shell = new PeerShell(this, start);
         if (World.IsTracing)
-            World.Trace($"{Name} is started ({start.State?.State.ToString() ?? "uninitialised"}, applied {start.Apply?.AppliedIndex})");
+            World.Trace(
+                $"{Name} is started ({start.State?.State.ToString() ?? "uninitialised"}, applied {start.Apply?.AppliedIndex})"
+            );
         store.Journal.Read(disk => _mailbox.Post(() => Run(() => Recover(disk))));
     }
 
@@ -55,25 +57,27 @@ internal sealed class SimPeer : IPeerHost
     private World World => _store.World;
 
     /// <summary>Sends a message to the peer. Until the peer has recovered, the message waits.</summary>
-    public void Post(object message) => Post(() =>
-    {
-        if (World.IsTracing && message is RaftMessage raft)
-            World.Trace($"{Name} <- {Describe(raft)}");
-        var wasAsleep = Shell.Peer is { IsAsleep: true };
-        Shell.Receive(message);
-        if (wasAsleep && Shell.Peer is { IsAsleep: false })
-            World.Coverage.Count($"hibernation: woken by {NameOf(message)}");
-    });
+    public void Post(object message) =>
+        Post(() =>
+        {
+            if (World.IsTracing && message is RaftMessage raft)
+                World.Trace($"{Name} <- {Describe(raft)}");
+            var wasAsleep = Shell.Peer is { IsAsleep: true };
+            Shell.Receive(message);
+            if (wasAsleep && Shell.Peer is { IsAsleep: false })
+                World.Coverage.Count($"hibernation: woken by {NameOf(message)}");
+        });
 
-    private static string NameOf(object message) => message switch
-    {
-        PeerMessage.Submit => "a request",
-        RaftMessage { ExtraMsg: { } extra } => extra.Type.ToString(),
-        RaftMessage { Message: { } raft } => raft.MsgType.ToString(),
-        PeerMessage.WakeUp { LostStoreId: 0 } => "a check",
-        PeerMessage.WakeUp => "the loss of a store",
-        _ => message.GetType().Name,
-    };
+    private static string NameOf(object message) =>
+        message switch
+        {
+            PeerMessage.Submit => "a request",
+            RaftMessage { ExtraMsg: { } extra } => extra.Type.ToString(),
+            RaftMessage { Message: { } raft } => raft.MsgType.ToString(),
+            PeerMessage.WakeUp { LostStoreId: 0 } => "a check",
+            PeerMessage.WakeUp => "the loss of a store",
+            _ => message.GetType().Name,
+        };
 
     private void Post(Action work)
     {
@@ -126,16 +130,19 @@ internal sealed class SimPeer : IPeerHost
         _store.OnStopped(this);
     }
 
-    public static string Describe(RaftMessage m) => m.Merge is { } merge
-        ? $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {merge}"
-        : m.ExtraMsg is { } extra
-        ? $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {extra}"
+    public static string Describe(RaftMessage m) =>
+        m.Merge is { } merge ? $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {merge}"
+        : m.ExtraMsg is { } extra ? $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {extra}"
         : m.Message is null
-        ? $"region {m.RegionId}: {m.FromPeer?.Id} -> {m.ToPeer?.Id} {(m.IsTombstone ? "is gone" : "asks whether it is a member")} "
-            + $"epoch {m.RegionEpoch?.Version}.{m.RegionEpoch?.ConfVer}"
+            ? $"region {m.RegionId}: {m.FromPeer?.Id} -> {m.ToPeer?.Id} {(m.IsTombstone ? "is gone" : "asks whether it is a member")} "
+                + $"epoch {m.RegionEpoch?.Version}.{m.RegionEpoch?.ConfVer}"
         : $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {m.Message.MsgType} term {m.Message.Term} "
             + $"index {m.Message.Index}/{m.Message.LogTerm} commit {m.Message.Commit}"
-            + (m.Message.Entries.Count > 0 ? $" entries {m.Message.Entries[0].Index}..{m.Message.Entries[^1].Index}" : "")
+            + (
+                m.Message.Entries.Count > 0
+                    ? $" entries {m.Message.Entries[0].Index}..{m.Message.Entries[^1].Index}"
+                    : ""
+            )
             + (m.Message.Reject ? $" rejected, hint {m.Message.RejectHint}" : "")
             + (m.Message.Snapshot is { } s ? $" snapshot {s.Metadata.Index}/{s.Metadata.Term}" : "")
             + $" epoch {m.RegionEpoch?.Version}.{m.RegionEpoch?.ConfVer}";
@@ -176,45 +183,67 @@ internal sealed class SimPeer : IPeerHost
         var sequenceNr = ++LastSequenceNr;
         // The journal stores the event as it is now, not as it may be changed later.
         var copy = new RaftAdvanced { HardState = advanced.HardState.Clone(), Entries = { advanced.Entries } };
-        _store.Journal.Write(disk =>
-        {
-            CheckNotPurged();
-            var log = disk.Get(_persistenceId);
-            _store.Cluster.Checker.ObservePersisted(this, log, copy);
-            log.Append(sequenceNr, copy);
-        }, () => Post(() => Shell.Persisted(sequenceNr)));
+        _store.Journal.Write(
+            disk =>
+            {
+                CheckNotPurged();
+                var log = disk.Get(_persistenceId);
+                _store.Cluster.Checker.ObservePersisted(this, log, copy);
+                log.Append(sequenceNr, copy);
+            },
+            () => Post(() => Shell.Persisted(sequenceNr))
+        );
     }
 
-    public void SaveSnapshot(long sequenceNr, RaftTruncated snapshot) => _store.Journal.WriteSnapshot(disk =>
-    {
-        CheckNotPurged();
-        _store.Cluster.Checker.ObserveTruncation(this, snapshot);
-        disk.Get(_persistenceId).Save(sequenceNr, snapshot.Clone());
-    }, () => Post(() => Shell.SnapshotSaved(sequenceNr, null)));
+    public void SaveSnapshot(long sequenceNr, RaftTruncated snapshot) =>
+        _store.Journal.WriteSnapshot(
+            disk =>
+            {
+                CheckNotPurged();
+                _store.Cluster.Checker.ObserveTruncation(this, snapshot);
+                disk.Get(_persistenceId).Save(sequenceNr, snapshot.Clone());
+            },
+            () => Post(() => Shell.SnapshotSaved(sequenceNr, null))
+        );
 
-    public void DeleteEvents(long toSequenceNr) => _store.Journal.Delete(
-        disk => disk.Find(_persistenceId)?.DeleteEvents(toSequenceNr),
-        () => Post(() => Shell.EventsDeleted(toSequenceNr, null)));
+    public void DeleteEvents(long toSequenceNr) =>
+        _store.Journal.Delete(
+            disk => disk.Find(_persistenceId)?.DeleteEvents(toSequenceNr),
+            () => Post(() => Shell.EventsDeleted(toSequenceNr, null))
+        );
 
     public void DeleteSnapshots(long toSequenceNr) =>
         _store.Journal.WriteSnapshot(disk => disk.Find(_persistenceId)?.DeleteSnapshots(toSequenceNr), () => { });
 
-    public void PurgeJournal() => _store.Journal.Purge(disk =>
-    {
-        _store.Cluster.Checker.ObservePurge(this);
-        disk.Logs.Remove(_persistenceId);
-        _isPurged = true;
-    }, () => Post(() => Shell.JournalPurged()));
+    public void PurgeJournal() =>
+        _store.Journal.Purge(
+            disk =>
+            {
+                _store.Cluster.Checker.ObservePurge(this);
+                disk.Logs.Remove(_persistenceId);
+                _isPurged = true;
+            },
+            () => Post(() => Shell.JournalPurged())
+        );
 
-    private void CheckNotPurged() => _store.Cluster.Checker.Check(
-        !_isPurged, () => $"{Name} has deleted its journal, and what it wrote before comes into it now: nobody will ever delete that");
+    private void CheckNotPurged() =>
+        _store.Cluster.Checker.Check(!_isPurged, () =>
+            $"{Name} has deleted its journal, and what it wrote before comes into it now: nobody will ever delete that"
+        );
 
-    public void ReadLog(LogReadTask task) => _store.RunSlow(
-        () => new PeerShell.LogEntriesRead(
-            task.Read,
-            PeerShell.ReadEntries(DurableLog?.Read(task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes) ?? [], task.Read)),
-        Post,
-        "reading entries");
+    public void ReadLog(LogReadTask task) =>
+        _store.RunSlow(
+            () =>
+                new PeerShell.LogEntriesRead(
+                    task.Read,
+                    PeerShell.ReadEntries(
+                        DurableLog?.Read(task.FromSequenceNr, task.ToSequenceNr, task.Read.MaxBytes) ?? [],
+                        task.Read
+                    )
+                ),
+            Post,
+            "reading entries"
+        );
 
     public void RegisterApplier(RegionApplier applier) => _store.Register(this, applier);
 
@@ -234,15 +263,19 @@ internal sealed class SimPeer : IPeerHost
             () =>
             {
                 using var snapshot = Engine.NewSnapshot();
-                return SplitKeySearch.Run(snapshot, region, Config.Split, first => first is not ((byte)'k' or RawKeySpace.RawPrefix));
+                return SplitKeySearch.Run(snapshot, region, Config.Split, first =>
+                    first is not ((byte)'k' or RawKeySpace.RawPrefix)
+                );
             },
             Post,
-            "measuring the region's data");
+            "measuring the region's data"
+        );
     }
 
     public void Resolve(SafeTsQuestion question) => _store.Resolve(question);
 
-    public void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions) => _store.Read(this, reads, decisions);
+    public void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions) =>
+        _store.Read(this, reads, decisions);
 
     public void RunSlow(string what, Func<object> work) => _store.RunSlow(work, Post, what);
 
@@ -310,7 +343,8 @@ internal sealed class SimPeer : IPeerHost
         _store.OnMerged(source, preparedAt);
     }
 
-    public void ReportDamage(string damage) => _store.Cluster.Checker.Check(false, () => $"{Name} takes itself for damaged: {damage}");
+    public void ReportDamage(string damage) =>
+        _store.Cluster.Checker.Check(false, () => $"{Name} takes itself for damaged: {damage}");
 
     public void HandedOver() => _store.OnHandedOver(RegionId);
 

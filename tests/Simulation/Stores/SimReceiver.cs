@@ -20,20 +20,25 @@ internal sealed class SimReceiver
     {
         (_store, _peer, _announcement) = (store, peer, announcement);
         _mailbox = store.NewMailbox(() => 10 * store.DiskSlowness);
-        _mailbox.Post(() => Run(() =>
-        {
-            _pull = new SnapshotPull(store.Engine, StoreCluster.ClusterId, store.Id, announcement);
-            Ask();
-        }));
+        _mailbox.Post(() =>
+            Run(() =>
+            {
+                _pull = new SnapshotPull(store.Engine, StoreCluster.ClusterId, store.Id, announcement);
+                Ask();
+            })
+        );
     }
 
     public SimStore Store => _store;
 
-    public void Post(SnapshotChunkResponse response) => _mailbox.Post(() => Run(() =>
-    {
-        if (_pull is not null && _pull.IsFor(response))
-            OnChunk(response);
-    }));
+    public void Post(SnapshotChunkResponse response) =>
+        _mailbox.Post(() =>
+            Run(() =>
+            {
+                if (_pull is not null && _pull.IsFor(response))
+                    OnChunk(response);
+            })
+        );
 
     private void OnChunk(SnapshotChunkResponse response)
     {
@@ -70,11 +75,13 @@ internal sealed class SimReceiver
     private void Await()
     {
         var heard = ++_heard;
-        _store.Outside(_store.Cluster.Snapshots.ChunkTimeout / 2, () => _mailbox.Post(() => Run(() =>
-        {
-            if (heard == _heard)
-                OnSilence();
-        })));
+        _store.Outside(_store.Cluster.Snapshots.ChunkTimeout / 2, () => _mailbox.Post(() =>
+                Run(() =>
+                {
+                    if (heard == _heard)
+                        OnSilence();
+                })
+            ));
     }
 
     private void OnSilence()
@@ -96,11 +103,14 @@ internal sealed class SimReceiver
     }
 
     /// <summary>Stops the receiver; called by its store.</summary>
-    public void StopNow() => _mailbox.Post(() => Run(() =>
-    {
-        _store.World.Coverage.Count("snapshots: receiver outlives its peer");
-        Stop();
-    }));
+    public void StopNow() =>
+        _mailbox.Post(() =>
+            Run(() =>
+            {
+                _store.World.Coverage.Count("snapshots: receiver outlives its peer");
+                Stop();
+            })
+        );
 
     private void Stop()
     {

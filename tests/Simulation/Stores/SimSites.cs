@@ -7,8 +7,9 @@ internal static class SimSites
 {
     /// <summary>Returns zero in a run without sites.</summary>
     public static TimeSpan RoundTrip(StoreCluster cluster, ulong from, ulong to) =>
-        !cluster.Profile.HasSites || SiteOf(from) == SiteOf(to) ? TimeSpan.Zero
-        : cluster.Timeout * (Math.Max(SiteOf(from), SiteOf(to)) == 1 ? 0.05 : 0.15);
+        !cluster.Profile.HasSites || SiteOf(from) == SiteOf(to)
+            ? TimeSpan.Zero
+            : cluster.Timeout * (Math.Max(SiteOf(from), SiteOf(to)) == 1 ? 0.05 : 0.15);
 
     public static StoreTopology TopologyOf(StoreCluster cluster, ulong storeId, int stores)
     {
@@ -25,8 +26,8 @@ internal static class SimSites
     {
         var isInside = cluster.Stores.Select(s => s.Id).ToLookup(id => SiteOf(id) == SiteOf(storeId));
         foreach (var inside in isInside[true])
-            foreach (var outside in isInside[false])
-                cluster.Network.CutBoth(inside, outside);
+        foreach (var outside in isInside[false])
+            cluster.Network.CutBoth(inside, outside);
     }
 
     private static ulong SiteOf(ulong storeId) => (storeId - 1) / 2;

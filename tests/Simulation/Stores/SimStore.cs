@@ -151,22 +151,39 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Feeds = Cluster.Profile.HasWatchers ? new SimFeeds(this) : null;
         _appliers = [.. Enumerable.Range(0, 2).Select(_ => NewApplier(hashes))];
         _offers = new SnapshotOffers<SimPeer>(
-            Engine, Cluster.Snapshots.ChunkTimeout, StoreCluster.ClusterId, Id, (peer, message) => peer.Post(message), Events);
+            Engine,
+            Cluster.Snapshots.ChunkTimeout,
+            StoreCluster.ClusterId,
+            Id,
+            (peer, message) => peer.Post(message),
+            Events
+        );
         _pulls = new SnapshotPulls<SimPeer, SimReceiver>(
             Cluster.Snapshots.MaxReceiving,
             Cluster.Snapshots.ChunkTimeout,
             (peer, announcement) => new SimReceiver(this, peer, announcement),
             receiver => receiver.StopNow(),
-            (peer, failed) => peer.Post(failed));
+            (peer, failed) => peer.Post(failed)
+        );
         _peers = new StorePeers<SimPeer>(this, Engine, Ranges, Cluster.Settings, Id);
         _hibernated = new HibernatedPeers<SimPeer>(
-            Cluster.Timeout, Cluster.Settings.HibernateCheckInterval, new Random(World.Random.Next()), Wake,
-            to => Cluster.Network.SendRaft(this, to, []));
+            Cluster.Timeout,
+            Cluster.Settings.HibernateCheckInterval,
+            new Random(World.Random.Next()),
+            Wake,
+            to => Cluster.Network.SendRaft(this, to, [])
+        );
         _safeTimestamps = new SafeTimestamps(
-            Id, Progress, Cluster.Settings.SafeTsInterval * World.Pick([3, 60]),
-            to => Cluster.Network.Send(this, to, store => store._mailbox.Post(() => store._safeTimestamps.NoteDemand(store.Now))),
+            Id,
+            Progress,
+            Cluster.Settings.SafeTsInterval * World.Pick([3, 60]),
+            to =>
+                Cluster.Network.Send(this, to, store =>
+                    store._mailbox.Post(() => store._safeTimestamps.NoteDemand(store.Now))
+                ),
             (regionId, timestamp) => _router.GetValueOrDefault(regionId)?.Post(new PeerMessage.Resolve(timestamp)),
-            (to, request) => Cluster.Network.Send(this, to, store => store.OnCheckLeader(Id, request)));
+            (to, request) => Cluster.Network.Send(this, to, store => store.OnCheckLeader(Id, request))
+        );
         if (World.IsTracing)
             World.Trace($"store {Id} starts");
         var engine = Engine;
@@ -178,9 +195,15 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         var mailbox = NewMailbox(() => 4 * ApplierSlowness);
         EntryApplier<SimPeer> applier = null!;
         applier = new EntryApplier<SimPeer>(
-            Engine, Cluster.ApplyBatchBytes, (peer, message) => peer.Post(message), () => mailbox.Post(() => applier.Write()),
-            () => Outside(Cluster.Settings.ApplyGatherTime, () => mailbox.Post(() => applier.WriteGathered())), Events,
-            (peer, wanted) => RunSlow(_hasher, hashes.Begin(wanted), peer.Post, "hashing"), Feeds?.Tap);
+            Engine,
+            Cluster.ApplyBatchBytes,
+            (peer, message) => peer.Post(message),
+            () => mailbox.Post(() => applier.Write()),
+            () => Outside(Cluster.Settings.ApplyGatherTime, () => mailbox.Post(() => applier.WriteGathered())),
+            Events,
+            (peer, wanted) => RunSlow(_hasher, hashes.Begin(wanted), peer.Post, "hashing"),
+            Feeds?.Tap
+        );
         return (applier, mailbox);
     }
 
@@ -193,28 +216,33 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         // Without transactions, no client uses safe timestamps.
         if (Cluster.Profile.TransactionPairs > 0)
             ScheduleRound();
-        if (Cluster.FirstRegion.Peers.FirstOrDefault(p => p.StoreId == Id) is not { } self || !_peers.ExpectFirst(Cluster.FirstRegion))
+        if (
+            Cluster.FirstRegion.Peers.FirstOrDefault(p => p.StoreId == Id) is not { } self
+            || !_peers.ExpectFirst(Cluster.FirstRegion)
+        )
             return;
         var engine = Engine;
         Slow(
             () => new FirstPeer(PeerStates.WriteFirst(engine, Cluster.FirstRegion, self)),
-            OrReopen(first => _peers.FirstWritten(Cluster.FirstRegion.Id, ((FirstPeer)first).Start)));
+            OrReopen(first => _peers.FirstWritten(Cluster.FirstRegion.Id, ((FirstPeer)first).Start))
+        );
     }
 
     /// <summary>
     /// Handles the result of a job. If the job has failed, as after a disk error, the store stops instead, and restarts after a backoff.
     /// </summary>
-    private Action<object> OrReopen(Action<object> then) => result =>
-    {
-        if (result is not JobFailed)
+    private Action<object> OrReopen(Action<object> then) =>
+        result =>
         {
-            then(result);
-            return;
-        }
+            if (result is not JobFailed)
+            {
+                then(result);
+                return;
+            }
 
-        Crash(powerFails: false);
-        Outside(Cluster.Settings.EngineRestartBackoff, Start);
-    };
+            Crash(powerFails: false);
+            Outside(Cluster.Settings.EngineRestartBackoff, Start);
+        };
 
     private sealed record FirstPeer(PeerStart? Start);
 
@@ -302,26 +330,28 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     }
 
     /// <summary>Runs a job on the slow worker, and handles its result in the store's mailbox.</summary>
-    private void Slow(Func<object> work, Action<object> then) => RunSlow(_slow, work, result => _mailbox.Post(() => then(result)));
+    private void Slow(Func<object> work, Action<object> then) =>
+        RunSlow(_slow, work, result => _mailbox.Post(() => then(result)));
 
     public void RunSlow(Func<object> work, Action<object> then, string what) => RunSlow(_slow, work, then, what);
 
     public void RunSync(Func<object> work, Action<object> then, string what) => RunSlow(_syncer, work, then, what);
 
-    private void RunSlow(Mailbox worker, Func<object> work, Action<object> then, string what = "") => worker.Post(() =>
-    {
-        object result;
-        try
+    private void RunSlow(Mailbox worker, Func<object> work, Action<object> then, string what = "") =>
+        worker.Post(() =>
         {
-            result = work();
-        }
-        catch (Exception e) when (e is not CrashException)
-        {
-            result = new JobFailed(what, e);
-        }
+            object result;
+            try
+            {
+                result = work();
+            }
+            catch (Exception e) when (e is not CrashException)
+            {
+                result = new JobFailed(what, e);
+            }
 
-        then(result);
-    });
+            then(result);
+        });
 
     private void ScheduleTick()
     {
@@ -341,23 +371,23 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     }
 
     private void ScheduleDropIdle() => Outside(Cluster.Snapshots.ChunkTimeout / 2, () =>
-    {
-        _source.Post(() => _offers.DropIdle(Now));
-        ScheduleDropIdle();
-    });
+        {
+            _source.Post(() => _offers.DropIdle(Now));
+            ScheduleDropIdle();
+        });
 
     // ---- safe timestamps
 
     private void ScheduleRound() => Outside(Cluster.Settings.SafeTsInterval, () =>
-    {
-        var (mailbox, rounds) = (_mailbox, _safeTimestamps);
-        mailbox.Post(() =>
         {
-            if (rounds.Tick(Now))
-                Cluster.Pd.Issue(this, timestamp => mailbox.Post(() => rounds.Begin(timestamp)));
+            var (mailbox, rounds) = (_mailbox, _safeTimestamps);
+            mailbox.Post(() =>
+            {
+                if (rounds.Tick(Now))
+                    Cluster.Pd.Issue(this, timestamp => mailbox.Post(() => rounds.Begin(timestamp)));
+            });
+            ScheduleRound();
         });
-        ScheduleRound();
-    });
 
     public void BeginRound(IReadOnlyList<ulong> regionIds)
     {
@@ -365,13 +395,16 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Cluster.Pd.Issue(this, timestamp => mailbox.Post(() => rounds.Begin(timestamp, regionIds)));
     }
 
-    private void OnCheckLeader(ulong from, CheckLeaderRequest request) => _mailbox.Post(() =>
-    {
-        if (!_isServing)
-            return;
-        var response = _safeTimestamps.Answer(request);
-        Cluster.Network.Send(this, from, store => store._mailbox.Post(() => store._safeTimestamps.Checked(Id, response)));
-    });
+    private void OnCheckLeader(ulong from, CheckLeaderRequest request) =>
+        _mailbox.Post(() =>
+        {
+            if (!_isServing)
+                return;
+            var response = _safeTimestamps.Answer(request);
+            Cluster.Network.Send(this, from, store =>
+                store._mailbox.Post(() => store._safeTimestamps.Checked(Id, response))
+            );
+        });
 
     public void Resolve(SafeTsQuestion question)
     {
@@ -379,7 +412,9 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         mailbox.Post(() =>
         {
             if (at.Resolve(question.RegionId, question.Bound) is { } state)
-                _mailbox.Post(() => _safeTimestamps.Resolved(question.RegionId, question.Timestamp, question.Term, state));
+                _mailbox.Post(() =>
+                    _safeTimestamps.Resolved(question.RegionId, question.Timestamp, question.Term, state)
+                );
         });
     }
 
@@ -405,7 +440,10 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     void IStoreHost<SimPeer>.ReadStateOfFailed(ulong regionId, IReadOnlySet<ulong> known)
     {
         var engine = Engine;
-        Slow(() => PeerStates.ReadFailedPeer(engine, Id, regionId, known), OrReopen(read => _peers!.StateRead((FailedPeerState)read)));
+        Slow(
+            () => PeerStates.ReadFailedPeer(engine, Id, regionId, known),
+            OrReopen(read => _peers!.StateRead((FailedPeerState)read))
+        );
     }
 
     void IStoreHost<SimPeer>.RestartLater(PeerStart start, TimeSpan backoff) =>
@@ -430,11 +468,12 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     /// <summary>
     /// Handles the message of a peer that hibernates. As in Akka, it may arrive after the store has learned that the peer stopped.
     /// </summary>
-    public void OnSlept(SimPeer peer, Hibernation hibernation) => _mailbox.Post(() =>
-    {
-        if (_peers!.Find(hibernation.RegionId) == peer)
-            _hibernated.Slept(peer, hibernation, Now);
-    });
+    public void OnSlept(SimPeer peer, Hibernation hibernation) =>
+        _mailbox.Post(() =>
+        {
+            if (_peers!.Find(hibernation.RegionId) == peer)
+                _hibernated.Slept(peer, hibernation, Now);
+        });
 
     public void OnWoke(SimPeer peer) => _mailbox.Post(() => _hibernated.Woke(peer));
 
@@ -492,7 +531,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     public void OnCreated(IReadOnlyList<Protocol.Metapb.Region> regions, bool campaign) =>
         _mailbox.Post(() => _peers!.StartCreated(regions, campaign));
 
-    public void OnMerged(Protocol.Metapb.Region source, ulong preparedAt) => _mailbox.Post(() => _peers!.Merged(source, preparedAt));
+    public void OnMerged(Protocol.Metapb.Region source, ulong preparedAt) =>
+        _mailbox.Post(() => _peers!.Merged(source, preparedAt));
 
     public void OnDestroyed(ulong regionId, ulong peerId, Protocol.Metapb.Region tombstone) =>
         _mailbox.Post(() => _peers!.Destroyed(regionId, peerId, tombstone));
@@ -530,7 +570,9 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         foreach (var task in reads)
             (task.Request.IsScan ? _scans : _points).Post(() => RequestReader.Execute(task, snapshot, Clock, Events));
         foreach (var tasks in decisions.GroupBy(task => task.Request.IsScan))
-            (tasks.Key ? _scans : _points).Post(() => peer.Post(RequestReader.Execute([.. tasks], snapshot, Clock, Events)));
+            (tasks.Key ? _scans : _points).Post(() =>
+                peer.Post(RequestReader.Execute([.. tasks], snapshot, Clock, Events))
+            );
     }
 
     // ---- other stores
@@ -569,18 +611,20 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         _source.Post(() => _offers.Make(peer.RegionId, request.To, request.MinIndex, peer, Now));
 
     /// <param name="incarnation">The incarnation of the receiver's store.</param>
-    public void OnChunkRequest(SnapshotChunkRequest request, SimReceiver receiver, int incarnation) => _source.Post(() =>
-    {
-        if (!_isServing || _offers.Serve(request, Now) is not { } response)
-            return;
-        Cluster.Network.Send(this, receiver.Store.Id, to =>
+    public void OnChunkRequest(SnapshotChunkRequest request, SimReceiver receiver, int incarnation) =>
+        _source.Post(() =>
         {
-            if (to.Incarnation == incarnation)
-                receiver.Post(response);
+            if (!_isServing || _offers.Serve(request, Now) is not { } response)
+                return;
+            Cluster.Network.Send(this, receiver.Store.Id, to =>
+            {
+                if (to.Incarnation == incarnation)
+                    receiver.Post(response);
+            });
         });
-    });
 
-    public void PullSnapshot(SimPeer peer, RaftMessage announcement) => _mailbox.Post(() => _pulls.Pull(peer, announcement, Now));
+    public void PullSnapshot(SimPeer peer, RaftMessage announcement) =>
+        _mailbox.Post(() => _pulls.Pull(peer, announcement, Now));
 
     /// <summary>Changes only the order of pulls, because the simulation has no rate limit.</summary>
     public void ExpeditePull(SimPeer peer) => _mailbox.Post(() => _pulls.Expedite(peer, Now));
@@ -592,20 +636,22 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     // ---- clients
 
     /// <summary>Handles a request that names its region, as the gateway does.</summary>
-    public void Handle(IRegionRequest message, Func<TimeSpan, RequestScope> scope) => _gateway.Post(() =>
-    {
-        if (!_isServing)
-            return;
-        var (request, refusal) = _factory.Create(message, Now + Cluster.Timeout * 4, scope(DepartsIn));
-        World.Check(request is not null, () => $"the gateway refuses {message}: {refusal}");
-        Submit(message.Context.RegionId, request!);
-    });
+    public void Handle(IRegionRequest message, Func<TimeSpan, RequestScope> scope) =>
+        _gateway.Post(() =>
+        {
+            if (!_isServing)
+                return;
+            var (request, refusal) = _factory.Create(message, Now + Cluster.Timeout * 4, scope(DepartsIn));
+            World.Check(request is not null, () => $"the gateway refuses {message}: {refusal}");
+            Submit(message.Context.RegionId, request!);
+        });
 
-    public void Handle(ulong regionId, RegionRequest request) => _gateway.Post(() =>
-    {
-        if (_isServing)
-            Submit(regionId, request);
-    });
+    public void Handle(ulong regionId, RegionRequest request) =>
+        _gateway.Post(() =>
+        {
+            if (_isServing)
+                Submit(regionId, request);
+        });
 
     private void Submit(ulong regionId, RegionRequest request)
     {

@@ -67,20 +67,26 @@ internal sealed class SimWatcher(StoreCluster cluster, WatchedKeys keys, WatchOp
     {
         await _caller.PauseAsync(0.2);
         Region region = null!;
-        var answer = await _caller.TryAsync<ReadIndexResponse>(keys.Space.ToRegionKey(span.Start), asked =>
-        {
-            region = asked;
-            return new ReadIndexRequest();
-        }, tries: 3);
+        var answer = await _caller.TryAsync<ReadIndexResponse>(
+            keys.Space.ToRegionKey(span.Start),
+            asked =>
+            {
+                region = asked;
+                return new ReadIndexRequest();
+            },
+            tries: 3
+        );
         cluster.World.After(TimeSpan.Zero, () => Step(() =>
-        {
-            // A deposed leader that doesn't know it yet is as good a choice as the real one.
-            var leaders = cluster.Live.Where(store => answer is not null && store.Progress.Find(region.Id) is { IsLeader: true }).ToList();
-            if (leaders.Count == 0)
-                _state.Fail(span, "no leader");
-            else if (span.State != SpanState.Gone)
-                Subscribe(span, cluster.World.Pick(leaders), _state.Subscribe(span, region, answer!.ReadIndex));
-        }));
+            {
+                // A deposed leader that doesn't know it yet is as good a choice as the real one.
+                var leaders = cluster
+                    .Live.Where(store => answer is not null && store.Progress.Find(region.Id) is { IsLeader: true })
+                    .ToList();
+                if (leaders.Count == 0)
+                    _state.Fail(span, "no leader");
+                else if (span.State != SpanState.Gone)
+                    Subscribe(span, cluster.World.Pick(leaders), _state.Subscribe(span, region, answer!.ReadIndex));
+            }));
     }
 
     private void Subscribe(WatchSpan span, SimStore store, ChangeDataRequest request)
@@ -126,7 +132,11 @@ internal sealed class SimWatcher(StoreCluster cluster, WatchedKeys keys, WatchOp
                         _store.World.Coverage.Count($"watches: {error.ToString().Split('"')[1]}");
                 }
 
-                var update = new WindowUpdate { WindowId = 1, ProcessedBytes = (ulong)message.Events.Sum(e => e.CalculateSize()) };
+                var update = new WindowUpdate
+                {
+                    WindowId = 1,
+                    ProcessedBytes = (ulong)message.Events.Sum(e => e.CalculateSize()),
+                };
                 Post(hub =>
                 {
                     hub.NoteSent(this);
@@ -145,15 +155,17 @@ internal sealed class SimWatcher(StoreCluster cluster, WatchedKeys keys, WatchOp
                 _watcher._state.Fail(span, "the stream has broken");
         }
 
-        private void CheckLater() => After(_store.Cluster.Timeout / 2, () => (IsServed && !Fails(0.03) ? (Action)CheckLater : Break)());
+        private void CheckLater() =>
+            After(_store.Cluster.Timeout / 2, () => (IsServed && !Fails(0.03) ? (Action)CheckLater : Break)());
 
-        private bool Fails(double probability) => !_store.Cluster.Network.IsReliable && _store.World.Chance(probability);
+        private bool Fails(double probability) =>
+            !_store.Cluster.Network.IsReliable && _store.World.Chance(probability);
 
         private void After(TimeSpan delay, Action change) => _store.World.After(delay, () =>
-        {
-            if (!_isBroken)
-                _watcher.Step(change);
-        });
+            {
+                if (!_isBroken)
+                    _watcher.Step(change);
+            });
 
         private void Post(Action<FeedHub> call)
         {

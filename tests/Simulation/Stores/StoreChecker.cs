@@ -44,15 +44,18 @@ internal sealed class StoreChecker(StoreCluster cluster)
             if (_leaders.TryAdd((peer.RegionId, state.Term), state.Self.Id))
                 ObserveElected(peer, state.Term);
             var known = _leaders[(peer.RegionId, state.Term)];
-            Check(
-                known == state.Self.Id,
-                () => $"election safety: peers {known} and {state.Self.Id} of region {peer.RegionId} both lead term {state.Term}");
+            Check(known == state.Self.Id, () =>
+                $"election safety: peers {known} and {state.Self.Id} of region {peer.RegionId} both lead term {state.Term}"
+            );
         }
 
         Check(
-            !state.IsAsleep || (state.AppliedIndex == state.LastIndex && state is { PendingReads: 0, PendingWrites: 0 }),
-            () => $"hibernation: {peer.Name} sleeps with {state.AppliedIndex} of {state.LastIndex} applied, {state.PendingReads} reads and "
-                + $"{state.PendingWrites} writes waiting");
+            !state.IsAsleep
+                || (state.AppliedIndex == state.LastIndex && state is { PendingReads: 0, PendingWrites: 0 }),
+            () =>
+                $"hibernation: {peer.Name} sleeps with {state.AppliedIndex} of {state.LastIndex} applied, {state.PendingReads} reads and "
+                + $"{state.PendingWrites} writes waiting"
+        );
         Check(!peer.Shell.IsDamaged, () => $"{peer.Name} takes itself for damaged");
     }
 
@@ -61,13 +64,18 @@ internal sealed class StoreChecker(StoreCluster cluster)
     {
         var peer = leader.Shell.Peer!;
         Check(
-            peer.LastIndex == RegionState.InitialLogIndex || peer.Region.IsMajority(member => LastIndexOf(member) >= peer.LastIndex),
-            () => $"hibernation: {leader.Name} sleeps at {peer.LastIndex}, and the journals of the members end at "
-                + string.Join(", ", peer.Region.Peers.Select(LastIndexOf)));
+            peer.LastIndex == RegionState.InitialLogIndex
+                || peer.Region.IsMajority(member => LastIndexOf(member) >= peer.LastIndex),
+            () =>
+                $"hibernation: {leader.Name} sleeps at {peer.LastIndex}, and the journals of the members end at "
+                + string.Join(", ", peer.Region.Peers.Select(LastIndexOf))
+        );
 
         ulong LastIndexOf(Protocol.Metapb.Peer member)
         {
-            var log = cluster.Store(member.StoreId).JournalDisk.Find(PeerShell.PersistenceIdOf(leader.RegionId, member.Id));
+            var log = cluster
+                .Store(member.StoreId)
+                .JournalDisk.Find(PeerShell.PersistenceIdOf(leader.RegionId, member.Id));
             return Math.Max(log?.LastIndex ?? 0, log?.Snapshot?.Index ?? 0);
         }
     }
@@ -77,11 +85,14 @@ internal sealed class StoreChecker(StoreCluster cluster)
     {
         foreach (var store in cluster.Live)
         {
-            if (store.PeerOf(elected.RegionId) is not { IsStopped: false, Shell.Peer: { } other } holder || other.Term >= term)
+            if (
+                store.PeerOf(elected.RegionId) is not { IsStopped: false, Shell.Peer: { } other } holder
+                || other.Term >= term
+            )
                 continue;
-            Check(
-                !other.HasLease(store.Now),
-                () => $"lease: {elected.Name} is elected in term {term} while {holder.Name} reads by its lease of term {other.Term}");
+            Check(!other.HasLease(store.Now), () =>
+                $"lease: {elected.Name} is elected in term {term} while {holder.Name} reads by its lease of term {other.Term}"
+            );
         }
     }
 
@@ -96,39 +107,46 @@ internal sealed class StoreChecker(StoreCluster cluster)
             if (!_committed.TryAdd((peer.RegionId, entry.Index), facts))
             {
                 var known = _committed[(peer.RegionId, entry.Index)];
-                Check(known == facts, () => $"committed entries: {peer.Name} applies another entry {entry.Index} (term {entry.Term}) than "
-                    + $"an earlier peer (term {known.Term})");
+                Check(known == facts, () =>
+                    $"committed entries: {peer.Name} applies another entry {entry.Index} (term {entry.Term}) than "
+                    + $"an earlier peer (term {known.Term})"
+                );
             }
 
-            Check(
-                peer.DurableLog?.Holds(entry.Index, entry.Term) == true,
-                () => $"durability: {peer.Name} applies entry {entry.Index} of term {entry.Term}, which its own journal does not hold");
+            Check(peer.DurableLog?.Holds(entry.Index, entry.Term) == true, () =>
+                $"durability: {peer.Name} applies entry {entry.Index} of term {entry.Term}, which its own journal does not hold"
+            );
         }
     }
 
     /// <summary>Checks that term, vote and entries are durable before a message that depends on them is sent.</summary>
     public void ObserveSent(SimPeer peer, RaftMessage envelope)
     {
-        if (envelope.Message is not { } message
-            || message.MsgType is MessageType.MsgRequestPreVote or MessageType.MsgRequestPreVoteResponse)
+        if (
+            envelope.Message is not { } message
+            || message.MsgType is MessageType.MsgRequestPreVote or MessageType.MsgRequestPreVoteResponse
+        )
             return;
         var log = peer.DurableLog;
         // A peer without a journal has its region's initial term.
-        var hardState = log?.HardState ?? new HardState { Term = peer.Start.State is null ? 0 : RegionState.InitialLogTerm };
-        Check(
-            message.Term <= hardState.Term,
-            () => $"durability: {peer.Name} sends {message.MsgType} of term {message.Term}, and its journal knows term {hardState.Term}");
+        var hardState = log?.HardState
+            ?? new HardState { Term = peer.Start.State is null ? 0 : RegionState.InitialLogTerm };
+        Check(message.Term <= hardState.Term, () =>
+            $"durability: {peer.Name} sends {message.MsgType} of term {message.Term}, and its journal knows term {hardState.Term}"
+        );
         if (message.Reject || message.Term != hardState.Term)
             return;
-        var vote = message.MsgType == MessageType.MsgRequestVote
-            ? message.From : message.MsgType == MessageType.MsgRequestVoteResponse ? message.To : 0;
-        Check(
-            vote == 0 || hardState.Vote == vote,
-            () => $"durability: {peer.Name} votes for {vote} in term {message.Term}, and its journal knows a vote for {hardState.Vote}");
+        var vote =
+            message.MsgType == MessageType.MsgRequestVote ? message.From
+            : message.MsgType == MessageType.MsgRequestVoteResponse ? message.To
+            : 0;
+        Check(vote == 0 || hardState.Vote == vote, () =>
+            $"durability: {peer.Name} votes for {vote} in term {message.Term}, and its journal knows a vote for {hardState.Vote}"
+        );
         var last = Math.Max(log?.LastIndex ?? 0, Math.Max(log?.Snapshot?.Index ?? 0, RegionState.InitialLogIndex));
-        Check(
-            message.MsgType != MessageType.MsgAppendResponse || message.Index <= last,
-            () => $"durability: {peer.Name} acknowledges {message.Index}, and its journal ends at {last}");
+        Check(message.MsgType != MessageType.MsgAppendResponse || message.Index <= last, () =>
+            $"durability: {peer.Name} acknowledges {message.Index}, and its journal ends at {last}"
+        );
     }
 
     /// <summary>Checks that a peer votes only once in a term, even after restarts.</summary>
@@ -138,9 +156,9 @@ internal sealed class StoreChecker(StoreCluster cluster)
             return;
         var now = advanced.HardState;
         Check(now.Term >= before.Term, () => $"{peer.Name} forgets term {before.Term} for {now.Term}");
-        Check(
-            now.Term > before.Term || before.Vote == 0 || before.Vote == now.Vote,
-            () => $"{peer.Name} votes for {before.Vote} and {now.Vote} in term {now.Term}");
+        Check(now.Term > before.Term || before.Vote == 0 || before.Vote == now.Vote, () =>
+            $"{peer.Name} votes for {before.Vote} and {now.Vote} in term {now.Term}"
+        );
     }
 
     /// <summary>
@@ -151,11 +169,14 @@ internal sealed class StoreChecker(StoreCluster cluster)
         var synced = peer.Store.Data.Synced;
         if (synced.Regions.GetValueOrDefault(peer.RegionId) is not { } state || state.State == PeerState.Tombstone)
             return;
-        var index = state.State == PeerState.Applying
-            ? synced.Applying.GetValueOrDefault(peer.RegionId)?.Snapshot.Index ?? 0
-            : synced.Applied.GetValueOrDefault(peer.RegionId)?.AppliedIndex ?? 0;
-        Check(truncated.Index <= index, () => $"truncation: {peer.Name} drops its log up to {truncated.Index}, "
-            + $"and only {index} is synced in the data engine ({state.State})");
+        var index =
+            state.State == PeerState.Applying
+                ? synced.Applying.GetValueOrDefault(peer.RegionId)?.Snapshot.Index ?? 0
+                : synced.Applied.GetValueOrDefault(peer.RegionId)?.AppliedIndex ?? 0;
+        Check(truncated.Index <= index, () =>
+            $"truncation: {peer.Name} drops its log up to {truncated.Index}, "
+            + $"and only {index} is synced in the data engine ({state.State})"
+        );
     }
 
     // ---- replicas
@@ -170,18 +191,29 @@ internal sealed class StoreChecker(StoreCluster cluster)
         var state = store.Data.State;
         foreach (var id in regions)
         {
-            if (state.Regions.GetValueOrDefault(id) is not { State: PeerState.Normal or PeerState.Merging } local
-                || state.Applied.GetValueOrDefault(id) is not { } applied)
+            if (
+                state.Regions.GetValueOrDefault(id) is not { State: PeerState.Normal or PeerState.Merging } local
+                || state.Applied.GetValueOrDefault(id) is not { } applied
+            )
                 continue;
             ObserveMerge(store, local);
             var facts = (state.HashOf(local.Region), $"store {store.Id}");
             if (_applied.TryAdd((id, applied.AppliedIndex), facts))
                 continue;
             var known = _applied[(id, applied.AppliedIndex)];
-            Check(known.Hash == facts.Item1, () => $"state machine safety: region {id} at {applied.AppliedIndex} on store {store.Id} "
+            Check(known.Hash == facts.Item1, () =>
+                $"state machine safety: region {id} at {applied.AppliedIndex} on store {store.Id} "
                 + $"differs from {known.By}: {local.Region}, "
-                + string.Join(" ", Storage.ColumnFamilies.OfData.SelectMany(
-                    f => state[f].In(local.Region.StartKey.Span, local.Region.EndKey.Span).ToArray().Select(r => r.Key.ToStringUtf8()))));
+                + string.Join(
+                    " ",
+                    Storage.ColumnFamilies.OfData.SelectMany(f =>
+                        state[f]
+                            .In(local.Region.StartKey.Span, local.Region.EndKey.Span)
+                            .ToArray()
+                            .Select(r => r.Key.ToStringUtf8())
+                    )
+                )
+            );
         }
 
         if (regions.Count > 0)
@@ -195,9 +227,9 @@ internal sealed class StoreChecker(StoreCluster cluster)
         if (report.Replica.Problem.Length > 0 || _hashes.TryAdd(key, (report.Replica.Hash, peer.Name)))
             return;
         cluster.World.Coverage.Count("verifications: hashes compared");
-        Check(
-            _hashes[key].Hash == report.Replica.Hash,
-            () => $"verification: {peer.Name} has another hash at entry {report.Index} than {_hashes[key].By}");
+        Check(_hashes[key].Hash == report.Replica.Hash, () =>
+            $"verification: {peer.Name} has another hash at entry {report.Index} than {_hashes[key].By}"
+        );
     }
 
     /// <summary>Counts the merges that a replica has prepared and rolled back.</summary>
@@ -211,7 +243,11 @@ internal sealed class StoreChecker(StoreCluster cluster)
 
     private void CheckRanges(SimStore store, DataState state)
     {
-        CheckDisjoint(store, "data engine", [.. state.Regions.Values.Where(s => IsTaking(state, s)).Select(s => s.Region)]);
+        CheckDisjoint(
+            store,
+            "data engine",
+            [.. state.Regions.Values.Where(s => IsTaking(state, s)).Select(s => s.Region)]
+        );
         CheckDisjoint(store, "range table", store.Ranges.Owned);
         CheckNoStrayRows(store, state);
     }
@@ -219,21 +255,24 @@ internal sealed class StoreChecker(StoreCluster cluster)
     /// <summary>Checks that no rows are left of peers that were removed, ranges that were split off, or data that was replaced.</summary>
     private void CheckNoStrayRows(SimStore store, DataState state)
     {
-        var regions = state.Regions.Values.Where(s => s.Region.RegionEpoch is not null && IsTaking(state, s))
-            .Select(s => s.Region).ToList();
+        var regions = state
+            .Regions.Values.Where(s => s.Region.RegionEpoch is not null && IsTaking(state, s))
+            .Select(s => s.Region)
+            .ToList();
         foreach (var family in Storage.ColumnFamilies.OfData)
         {
             foreach (var (key, _) in state[family].All)
             {
-                Check(
-                    regions.Exists(r => KeyRanges.Contains(r, key)),
-                    () => $"store {store.Id} has a row of {family} at {key.ToStringUtf8()}, which is in none of its regions");
+                Check(regions.Exists(r => KeyRanges.Contains(r, key)), () =>
+                    $"store {store.Id} has a row of {family} at {key.ToStringUtf8()}, which is in none of its regions"
+                );
             }
         }
     }
 
     private static bool IsTaking(DataState state, RegionLocalState local) =>
-        local.Region.Peers.Count > 0 && !RegionState.IsMerged(local)
+        local.Region.Peers.Count > 0
+        && !RegionState.IsMerged(local)
         && (local.State != PeerState.Tombstone || state.Applied.ContainsKey(local.Region.Id));
 
     private void CheckDisjoint(SimStore store, string where, IReadOnlyList<Region> regions)
@@ -246,9 +285,9 @@ internal sealed class StoreChecker(StoreCluster cluster)
                 // The tombstone of an uninitialised peer has a region without a range.
                 if (a.RegionEpoch is null || b.RegionEpoch is null)
                     continue;
-                Check(
-                    !KeyRanges.Overlaps(a.StartKey, a.EndKey, b.StartKey, b.EndKey),
-                    () => $"ranges overlap in the {where} of store {store.Id}: {a} and {b}");
+                Check(!KeyRanges.Overlaps(a.StartKey, a.EndKey, b.StartKey, b.EndKey), () =>
+                    $"ranges overlap in the {where} of store {store.Id}: {a} and {b}"
+                );
             }
         }
     }
@@ -258,9 +297,9 @@ internal sealed class StoreChecker(StoreCluster cluster)
     public void ObserveStart(SimStore store, PeerStart start)
     {
         CheckRanges(store, store.Data.State);
-        Check(
-            start.State?.State == PeerState.Tombstone || !_destroyed.Contains((start.RegionId, start.Self.Id)),
-            () => $"peer {start.Self.Id} of region {start.RegionId} comes back on store {store.Id} after its destruction was acknowledged");
+        Check(start.State?.State == PeerState.Tombstone || !_destroyed.Contains((start.RegionId, start.Self.Id)), () =>
+            $"peer {start.Self.Id} of region {start.RegionId} comes back on store {store.Id} after its destruction was acknowledged"
+        );
     }
 
     public void ObserveDestroyed(SimPeer peer, Region tombstone)
@@ -269,12 +308,15 @@ internal sealed class StoreChecker(StoreCluster cluster)
         if (tombstone.RegionEpoch is null)
             return;
         _destroyed.Add((peer.RegionId, peer.Start.Self.Id));
-        if (_merging.Remove((peer.Store.Id, peer.RegionId)) && !RegionState.IsMerged(peer.Store.Data.State.Regions[peer.RegionId]))
+        if (
+            _merging.Remove((peer.Store.Id, peer.RegionId))
+            && !RegionState.IsMerged(peer.Store.Data.State.Regions[peer.RegionId])
+        )
             cluster.World.Coverage.Count("merges: peers without a target destroyed");
         var synced = peer.Store.Data.Synced;
-        Check(
-            synced.Regions.GetValueOrDefault(peer.RegionId)?.State == PeerState.Tombstone,
-            () => $"{peer.Name} acknowledges its destruction before its tombstone is durable");
+        Check(synced.Regions.GetValueOrDefault(peer.RegionId)?.State == PeerState.Tombstone, () =>
+            $"{peer.Name} acknowledges its destruction before its tombstone is durable"
+        );
     }
 
     /// <summary>
@@ -283,9 +325,9 @@ internal sealed class StoreChecker(StoreCluster cluster)
     public void ObservePurge(SimPeer peer)
     {
         var state = peer.Store.Data.Synced.Regions.GetValueOrDefault(peer.RegionId)?.State;
-        Check(
-            state is null or PeerState.Tombstone,
-            () => $"{peer.Name} deletes its journal, and the data engine could still come back with state {state}");
+        Check(state is null or PeerState.Tombstone, () =>
+            $"{peer.Name} deletes its journal, and the data engine could still come back with state {state}"
+        );
     }
 
     public void ObserveFailure(SimPeer peer, Exception e)
@@ -299,7 +341,11 @@ internal sealed class StoreChecker(StoreCluster cluster)
     public void ObserveCrash(SimStore store)
     {
         var state = store.Data.State;
-        CheckDisjoint(store, "data engine after a crash", [.. state.Regions.Values.Where(s => IsTaking(state, s)).Select(s => s.Region)]);
+        CheckDisjoint(
+            store,
+            "data engine after a crash",
+            [.. state.Regions.Values.Where(s => IsTaking(state, s)).Select(s => s.Region)]
+        );
         CheckNoStrayRows(store, state);
     }
 

@@ -30,7 +30,8 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
 
     public void Start() => Think(2);
 
-    private void Think(double timeouts) => _world.After(_world.Between(TimeSpan.Zero, cluster.Timeout * timeouts), Next);
+    private void Think(double timeouts) =>
+        _world.After(_world.Between(TimeSpan.Zero, cluster.Timeout * timeouts), Next);
 
     private void Next()
     {
@@ -49,9 +50,10 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
             return;
         }
 
-        var operation = new Operation(
-            ++_operations, $"client {number}, operation {_operations}", key, region)
-        { IsAudit = cluster.ClientsAreDone };
+        var operation = new Operation(++_operations, $"client {number}, operation {_operations}", key, region)
+        {
+            IsAudit = cluster.ClientsAreDone,
+        };
         _current = operation.Number;
         Build(operation);
         Send(operation);
@@ -79,13 +81,18 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
         var region = known.Region;
         if (!_leaders.ContainsKey(region.Id) && known.Leader is { } leader)
             _leaders[region.Id] = leader;
-        if (_newer.TryGetValue(region.Id, out var newer) && KeyRanges.Contains(newer, cluster.Keys.Region[key])
-            && newer.RegionEpoch.Version + newer.RegionEpoch.ConfVer > region.RegionEpoch.Version + region.RegionEpoch.ConfVer)
+        if (
+            _newer.TryGetValue(region.Id, out var newer)
+            && KeyRanges.Contains(newer, cluster.Keys.Region[key])
+            && newer.RegionEpoch.Version + newer.RegionEpoch.ConfVer
+                > region.RegionEpoch.Version + region.RegionEpoch.ConfVer
+        )
             return newer;
         return region;
     }
 
-    private bool IsIn(Region region, int key) => key < cluster.Keys.Count && KeyRanges.Contains(region, cluster.Keys.Region[key]);
+    private bool IsIn(Region region, int key) =>
+        key < cluster.Keys.Count && KeyRanges.Contains(region, cluster.Keys.Region[key]);
 
     // ---- requests
 
@@ -111,7 +118,13 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
 
     private string NewValue(Operation operation) => $"{number}.{operation.Number}";
 
-    private StoreHistory.Item Begin(Operation operation, int key, RegisterAction action, string? value = null, string? found = null)
+    private StoreHistory.Item Begin(
+        Operation operation,
+        int key,
+        RegisterAction action,
+        string? value = null,
+        string? found = null
+    )
     {
         var item = cluster.History.Begin(key, operation.Name, action, value, found);
         operation.Items.Add(item);
@@ -121,7 +134,11 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
     private void BuildGet(Operation operation)
     {
         Begin(operation, operation.Key, RegisterAction.Read);
-        operation.Request = new RawGetRequest { Key = cluster.Keys.Request[operation.Key], Cf = cluster.Keys.FamilyOf(operation.Key) };
+        operation.Request = new RawGetRequest
+        {
+            Key = cluster.Keys.Request[operation.Key],
+            Cf = cluster.Keys.FamilyOf(operation.Key),
+        };
     }
 
     private void BuildPut(Operation operation)
@@ -132,14 +149,18 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
         {
             Key = cluster.Keys.Request[operation.Key],
             Value = ByteString.CopyFromUtf8(value),
-            Cf = cluster.Keys.FamilyOf(operation.Key)
+            Cf = cluster.Keys.FamilyOf(operation.Key),
         };
     }
 
     private void BuildDelete(Operation operation)
     {
         Begin(operation, operation.Key, RegisterAction.Write);
-        operation.Request = new RawDeleteRequest { Key = cluster.Keys.Request[operation.Key], Cf = cluster.Keys.FamilyOf(operation.Key) };
+        operation.Request = new RawDeleteRequest
+        {
+            Key = cluster.Keys.Request[operation.Key],
+            Cf = cluster.Keys.FamilyOf(operation.Key),
+        };
     }
 
     private void BuildSwap(Operation operation)
@@ -160,11 +181,16 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
     {
         var value = NewValue(operation);
         var request = new RawBatchPutRequest { Cf = cluster.Keys.FamilyOf(operation.Key) };
-        foreach (var key in Enumerable.Range(operation.Key, 5)
-            .Where(k => IsIn(operation.Region, k) && cluster.Keys.FamilyOf(k) == request.Cf))
+        foreach (
+            var key in Enumerable
+                .Range(operation.Key, 5)
+                .Where(k => IsIn(operation.Region, k) && cluster.Keys.FamilyOf(k) == request.Cf)
+        )
         {
             Begin(operation, key, RegisterAction.Write, $"{value}/{key}");
-            request.Pairs.Add(new KvPair { Key = cluster.Keys.Request[key], Value = ByteString.CopyFromUtf8($"{value}/{key}") });
+            request.Pairs.Add(
+                new KvPair { Key = cluster.Keys.Request[key], Value = ByteString.CopyFromUtf8($"{value}/{key}") }
+            );
         }
 
         operation.Request = request;
@@ -174,9 +200,18 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
     {
         var (end, endKey) = EndOf(operation, _world.Random.Next(1, 5));
         var family = cluster.Keys.FamilyOf(operation.Key);
-        foreach (var key in Enumerable.Range(operation.Key, end - operation.Key).Where(k => cluster.Keys.FamilyOf(k) == family))
+        foreach (
+            var key in Enumerable
+                .Range(operation.Key, end - operation.Key)
+                .Where(k => cluster.Keys.FamilyOf(k) == family)
+        )
             Begin(operation, key, RegisterAction.Write);
-        operation.Request = new RawDeleteRangeRequest { StartKey = cluster.Keys.Request[operation.Key], EndKey = endKey, Cf = family };
+        operation.Request = new RawDeleteRangeRequest
+        {
+            StartKey = cluster.Keys.Request[operation.Key],
+            EndKey = endKey,
+            Cf = family,
+        };
     }
 
     private void BuildScan(Operation operation)
@@ -184,7 +219,11 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
         var (end, endKey) = EndOf(operation, _world.Random.Next(1, cluster.Keys.Count));
         var family = cluster.Keys.FamilyOf(operation.Key);
         var reverse = _world.Chance(0.3);
-        foreach (var key in Enumerable.Range(operation.Key, end - operation.Key).Where(k => cluster.Keys.FamilyOf(k) == family))
+        foreach (
+            var key in Enumerable
+                .Range(operation.Key, end - operation.Key)
+                .Where(k => cluster.Keys.FamilyOf(k) == family)
+        )
             Begin(operation, key, RegisterAction.Read);
         var startKey = cluster.Keys.Request[operation.Key];
         operation.Request = new RawScanRequest
@@ -204,20 +243,25 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
         while (end < operation.Key + length && IsIn(operation.Region, end))
             end++;
         // The end is exclusive, so append a zero byte to the last key.
-        return (end, cluster.Keys.Raw.ToRequestKey([.. cluster.Keys.Raw.ToUserKey(cluster.Keys.Request[end - 1]).Span, 0]));
+        return (
+            end,
+            cluster.Keys.Raw.ToRequestKey([.. cluster.Keys.Raw.ToUserKey(cluster.Keys.Request[end - 1]).Span, 0])
+        );
     }
 
     private void Send(Operation operation)
     {
         var region = operation.Region;
-        var peer = _leaders.TryGetValue(region.Id, out var leader) && region.Peers.Contains(leader) && !_world.Chance(0.05)
-            ? leader : _world.Pick(region.Peers);
+        var peer =
+            _leaders.TryGetValue(region.Id, out var leader) && region.Peers.Contains(leader) && !_world.Chance(0.05)
+                ? leader
+                : _world.Pick(region.Peers);
         operation.Request.Context = new Context
         {
             RegionId = region.Id,
             RegionEpoch = region.RegionEpoch,
             Peer = peer,
-            ApiVersion = cluster.Mode
+            ApiVersion = cluster.Mode,
         };
         if (_world.IsTracing)
             _world.Trace($"{operation.Name} to store {peer.StoreId}: {operation.Request}");
@@ -227,7 +271,11 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
         {
             if (store.IsUp)
                 store.Handle(operation.Request, departsIn => new RequestScope(
-                    responder.From(store), cluster.Mode, RequestScope.DefaultMaxResponseBytes, IRegionEvents.None));
+                    responder.From(store),
+                    cluster.Mode,
+                    RequestScope.DefaultMaxResponseBytes,
+                    IRegionEvents.None
+                ));
         });
     }
 
@@ -244,7 +292,9 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
         public void Respond(IMessage response)
         {
             client.OnAnswered(operation, response);
-            client._world.After(_store.DepartsIn + client.Latency, () => client.Receive(operation, (IRegionResponse)response));
+            client._world.After(_store.DepartsIn + client.Latency, () =>
+                client.Receive(operation, (IRegionResponse)response)
+            );
         }
     }
 
@@ -257,7 +307,10 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
     {
         cluster.Checker.Check(!operation.IsAnswered, () => $"{operation.Name} is answered twice");
         operation.IsAnswered = true;
-        if (((IRegionResponse)response).RegionError is not { } error || error.Kind() == RegionErrorKind.UndeterminedResult)
+        if (
+            ((IRegionResponse)response).RegionError is not { } error
+            || error.Kind() == RegionErrorKind.UndeterminedResult
+        )
             return;
         foreach (var item in operation.Items)
             if (item is { Action: not RegisterAction.Read, Value: { } value })
@@ -307,25 +360,34 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
 
     private void OnSuccess(Operation operation, IRegionResponse response)
     {
-        cluster.Checker.Check(response is not IErrorTextResponse { Error.Length: > 0 }, () => $"{operation.Name} fails: {response}");
+        cluster.Checker.Check(response is not IErrorTextResponse { Error.Length: > 0 }, () =>
+            $"{operation.Name} fails: {response}"
+        );
         _world.Coverage.Count("operations: " + operation.Request.Descriptor.Name);
         switch (response)
         {
             case RawGetResponse get:
-                cluster.History.Complete(operation.Items[0], RegisterAction.Read, get.NotFound ? null : get.Value.ToStringUtf8());
+                cluster.History.Complete(
+                    operation.Items[0],
+                    RegisterAction.Read,
+                    get.NotFound ? null : get.Value.ToStringUtf8()
+                );
                 break;
             case RawCASResponse { Succeed: true } swap:
                 _world.Coverage.Count("compare-and-swaps that succeeded");
                 var previous = swap.PreviousNotExist ? null : swap.PreviousValue.ToStringUtf8();
-                cluster.Checker.Check(
-                    previous == operation.Items[0].Found,
-                    () => $"{operation.Name} swapped {operation.Items[0].Found}, but says that it found {previous}");
+                cluster.Checker.Check(previous == operation.Items[0].Found, () =>
+                    $"{operation.Name} swapped {operation.Items[0].Found}, but says that it found {previous}"
+                );
                 cluster.History.Complete(operation.Items[0], RegisterAction.Swap, previous);
                 break;
             case RawCASResponse swap:
                 cluster.Checker.ObserveRefused(operation.Items[0].Value!);
                 cluster.History.Complete(
-                    operation.Items[0], RegisterAction.Read, swap.PreviousNotExist ? null : swap.PreviousValue.ToStringUtf8());
+                    operation.Items[0],
+                    RegisterAction.Read,
+                    swap.PreviousNotExist ? null : swap.PreviousValue.ToStringUtf8()
+                );
                 break;
             case RawScanResponse scan:
                 OnScanned(operation, scan);
@@ -347,9 +409,9 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
             found.Add(cluster.Keys.IndexOf(pair.Key), pair.Value.ToStringUtf8());
         }
 
-        cluster.Checker.Check(
-            found.Keys.All(k => operation.Items.Exists(i => i.Key == k)),
-            () => $"{operation.Name} found keys outside of its range: {scan}");
+        cluster.Checker.Check(found.Keys.All(k => operation.Items.Exists(i => i.Key == k)), () =>
+            $"{operation.Name} found keys outside of its range: {scan}"
+        );
         var last = scan.Kvs.Count == request.Limit ? cluster.Keys.IndexOf(scan.Kvs[^1].Key) : -1;
         foreach (var item in operation.Items)
         {

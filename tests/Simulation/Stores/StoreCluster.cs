@@ -36,7 +36,18 @@ internal sealed class StoreCluster
         };
         var tick = Raft.TickInterval;
         Settings = new StoreSettings(
-            tick, Timeout, Timeout * 2, Timeout, 2, world.Pick([1, 200, 1 << 20]), 1, 1, Timeout / 10, Timeout, Timeout)
+            tick,
+            Timeout,
+            Timeout * 2,
+            Timeout,
+            2,
+            world.Pick([1, 200, 1 << 20]),
+            1,
+            1,
+            Timeout / 10,
+            Timeout,
+            Timeout
+        )
         {
             HibernateCheckInterval = Timeout * world.Pick([3, 30]),
             SafeTsInterval = Timeout / 2,
@@ -53,7 +64,11 @@ internal sealed class StoreCluster
         Watches = profile.HasWatchers ? new WatchRun(this) : null;
         var members = world.Pick([3, 3, 3, 5]);
         var stores = members + world.Pick([0, 1, 2]);
-        FirstRegion = new Region { Id = Pd.NextId(), RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 } };
+        FirstRegion = new Region
+        {
+            Id = Pd.NextId(),
+            RegionEpoch = new RegionEpoch { ConfVer = 1, Version = 1 },
+        };
         for (var id = 1ul; id <= (ulong)members; id++)
             FirstRegion.Peers.Add(new MetaPeer { Id = Pd.NextId(), StoreId = id });
         Pd.Regions.Put(FirstRegion);
@@ -89,7 +104,8 @@ internal sealed class StoreCluster
         Clients = [.. Enumerable.Range(1, 5).Select(i => new StoreClient(this, i))];
         TransactionClients =
         [
-            .. Enumerable.Range(1, profile.TransactionPairs)
+            .. Enumerable
+                .Range(1, profile.TransactionPairs)
                 .SelectMany(i => new TransactionClient[] { new BankClient(this, i), new HistoryClient(this, i) }),
             .. profile.HasWatchers && world.Chance(0.4) ? [new ErasingClient(this)] : Array.Empty<TransactionClient>(),
         ];
@@ -138,6 +154,7 @@ internal sealed class StoreCluster
 
     /// <summary>The raw clients start no operations before this time.</summary>
     public TimeSpan QuietUntil { get; set; }
+
     /// <summary>
     /// The first violation that a check has found. It is stored because the code under test may catch the exception of the check.
     /// </summary>

@@ -31,7 +31,15 @@ internal sealed class StoreHistory(StoreCluster cluster)
 
     public Item Begin(int key, string name, RegisterAction action, string? value = null, string? found = null)
     {
-        var item = new Item { Key = key, Name = name, Action = action, Invoked = cluster.World.Now.Ticks, Value = value, Found = found };
+        var item = new Item
+        {
+            Key = key,
+            Name = name,
+            Action = action,
+            Invoked = cluster.World.Now.Ticks,
+            Value = value,
+            Found = found,
+        };
         _items.Add(item);
         if (action != RegisterAction.Read)
             _recent[key] = value;
@@ -52,8 +60,11 @@ internal sealed class StoreHistory(StoreCluster cluster)
     {
         foreach (var key in _items.GroupBy(i => i.Key).OrderBy(g => g.Key))
         {
-            var operations = key.Where(i => !i.IsVoid && (i.Action != RegisterAction.Read || i.Completed != RegisterOperation.Never))
-                .Select(Operation).ToList();
+            var operations = key.Where(i =>
+                    !i.IsVoid && (i.Action != RegisterAction.Read || i.Completed != RegisterOperation.Never)
+                )
+                .Select(Operation)
+                .ToList();
             if (HistoryChecker.Find(cluster.Keys.Names[key.Key], operations) is not { } finding)
                 continue;
             if (finding.Verdict != RegisterVerdict.Undecided)
@@ -65,14 +76,15 @@ internal sealed class StoreHistory(StoreCluster cluster)
     }
 
     // Converts ticks of 100 ns to nanoseconds.
-    private static RegisterOperation Operation(Item item) => new()
-    {
-        Name = item.Name,
-        Action = item.Action,
-        Invoked = item.Invoked * 100,
-        Completed = item.Completed == RegisterOperation.Never ? RegisterOperation.Never : item.Completed * 100,
-        IsCertain = item.Completed != RegisterOperation.Never,
-        Found = item.Found,
-        Value = item.Value,
-    };
+    private static RegisterOperation Operation(Item item) =>
+        new()
+        {
+            Name = item.Name,
+            Action = item.Action,
+            Invoked = item.Invoked * 100,
+            Completed = item.Completed == RegisterOperation.Never ? RegisterOperation.Never : item.Completed * 100,
+            IsCertain = item.Completed != RegisterOperation.Never,
+            Found = item.Found,
+            Value = item.Value,
+        };
 }

@@ -86,24 +86,31 @@ internal sealed class StoreNemesis
         }
     }
 
-    private void ScheduleFault() => _world.After(_world.Between(TimeSpan.Zero, _timeout * (2 * _cluster.Profile.FaultInterval)), () =>
-    {
-        if (IsDone)
-            return;
-        Faults++;
-        _world.PickWeighted(_faults)();
-        ScheduleFault();
-    });
+    private void ScheduleFault() =>
+        _world.After(_world.Between(TimeSpan.Zero, _timeout * (2 * _cluster.Profile.FaultInterval)), () =>
+        {
+            if (IsDone)
+                return;
+            Faults++;
+            _world.PickWeighted(_faults)();
+            ScheduleFault();
+        });
 
     /// <summary>Has the replicas of a region hashed now and then, as PD's patrol does. The checker compares the hashes.</summary>
     private void ScheduleVerification() => Later(1, 8, () =>
-    {
-        if (IsDone)
-            return;
-        if (AnyLeader() is { } leader)
-            leader.Post(new Protocol.RegionToVerify { RegionId = leader.RegionId, ExpiredAt = leader.Store.Clock.UnixSeconds });
-        ScheduleVerification();
-    });
+        {
+            if (IsDone)
+                return;
+            if (AnyLeader() is { } leader)
+                leader.Post(
+                    new Protocol.RegionToVerify
+                    {
+                        RegionId = leader.RegionId,
+                        ExpiredAt = leader.Store.Clock.UnixSeconds,
+                    }
+                );
+            ScheduleVerification();
+        });
 
     private void Count(string fault)
     {
@@ -112,7 +119,8 @@ internal sealed class StoreNemesis
             _world.Trace("fault: " + fault);
     }
 
-    private void Later(double least, double most, Action action) => _world.After(_world.Between(_timeout * least, _timeout * most), action);
+    private void Later(double least, double most, Action action) =>
+        _world.After(_world.Between(_timeout * least, _timeout * most), action);
 
     // ---- processes and disks
 
@@ -146,11 +154,22 @@ internal sealed class StoreNemesis
         for (var n = _world.Random.Next(1, 4); n > 0; n--)
         {
             var name = _world.Pick(_cluster.Hits.Possible);
-            var fault = _world.Pick(
-                [PointFault.LosePower, PointFault.LosePower, PointFault.Kill, PointFault.Throw, PointFault.Throw, PointFault.Pause]);
+            var fault = _world.Pick([
+                PointFault.LosePower,
+                PointFault.LosePower,
+                PointFault.Kill,
+                PointFault.Throw,
+                PointFault.Throw,
+                PointFault.Pause,
+            ]);
             if (fault == PointFault.Throw && !FaultPlan.CanThrow(name))
                 fault = PointFault.Kill;
-            _cluster.Hits.Add(_world.Chance(0.3) ? AnyLive() : null, name, fault, _world.Chance(0.6) ? 0 : _world.Random.Next(20));
+            _cluster.Hits.Add(
+                _world.Chance(0.3) ? AnyLive() : null,
+                name,
+                fault,
+                _world.Chance(0.6) ? 0 : _world.Random.Next(20)
+            );
         }
     }
 
@@ -268,8 +287,10 @@ internal sealed class StoreNemesis
     {
         if (AnyLeader() is not { } leader)
             return;
-        var voters = leader.Shell.Peer!.Region.Peers.Where(p => p.Role == PeerRole.Voter && p.StoreId != leader.Store.Id)
-            .OrderBy(_ => _world.Random.Next()).ToList();
+        var voters = leader
+            .Shell.Peer!.Region.Peers.Where(p => p.Role == PeerRole.Voter && p.StoreId != leader.Store.Id)
+            .OrderBy(_ => _world.Random.Next())
+            .ToList();
         if (voters.Count == 0)
             return;
         Count("attack on the lease");
@@ -355,7 +376,9 @@ internal sealed class StoreNemesis
 
     private void BeginTransfer(SimPeer leader)
     {
-        var voters = leader.Shell.Peer!.Region.Peers.Where(p => p.Role != PeerRole.Learner && p.Id != leader.Shell.Peer.Self.Id).ToList();
+        var voters = leader
+            .Shell.Peer!.Region.Peers.Where(p => p.Role != PeerRole.Learner && p.Id != leader.Shell.Peer.Self.Id)
+            .ToList();
         if (voters.Count == 0)
             return;
         Ask(leader, context => new TransferRequest(_world.Pick(voters), context));
@@ -371,7 +394,7 @@ internal sealed class StoreNemesis
             RegionId = leader.RegionId,
             RegionEpoch = peer.Region.RegionEpoch,
             Peer = peer.Self,
-            ApiVersion = _cluster.Mode
+            ApiVersion = _cluster.Mode,
         };
         leader.Store.Handle(leader.RegionId, request(context));
     }
@@ -387,13 +410,19 @@ internal sealed class StoreNemesis
         if (_cluster.LeaderOf(regionId) is not { } leader)
             return;
         var region = leader.Shell.Peer!.Region;
-        var keys = _cluster.Keys.Region.Concat(_cluster.Imports?.SplitKeys ?? [])
-            .Where(k => KeyRanges.Contains(region, k) && !k.Equals(region.StartKey)).ToList();
+        var keys = _cluster
+            .Keys.Region.Concat(_cluster.Imports?.SplitKeys ?? [])
+            .Where(k => KeyRanges.Contains(region, k) && !k.Equals(region.StartKey))
+            .ToList();
         if (keys.Count == 0)
             return;
         Count("split");
-        var at = Enumerable.Range(0, _world.Chance(0.8) ? 1 : 2).Select(_ => _world.Pick(keys)).Distinct()
-            .Order(Comparer<ByteString>.Create(KeyRanges.Compare)).ToList();
+        var at = Enumerable
+            .Range(0, _world.Chance(0.8) ? 1 : 2)
+            .Select(_ => _world.Pick(keys))
+            .Distinct()
+            .Order(Comparer<ByteString>.Create(KeyRanges.Compare))
+            .ToList();
         Ask(leader, context => new SplitAt(at, context, _world));
     }
 
@@ -411,7 +440,10 @@ internal sealed class StoreNemesis
             return;
         Count("split during a snapshot");
         _cluster.Network.LateSnapshot = (region.Id, _world.Between(_timeout, _timeout * 4));
-        var learner = Change(ConfChangeType.AddLearnerNode, new MetaPeer { Id = _cluster.Pd.NextId(), StoreId = _world.Pick(free).Id });
+        var learner = Change(
+            ConfChangeType.AddLearnerNode,
+            new MetaPeer { Id = _cluster.Pd.NextId(), StoreId = _world.Pick(free).Id }
+        );
         Ask(leader, context => new MembersRequest([learner], context, _world));
         Later(0.3, 1, () => SplitRegion(leader.RegionId));
         // Also remove the learners of the new regions from that store, possibly before the parent's snapshot has arrived there.
@@ -423,7 +455,9 @@ internal sealed class StoreNemesis
     {
         foreach (var leader in _cluster.Leaders().Where(l => l.RegionId != parentId))
         {
-            var peer = leader.Shell.Peer!.Region.Peers.FirstOrDefault(p => p.StoreId == storeId && p.Role == PeerRole.Learner);
+            var peer = leader.Shell.Peer!.Region.Peers.FirstOrDefault(p =>
+                p.StoreId == storeId && p.Role == PeerRole.Learner
+            );
             if (peer is not null)
                 Ask(leader, context => new MembersRequest([Change(ConfChangeType.RemoveNode, peer)], context, _world));
         }
@@ -468,8 +502,10 @@ internal sealed class StoreNemesis
         var regions = leaders.Select(l => l.Shell.Peer!.Region).ToList();
         if (_world.Chance(0.2))
             regions = [.. _cluster.Pd.Regions.All.Select(r => r.Region)];
-        var pairs = leaders.SelectMany(l => regions.Select(r => (Leader: l, Target: r)))
-            .Where(p => RegionState.CheckMerge(p.Leader.Shell.Peer!.Region, p.Target) is null).ToList();
+        var pairs = leaders
+            .SelectMany(l => regions.Select(r => (Leader: l, Target: r)))
+            .Where(p => RegionState.CheckMerge(p.Leader.Shell.Peer!.Region, p.Target) is null)
+            .ToList();
         if (pairs.Count == 0)
             return null;
         var (leader, target) = _world.Pick(pairs);
@@ -541,8 +577,13 @@ internal sealed class StoreNemesis
     {
         if (IsDone || patience == 0 || _cluster.LeaderOf(target.Id) is not { } leader || target.Peers.Count < 3)
             return;
-        var ready = target.Peers.Where(p => p.StoreId != leader.Store.Id
-            && _cluster.Store(p.StoreId).Data.State.Regions.GetValueOrDefault(sourceId) is { State: PeerState.Merging }).ToList();
+        var ready = target
+            .Peers.Where(p =>
+                p.StoreId != leader.Store.Id
+                && _cluster.Store(p.StoreId).Data.State.Regions.GetValueOrDefault(sourceId)
+                    is { State: PeerState.Merging }
+            )
+            .ToList();
         if (ready.Count == 0)
         {
             Later(0.005, 0.02, () => LoseFollower(sourceId, target, patience - 1));
@@ -567,8 +608,12 @@ internal sealed class StoreNemesis
         if (region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
             return;
         Count("membership change");
-        var changes = Enumerable.Range(0, _world.Chance(0.6) ? 1 : 2).Select(_ => DrawChange(leader, region)).OfType<ChangePeerRequest>()
-            .DistinctBy(c => c.Peer.StoreId).ToList();
+        var changes = Enumerable
+            .Range(0, _world.Chance(0.6) ? 1 : 2)
+            .Select(_ => DrawChange(leader, region))
+            .OfType<ChangePeerRequest>()
+            .DistinctBy(c => c.Peer.StoreId)
+            .ToList();
         if (changes.Count > 0)
             Ask(leader, context => new MembersRequest(changes, context, _world));
     }
@@ -579,12 +624,17 @@ internal sealed class StoreNemesis
         var voters = region.Peers.Where(p => p.Role == PeerRole.Voter).ToList();
         var learners = region.Peers.Where(p => p.Role == PeerRole.Learner).ToList();
         if (free.Count > 0 && _world.Chance(0.5))
-            return Change(ConfChangeType.AddLearnerNode, new MetaPeer { Id = _cluster.Pd.NextId(), StoreId = _world.Pick(free).Id });
+            return Change(
+                ConfChangeType.AddLearnerNode,
+                new MetaPeer { Id = _cluster.Pd.NextId(), StoreId = _world.Pick(free).Id }
+            );
         if (learners.Count > 0 && _world.Chance(0.6))
         {
             var learner = _world.Pick(learners);
             // Promote a learner only when it replicates the log: a peer without data cannot vote yet.
-            var follows = leader.Shell.Peer!.Followers.Any(f => f.Id == learner.Id && f.State == Raft.ReplicationState.Replicate);
+            var follows = leader.Shell.Peer!.Followers.Any(f =>
+                f.Id == learner.Id && f.State == Raft.ReplicationState.Replicate
+            );
             return Change(follows ? ConfChangeType.AddNode : ConfChangeType.RemoveNode, learner);
         }
 
@@ -592,24 +642,25 @@ internal sealed class StoreNemesis
         var followers = leader.Shell.Peer!.Followers;
         if (voters.Count < 3 || followers.Any(f => !f.IsLearner && f.State != Raft.ReplicationState.Replicate))
             return null;
-        return Change(_world.Chance(0.5) ? ConfChangeType.AddLearnerNode : ConfChangeType.RemoveNode, _world.Pick(voters));
+        return Change(
+            _world.Chance(0.5) ? ConfChangeType.AddLearnerNode : ConfChangeType.RemoveNode,
+            _world.Pick(voters)
+        );
     }
 
-    private static ChangePeerRequest Change(ConfChangeType type, MetaPeer peer) => new() { ChangeType = type, Peer = peer };
+    private static ChangePeerRequest Change(ConfChangeType type, MetaPeer peer) =>
+        new() { ChangeType = type, Peer = peer };
 
     private static readonly TimeSpan NoDeadline = TimeSpan.MaxValue;
 
-    private sealed class TransferRequest(MetaPeer to, Context context) : Regions.TransferLeaderRequest(context, NoDeadline)
+    private sealed class TransferRequest(MetaPeer to, Context context)
+        : Regions.TransferLeaderRequest(context, NoDeadline)
     {
         public override MetaPeer To => to;
 
-        public override void Succeed()
-        {
-        }
+        public override void Succeed() { }
 
-        public override void Fail(Error error)
-        {
-        }
+        public override void Fail(Error error) { }
     }
 
     private sealed class SplitAt(IReadOnlyList<ByteString> keys, Context context, World world)
@@ -622,7 +673,8 @@ internal sealed class StoreNemesis
         public override void Fail(Error error) => world.Coverage.Count("splits refused");
     }
 
-    private sealed class MergeInto(Region target, Context context, World world) : Regions.MergeRequest(context, NoDeadline)
+    private sealed class MergeInto(Region target, Context context, World world)
+        : Regions.MergeRequest(context, NoDeadline)
     {
         public override Region Target => target;
 

@@ -30,7 +30,10 @@ internal sealed class StoreNetwork(StoreCluster cluster)
     public void SendRaft(SimStore from, ulong to, List<RaftMessage> batch)
     {
         var (id, incarnation) = (from.Id, (ulong)from.Incarnation);
-        if (LateSnapshot is { } late && batch.Exists(m => m.RegionId == late.RegionId && m.Message?.MsgType == MessageType.MsgSnapshot))
+        if (
+            LateSnapshot is { } late
+            && batch.Exists(m => m.RegionId == late.RegionId && m.Message?.MsgType == MessageType.MsgSnapshot)
+        )
         {
             LateSnapshot = null;
             _world.Coverage.Count("network: late announcement of a snapshot");

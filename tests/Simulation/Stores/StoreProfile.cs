@@ -62,7 +62,7 @@ internal sealed record StoreProfile
             SplitWeight = 0.5,
             MembershipWeight = 0.5,
             PointWeight = 1,
-            ThinkTime = 0.2
+            ThinkTime = 0.2,
         },
         new()
         {
@@ -73,8 +73,21 @@ internal sealed record StoreProfile
             PointWeight = 2,
             TransferWeight = 2,
         },
-        new() { Name = "stores-splits", SplitWeight = 8, MembershipWeight = 2, FaultInterval = 0.6 },
-        new() { Name = "stores-snapshots", PartitionWeight = 5, MembershipWeight = 6, FaultInterval = 0.6, SplitWeight = 3 },
+        new()
+        {
+            Name = "stores-splits",
+            SplitWeight = 8,
+            MembershipWeight = 2,
+            FaultInterval = 0.6,
+        },
+        new()
+        {
+            Name = "stores-snapshots",
+            PartitionWeight = 5,
+            MembershipWeight = 6,
+            FaultInterval = 0.6,
+            SplitWeight = 3,
+        },
         new()
         {
             Name = "stores-transactions",
@@ -84,9 +97,31 @@ internal sealed record StoreProfile
             MembershipWeight = 1,
             ThinkTime = 1,
         },
-        new() { Name = "stores-points", PointWeight = 20, FaultInterval = 0.5, MembershipWeight = 6, SplitWeight = 3 },
-        new() { Name = "stores-sizes", NeedsName = true, SplitBytes = 60, SplitWeight = 1, GetShare = 0.2 },
-        new() { Name = "stores-sites", NeedsName = true, HasSites = true, PartitionWeight = 4, MembershipWeight = 6, TransactionPairs = 1 },
+        new()
+        {
+            Name = "stores-points",
+            PointWeight = 20,
+            FaultInterval = 0.5,
+            MembershipWeight = 6,
+            SplitWeight = 3,
+        },
+        new()
+        {
+            Name = "stores-sizes",
+            NeedsName = true,
+            SplitBytes = 60,
+            SplitWeight = 1,
+            GetShare = 0.2,
+        },
+        new()
+        {
+            Name = "stores-sites",
+            NeedsName = true,
+            HasSites = true,
+            PartitionWeight = 4,
+            MembershipWeight = 6,
+            TransactionPairs = 1,
+        },
     ];
 
     /// <summary>
@@ -95,7 +130,14 @@ internal sealed record StoreProfile
     /// </summary>
     public static readonly IReadOnlyList<StoreProfile> Merges =
     [
-        new() { Name = "merges", MergeWeight = 6, SplitWeight = 6, MembershipWeight = 1, FaultInterval = 0.6 },
+        new()
+        {
+            Name = "merges",
+            MergeWeight = 6,
+            SplitWeight = 6,
+            MembershipWeight = 1,
+            FaultInterval = 0.6,
+        },
         new()
         {
             Name = "merges-transactions",
@@ -104,10 +146,26 @@ internal sealed record StoreProfile
             MembershipWeight = 0.5,
             TransferWeight = 3,
             TransactionPairs = 2,
-            ThinkTime = 1
+            ThinkTime = 1,
         },
-        new() { Name = "merges-members", MergeWeight = 6, SplitWeight = 5, MembershipWeight = 4, PartitionWeight = 4, FaultInterval = 0.6 },
-        new() { Name = "merges-points", MergeWeight = 6, SplitWeight = 6, PointWeight = 16, MembershipWeight = 1, FaultInterval = 0.5 },
+        new()
+        {
+            Name = "merges-members",
+            MergeWeight = 6,
+            SplitWeight = 5,
+            MembershipWeight = 4,
+            PartitionWeight = 4,
+            FaultInterval = 0.6,
+        },
+        new()
+        {
+            Name = "merges-points",
+            MergeWeight = 6,
+            SplitWeight = 6,
+            PointWeight = 16,
+            MembershipWeight = 1,
+            FaultInterval = 0.5,
+        },
         new()
         {
             Name = "merges-leases",
@@ -118,10 +176,26 @@ internal sealed record StoreProfile
             PauseWeight = 4,
             TransferWeight = 4,
             MembershipWeight = 0.5,
-            ThinkTime = 0.2
+            ThinkTime = 0.2,
         },
-        new() { Name = "merges-imports", NeedsName = true, HasImports = true, MergeWeight = 8, FaultInterval = 0.6, ThinkTime = 4 },
-        new() { Name = "merges-sites", NeedsName = true, HasSites = true, MergeWeight = 6, SplitWeight = 5, PartitionWeight = 4 },
+        new()
+        {
+            Name = "merges-imports",
+            NeedsName = true,
+            HasImports = true,
+            MergeWeight = 8,
+            FaultInterval = 0.6,
+            ThinkTime = 4,
+        },
+        new()
+        {
+            Name = "merges-sites",
+            NeedsName = true,
+            HasSites = true,
+            MergeWeight = 6,
+            SplitWeight = 5,
+            PartitionWeight = 4,
+        },
         new()
         {
             Name = "merges-watches",

@@ -31,8 +31,12 @@ internal sealed class StoreSimulation
     public static SimResult Run(int seed, string? profile = null, int steps = DefaultSteps, TextWriter? trace = null) =>
         Run(seed, StoreProfile.For(seed, profile, StoreProfile.All), steps, trace);
 
-    public static SimResult RunWithMerges(int seed, string? profile = null, int steps = DefaultSteps, TextWriter? trace = null) =>
-        Run(seed, StoreProfile.For(seed, profile, StoreProfile.Merges), steps, trace);
+    public static SimResult RunWithMerges(
+        int seed,
+        string? profile = null,
+        int steps = DefaultSteps,
+        TextWriter? trace = null
+    ) => Run(seed, StoreProfile.For(seed, profile, StoreProfile.Merges), steps, trace);
 
     private static SimResult Run(int seed, StoreProfile profile, int steps, TextWriter? trace)
     {
@@ -45,7 +49,13 @@ internal sealed class StoreSimulation
         });
         simulation._cluster.Hits.CountInto(simulation._world.Coverage);
         return new SimResult(
-            seed, simulation._profile.Name, simulation._world.Steps, simulation._nemesis.Faults, simulation._world.Coverage, failure);
+            seed,
+            simulation._profile.Name,
+            simulation._world.Steps,
+            simulation._nemesis.Faults,
+            simulation._world.Coverage,
+            failure
+        );
     }
 
     private void Step()
@@ -66,19 +76,24 @@ internal sealed class StoreSimulation
     {
         _nemesis.HealEverything();
         var before = _cluster.Clients.Select(c => c.Completed).ToList();
-        RunUntil("every client completes an operation", () => _cluster.Clients.Zip(before).All(c => c.First.Completed > c.Second));
+        RunUntil("every client completes an operation", () =>
+            _cluster.Clients.Zip(before).All(c => c.First.Completed > c.Second)
+        );
         _cluster.ClientsAreDone = true;
         for (var key = 0; key < _cluster.Keys.Count; key++)
             _cluster.Clients[key % _cluster.Clients.Count].Audit.Enqueue(key);
         RunUntil("every key can be read", () => _cluster.Clients.All(c => c.IsIdle));
-        RunUntil("every client with transactions reads everything once more", () => _cluster.TransactionClients.All(c => c.IsDone));
+        RunUntil("every client with transactions reads everything once more", () =>
+            _cluster.TransactionClients.All(c => c.IsDone)
+        );
         RunUntil("the last import ends", () => _cluster.Imports?.IsDone != false);
         if (_cluster.Watches is { } watches && _cluster.Pd.NextTimestamp(1) is var now)
         {
             RunUntil("every watch catches up", () => watches.HaveReached(now));
             watches.Stop();
-            RunUntil(
-                "no store keeps anything for watchers", () => _cluster.Stores.All(s => s.Feeds!.Totals is { Bytes: 0, Subscriptions: 0 }));
+            RunUntil("no store keeps anything for watchers", () =>
+                _cluster.Stores.All(s => s.Feeds!.Totals is { Bytes: 0, Subscriptions: 0 })
+            );
         }
 
         RunUntil("all replicas agree", AllAgree);
@@ -93,14 +108,18 @@ internal sealed class StoreSimulation
     {
         RunUntil("every region hibernates", AllAsleep);
         var lost = _world.Pick(_cluster.Stores);
-        var orphans = _cluster.Leaders().Where(l => l.Store == lost && l.Shell.Peer!.Region.Peers.Count(IsVoter) > 2).ToList();
+        var orphans = _cluster
+            .Leaders()
+            .Where(l => l.Store == lost && l.Shell.Peer!.Region.Peers.Count(IsVoter) > 2)
+            .ToList();
         lost.IsGone = true;
         lost.Crash(powerFails: true);
         // With the longer check interval (30 timeouts), hibernating peers hardly ever wake by themselves in this time.
         RunUntil(
             "what a dead store led is led elsewhere",
             () => orphans.All(o => _cluster.LeaderOf(o.RegionId) is { } now && now.Store != lost),
-            timeouts: 25);
+            timeouts: 25
+        );
         lost.IsGone = false;
         lost.Start();
         RunUntil("every region hibernates again", AllAsleep);
@@ -110,7 +129,8 @@ internal sealed class StoreSimulation
     private static bool IsVoter(Protocol.Metapb.Peer peer) => peer.Role != Protocol.Metapb.PeerRole.Learner;
 
     private bool AllAsleep() =>
-        _cluster.PeerConfigs[1].HibernateAfterTicks == 0 || _cluster.Stores.All(s => s.Peers.All(p => p.Shell.Peer is { IsAsleep: true }));
+        _cluster.PeerConfigs[1].HibernateAfterTicks == 0
+        || _cluster.Stores.All(s => s.Peers.All(p => p.Shell.Peer is { IsAsleep: true }));
 
     private void Conclude()
     {
@@ -136,7 +156,10 @@ internal sealed class StoreSimulation
     private bool AllAgree()
     {
         var leaders = _cluster.Leaders();
-        if (leaders.Count != _cluster.Pd.Regions.Count || !CoverEveryKeyOnce([.. leaders.Select(l => l.Shell.Peer!.Region)]))
+        if (
+            leaders.Count != _cluster.Pd.Regions.Count
+            || !CoverEveryKeyOnce([.. leaders.Select(l => l.Shell.Peer!.Region)])
+        )
             return false;
         foreach (var leader in leaders)
         {
@@ -147,11 +170,16 @@ internal sealed class StoreSimulation
             foreach (var member in peer.Region.Peers)
             {
                 var store = _cluster.Store(member.StoreId);
-                if (store.PeerOf(leader.RegionId)?.Shell.Peer is not { } replica || replica.Self.Id != member.Id
-                    || replica.AppliedIndex != peer.AppliedIndex)
+                if (
+                    store.PeerOf(leader.RegionId)?.Shell.Peer is not { } replica
+                    || replica.Self.Id != member.Id
+                    || replica.AppliedIndex != peer.AppliedIndex
+                )
                     return false;
-                if (store.Data.State.Regions.GetValueOrDefault(leader.RegionId) is not { State: PeerState.Normal }
-                    || store.Data.State.HashOf(replica.Region) != hash)
+                if (
+                    store.Data.State.Regions.GetValueOrDefault(leader.RegionId) is not { State: PeerState.Normal }
+                    || store.Data.State.HashOf(replica.Region) != hash
+                )
                     return false;
             }
         }
@@ -162,7 +190,9 @@ internal sealed class StoreSimulation
     private static bool CoverEveryKeyOnce(List<Region> regions)
     {
         regions.Sort((a, b) => KeyRanges.Compare(a.StartKey, b.StartKey));
-        return regions.Count > 0 && regions[0].StartKey.IsEmpty && regions[^1].EndKey.IsEmpty
+        return regions.Count > 0
+            && regions[0].StartKey.IsEmpty
+            && regions[^1].EndKey.IsEmpty
             && regions.Zip(regions.Skip(1)).All(p => p.First.EndKey.Equals(p.Second.StartKey));
     }
 
@@ -174,9 +204,9 @@ internal sealed class StoreSimulation
             // Evaluating the goal costs more than a step.
             if (next % 16 == 0 && isReached())
                 return;
-            World.Check(
-                _world.Now < deadline,
-                () => $"liveness: after peace was made, not within {timeouts} election timeouts: {goal} ({Describe()})");
+            World.Check(_world.Now < deadline, () =>
+                $"liveness: after peace was made, not within {timeouts} election timeouts: {goal} ({Describe()})"
+            );
             Step();
         }
     }

@@ -41,7 +41,9 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             while (!cluster.ClientsAreDone)
             {
                 await _requests.PauseAsync(cluster.Profile.ThinkTime);
-                await TryAsync(World.Chance(0.4) ? async () => await AuditAsync(await PickTimestampAsync()) : TransactAsync);
+                await TryAsync(
+                    World.Chance(0.4) ? async () => await AuditAsync(await PickTimestampAsync()) : TransactAsync
+                );
             }
 
             while (!await TryAsync(async () => await AuditAsync(await _requests.TimestampAsync())))
@@ -83,9 +85,12 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
 
     /// <summary>Returns a new timestamp, or the safe timestamp of a random store, up to which its replicas answer stale reads.</summary>
     private async Task<ulong> PickTimestampAsync() =>
-        SafeTsOf(World.Pick(cluster.Stores)) is var safeTs and not 0 && World.Chance(0.7) ? safeTs : await _requests.TimestampAsync();
+        SafeTsOf(World.Pick(cluster.Stores)) is var safeTs and not 0 && World.Chance(0.7)
+            ? safeTs
+            : await _requests.TimestampAsync();
 
-    private static ulong SafeTsOf(SimStore store) => store.IsUp ? store.Progress.SafeTsOf(ByteString.Empty, ByteString.Empty) : 0;
+    private static ulong SafeTsOf(SimStore store) =>
+        store.IsUp ? store.Progress.SafeTsOf(ByteString.Empty, ByteString.Empty) : 0;
 
     /// <summary>
     /// Reads keys at the start timestamp, or locks them first and reads their newest values, which no other transaction can change before
@@ -97,7 +102,10 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
     /// client died.
     /// </returns>
     protected async Task<(ulong ForUpdate, List<string?> Values)?> ReadAsync(
-        ulong start, IReadOnlyList<ByteString> keys, bool isPessimistic)
+        ulong start,
+        IReadOnlyList<ByteString> keys,
+        bool isPessimistic
+    )
     {
         var values = new List<string?>();
         var forUpdate = 0ul;
@@ -112,17 +120,25 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
 
             forUpdate = await _requests.TimestampAsync();
             var isForced = World.Chance(0.3);
-            var answer = await AskAsync<PessimisticLockResponse>(key, new PessimisticLockRequest
-            {
-                Mutations = { new Mutation { Op = Op.PessimisticLock, Key = key } },
-                PrimaryLock = keys[0],
-                StartVersion = start,
-                ForUpdateTs = forUpdate,
-                LockTtl = LockTtl,
-                ReturnValues = true,
-                WaitTimeout = World.Chance(0.5) ? -1 : (long)(cluster.Timeout * 2).TotalMilliseconds,
-                WakeUpMode = isForced ? PessimisticLockWakeUpMode.WakeUpModeForceLock : PessimisticLockWakeUpMode.WakeUpModeNormal,
-            });
+            var answer = await AskAsync<PessimisticLockResponse>(
+                key,
+                new PessimisticLockRequest
+                {
+                    Mutations =
+                    {
+                        new Mutation { Op = Op.PessimisticLock, Key = key },
+                    },
+                    PrimaryLock = keys[0],
+                    StartVersion = start,
+                    ForUpdateTs = forUpdate,
+                    LockTtl = LockTtl,
+                    ReturnValues = true,
+                    WaitTimeout = World.Chance(0.5) ? -1 : (long)(cluster.Timeout * 2).TotalMilliseconds,
+                    WakeUpMode = isForced
+                        ? PessimisticLockWakeUpMode.WakeUpModeForceLock
+                        : PessimisticLockWakeUpMode.WakeUpModeNormal,
+                }
+            );
             if (answer is not { Errors.Count: 0 })
             {
                 await GiveUpAsync(start, keys, answer?.Errors);
@@ -157,7 +173,11 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
     /// Rolls back the transaction, and resolves the lock that stopped it. Reads ignore pessimistic locks, so those of dead clients would
     /// otherwise stay for ever.
     /// </summary>
-    private async Task<HistoryOutcome> GiveUpAsync(ulong start, IEnumerable<ByteString> keys, IReadOnlyList<KeyError>? errors)
+    private async Task<HistoryOutcome> GiveUpAsync(
+        ulong start,
+        IEnumerable<ByteString> keys,
+        IReadOnlyList<KeyError>? errors
+    )
     {
         World.Coverage.Count("transactions: given up");
         if (errors?.FirstOrDefault()?.Abort.Contains("PessimisticLockNotFound", StringComparison.Ordinal) == true)
@@ -174,7 +194,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
     {
         var isOneRegion = mutations.Select(m => Region(m.Key)?.Id).Distinct().Count() == 1;
         return forUpdate == 0 && isOneRegion && World.Chance(0.5)
-            ? CommitAtOnceAsync(start, mutations) : CommitInPhasesAsync(start, mutations, isAsync: World.Chance(0.5), forUpdate);
+            ? CommitAtOnceAsync(start, mutations)
+            : CommitInPhasesAsync(start, mutations, isAsync: World.Chance(0.5), forUpdate);
     }
 
     private async Task<HistoryOutcome> CommitAtOnceAsync(ulong start, IReadOnlyList<Mutation> mutations)
@@ -195,10 +216,17 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             return HistoryOutcome.Ok;
         }
 
-        return Dies() ? HistoryOutcome.Unknown : await CommitLocksAsync(start, await _requests.TimestampAsync(), mutations);
+        return Dies()
+            ? HistoryOutcome.Unknown
+            : await CommitLocksAsync(start, await _requests.TimestampAsync(), mutations);
     }
 
-    private async Task<HistoryOutcome> CommitInPhasesAsync(ulong start, IReadOnlyList<Mutation> mutations, bool isAsync, ulong forUpdate)
+    private async Task<HistoryOutcome> CommitInPhasesAsync(
+        ulong start,
+        IReadOnlyList<Mutation> mutations,
+        bool isAsync,
+        ulong forUpdate
+    )
     {
         var commit = 0ul;
         foreach (var mutation in mutations)
@@ -212,7 +240,9 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             if (forUpdate != 0)
                 request.PessimisticActions.Add(PrewriteRequest.Types.PessimisticAction.DoPessimisticCheck);
             if (forUpdate != 0 && _forced.TryGetValue(mutation.Key, out var lockedAt))
-                request.ForUpdateTsConstraints.Add(new PrewriteRequest.Types.ForUpdateTSConstraint { ExpectedForUpdateTs = lockedAt });
+                request.ForUpdateTsConstraints.Add(
+                    new PrewriteRequest.Types.ForUpdateTSConstraint { ExpectedForUpdateTs = lockedAt }
+                );
             if (isAsync && mutation == mutations[0])
                 request.Secondaries.AddRange(mutations.Skip(1).Select(m => m.Key));
             var answer = await AskAsync<PrewriteResponse>(mutation.Key, request);
@@ -221,7 +251,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
                 // An earlier attempt may have written the last lock, which commits an async transaction. Other clients may have found all
                 // locks, so they decide the outcome.
                 return isAsync && mutation == mutations[^1]
-                    ? HistoryOutcome.Unknown : await GiveUpAsync(start, mutations.Select(m => m.Key), answer?.Errors);
+                    ? HistoryOutcome.Unknown
+                    : await GiveUpAsync(start, mutations.Select(m => m.Key), answer?.Errors);
             }
 
             isAsync &= answer.MinCommitTs != 0;
@@ -245,7 +276,10 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         var outcome = HistoryOutcome.Unknown;
         foreach (var key in keys)
         {
-            var answer = await AskAsync<BatchRollbackResponse>(key, new BatchRollbackRequest { StartVersion = start, Keys = { key } });
+            var answer = await AskAsync<BatchRollbackResponse>(
+                key,
+                new BatchRollbackRequest { StartVersion = start, Keys = { key } }
+            );
             if (answer is not { Error: null })
                 break;
             outcome = HistoryOutcome.Failed;
@@ -262,7 +296,14 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         foreach (var mutation in mutations)
         {
             var answer = await AskAsync<CommitResponse>(
-                mutation.Key, new CommitRequest { StartVersion = start, CommitVersion = commit, Keys = { mutation.Key } });
+                mutation.Key,
+                new CommitRequest
+                {
+                    StartVersion = start,
+                    CommitVersion = commit,
+                    Keys = { mutation.Key },
+                }
+            );
             // Another client has rolled this transaction back, or pushed its min commit timestamp. Give up:
             // the primary decides the outcome.
             if (answer is not { Error: null })
@@ -310,7 +351,9 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             return null;
         var peer = World.Pick(known.Region.Peers);
         var request = TxnCaller.At(get, known.Region, peer);
-        var isStale = request.Context.StaleRead = World.Chance(cluster.Stores.Exists(s => SafeTsOf(s) >= get.Version) ? 0.8 : 0.05);
+        var isStale = request.Context.StaleRead = World.Chance(
+            cluster.Stores.Exists(s => SafeTsOf(s) >= get.Version) ? 0.8 : 0.05
+        );
         request.Context.ReplicaRead = !isStale;
         var answer = (GetResponse?)await _requests.SendAsync(cluster.Store(peer.StoreId), request);
         if (answer?.RegionError?.DataIsNotReady is not null)
@@ -328,15 +371,18 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
     {
         // A client estimates the current time, and may be ahead of PD.
         var ahead = TimestampLayout.Compose(World.Random.Next((int)cluster.Timeout.TotalMilliseconds), 0);
-        var status = await AskAsync<CheckTxnStatusResponse>(found.PrimaryLock, new CheckTxnStatusRequest
-        {
-            PrimaryKey = found.PrimaryLock,
-            LockTs = found.LockVersion,
-            CallerStartTs = reader,
-            CurrentTs = await _requests.TimestampAsync() + (ulong)ahead,
-            RollbackIfNotExist = true,
-            ForceSyncCommit = forceSyncCommit,
-        });
+        var status = await AskAsync<CheckTxnStatusResponse>(
+            found.PrimaryLock,
+            new CheckTxnStatusRequest
+            {
+                PrimaryKey = found.PrimaryLock,
+                LockTs = found.LockVersion,
+                CallerStartTs = reader,
+                CurrentTs = await _requests.TimestampAsync() + (ulong)ahead,
+                RollbackIfNotExist = true,
+                ForceSyncCommit = forceSyncCommit,
+            }
+        );
         if (status is not { Error: null } || Dies())
             return;
         var commit = status.CommitVersion;
@@ -348,7 +394,9 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             foreach (var secondary in primary.Secondaries)
             {
                 var answer = await AskAsync<CheckSecondaryLocksResponse>(
-                    secondary, new CheckSecondaryLocksRequest { StartVersion = primary.LockVersion, Keys = { secondary } });
+                    secondary,
+                    new CheckSecondaryLocksRequest { StartVersion = primary.LockVersion, Keys = { secondary } }
+                );
                 if (answer is not { Error: null })
                     return;
                 if (answer.Locks is [{ UseAsyncCommit: false }])
@@ -370,13 +418,23 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         }
 
         World.Coverage.Count(
-            commit == 0 ? "transactions: locks of other clients rolled back" : "transactions: locks of other clients committed");
+            commit == 0
+                ? "transactions: locks of other clients rolled back"
+                : "transactions: locks of other clients committed"
+        );
         foreach (var key in new[] { found.PrimaryLock, found.Key }.Distinct())
         {
             if (Dies())
                 return;
             await AskAsync<ResolveLockResponse>(
-                key, new ResolveLockRequest { StartVersion = found.LockVersion, CommitVersion = commit, Keys = { key } });
+                key,
+                new ResolveLockRequest
+                {
+                    StartVersion = found.LockVersion,
+                    CommitVersion = commit,
+                    Keys = { key },
+                }
+            );
         }
     }
 
@@ -385,22 +443,29 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
 
     // ---- requests
 
-    private PrewriteRequest Prewrite(ulong start, IReadOnlyList<Mutation> mutations) => new()
-    {
-        StartVersion = start,
-        PrimaryLock = mutations[0].Key,
-        LockTtl = LockTtl,
-        TxnSize = (ulong)mutations.Count,
-    };
+    private PrewriteRequest Prewrite(ulong start, IReadOnlyList<Mutation> mutations) =>
+        new()
+        {
+            StartVersion = start,
+            PrimaryLock = mutations[0].Key,
+            LockTtl = LockTtl,
+            TxnSize = (ulong)mutations.Count,
+        };
 
     private ulong LockTtl => (ulong)(cluster.Timeout * 5).TotalMilliseconds;
 
-    protected static Mutation Put(ByteString key, string value) => new() { Op = Op.Put, Key = key, Value = ByteString.CopyFromUtf8(value) };
+    protected static Mutation Put(ByteString key, string value) =>
+        new()
+        {
+            Op = Op.Put,
+            Key = key,
+            Value = ByteString.CopyFromUtf8(value),
+        };
 
-    private Protocol.Metapb.Region? Region(ByteString key) => cluster.Pd.Regions.FindByKey(RegionKeys.FromTxnKey(key))?.Region;
+    private Protocol.Metapb.Region? Region(ByteString key) =>
+        cluster.Pd.Regions.FindByKey(RegionKeys.FromTxnKey(key))?.Region;
 
     /// <returns>Null if no attempt was answered.</returns>
     private Task<T?> AskAsync<T>(ByteString key, IRegionRequest request, int tries = 20)
-        where T : class, IRegionResponse =>
-        _requests.TryAsync<T>(RegionKeys.FromTxnKey(key), _ => request, tries);
+        where T : class, IRegionResponse => _requests.TryAsync<T>(RegionKeys.FromTxnKey(key), _ => request, tries);
 }

@@ -16,7 +16,11 @@ internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCall
 
     private TimeSpan Latency => cluster.Network.Latency();
 
-    public async Task<T> AskAsync<T>(ByteString key, Context context, Func<Protocol.Metapb.Region, IRegionRequest> build)
+    public async Task<T> AskAsync<T>(
+        ByteString key,
+        Context context,
+        Func<Protocol.Metapb.Region, IRegionRequest> build
+    )
         where T : class, IRegionResponse =>
         await TryAsync<T>(key, build, tries: 20) ?? throw new RegionCallException("nobody has answered");
 
@@ -29,7 +33,10 @@ internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCall
         {
             if (cluster.Pd.Regions.FindByKey(key) is { } known)
             {
-                var peer = hint is not null && known.Region.Peers.Contains(hint) ? hint : known.Leader ?? _world.Pick(known.Region.Peers);
+                var peer =
+                    hint is not null && known.Region.Peers.Contains(hint)
+                        ? hint
+                        : known.Leader ?? _world.Pick(known.Region.Peers);
                 var answer = await SendAsync(cluster.Store(peer.StoreId), At(build(known.Region), known.Region, peer));
                 if (answer is { RegionError: null })
                     return (T)answer;
@@ -57,7 +64,13 @@ internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCall
     public static IRegionRequest At(IRegionRequest request, Protocol.Metapb.Region region, MetaPeer peer)
     {
         var sent = (IRegionRequest)request.Descriptor.Parser.ParseFrom(request.ToByteArray());
-        sent.Context = new Context { RegionId = region.Id, RegionEpoch = region.RegionEpoch, Peer = peer, ApiVersion = APIVersion.V1 };
+        sent.Context = new Context
+        {
+            RegionId = region.Id,
+            RegionEpoch = region.RegionEpoch,
+            Peer = peer,
+            ApiVersion = APIVersion.V1,
+        };
         return sent;
     }
 
@@ -71,7 +84,11 @@ internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCall
         {
             if (store.IsUp)
                 store.Handle(request, _ => new RequestScope(
-                    new Responder(this, store, answered), cluster.Mode, RequestScope.DefaultMaxResponseBytes, IRegionEvents.None));
+                    new Responder(this, store, answered),
+                    cluster.Mode,
+                    RequestScope.DefaultMaxResponseBytes,
+                    IRegionEvents.None
+                ));
         });
         _world.After(cluster.Timeout * 4, () => answered.TrySetResult(null));
         return answered.Task;
@@ -84,7 +101,8 @@ internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCall
         _world.After(store.DepartsIn + Latency, () => answered.TrySetResult((IRegionResponse)response));
     }
 
-    private sealed class Responder(TxnCaller caller, SimStore store, TaskCompletionSource<IRegionResponse?> answered) : IResponder
+    private sealed class Responder(TxnCaller caller, SimStore store, TaskCompletionSource<IRegionResponse?> answered)
+        : IResponder
     {
         public void Respond(IMessage response) => caller.Receive(store, response, answered);
     }

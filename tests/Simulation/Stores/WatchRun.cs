@@ -17,8 +17,16 @@ internal sealed class WatchRun(StoreCluster cluster)
 {
     public static readonly IReadOnlyList<string> Probes =
     [
-        "watches: congested", "watches: epochNotMatch", "watches: notLeader", "watches: further passes", "watches: history lost",
-        "watches: resumed", "watches: transactions in parts", "watches: bank totals", "watches: Delete", "watches: DeleteRange",
+        "watches: congested",
+        "watches: epochNotMatch",
+        "watches: notLeader",
+        "watches: further passes",
+        "watches: history lost",
+        "watches: resumed",
+        "watches: transactions in parts",
+        "watches: bank totals",
+        "watches: Delete",
+        "watches: DeleteRange",
         "watches: Reset",
     ];
 
@@ -31,7 +39,14 @@ internal sealed class WatchRun(StoreCluster cluster)
     public void Start()
     {
         Begin(new WatchOptions { PreviousValues = true });
-        Begin(new WatchOptions { Ordered = true, PreviousValues = true, MaxBufferBytes = cluster.World.Pick([400, 900, 3000, 1 << 20]) });
+        Begin(
+            new WatchOptions
+            {
+                Ordered = true,
+                PreviousValues = true,
+                MaxBufferBytes = cluster.World.Pick([400, 900, 3000, 1 << 20]),
+            }
+        );
         Begin(new WatchOptions { Raw = true, CurrentValues = true });
         Supervise();
     }
@@ -42,23 +57,34 @@ internal sealed class WatchRun(StoreCluster cluster)
         using var reader = new MvccReader(new DataStateSnapshot(state));
         if (reader.SeekWrite(key, commitTs)!.Value.Write is not { ChangesData: true, GcFence: null } record)
             return;
-        var change = record.Kind == WriteKind.Put
-            ? new KeyChange(ChangeKind.Put, Memcomparable.Decode(key), reader.ReadValue(key, record).Memory)
-            : new KeyChange(ChangeKind.Delete, Memcomparable.Decode(key), default);
+        var change =
+            record.Kind == WriteKind.Put
+                ? new KeyChange(ChangeKind.Put, Memcomparable.Decode(key), reader.ReadValue(key, record).Memory)
+                : new KeyChange(ChangeKind.Delete, Memcomparable.Decode(key), default);
         Record(change with { CommitTimestamp = commitTs, StartTimestamp = record.StartTs });
     }
 
     public void ObserveRegion(Protocol.Metapb.Region region)
     {
-        var erasure = new KeyChange(ChangeKind.DeleteRange, ErasingClient.Key.Memory, default) { EndKey = ErasingClient.End.Memory };
+        var erasure = new KeyChange(ChangeKind.DeleteRange, ErasingClient.Key.Memory, default)
+        {
+            EndKey = ErasingClient.End.Memory,
+        };
         if (region.ErasedAt != 0)
             Record(erasure with { CommitTimestamp = region.ErasedAt, StartTimestamp = region.ErasedAt });
     }
 
     /// <summary>Returns whether the transactional watches have passed a timestamp, and the raw one has the leaders' values.</summary>
-    public bool HaveReached(ulong timestamp) => _running.TrueForAll(watcher => watcher.Options.Raw
-        ? Apply([], watcher.Updates.SelectMany(u => u.Changes)).Select(p => $"{p.Key}={p.Value}").Order().SequenceEqual(RawValues().Order())
-        : watcher.Updates is [.., { Kind: UpdateKind.Progress, Cursor: { } mark }] && mark.Timestamp >= timestamp);
+    public bool HaveReached(ulong timestamp) =>
+        _running.TrueForAll(watcher =>
+            watcher.Options.Raw
+                ? Apply([], watcher.Updates.SelectMany(u => u.Changes))
+                    .Select(p => $"{p.Key}={p.Value}")
+                    .Order()
+                    .SequenceEqual(RawValues().Order())
+                : watcher.Updates is [.., { Kind: UpdateKind.Progress, Cursor: { } mark }]
+                    && mark.Timestamp >= timestamp
+        );
 
     public void Stop()
     {
@@ -68,12 +94,21 @@ internal sealed class WatchRun(StoreCluster cluster)
 
     public void Check()
     {
-        var history = _history.Values.OrderBy(PlaceOf).ThenBy(change => $"{change.Key}", StringComparer.Ordinal).ToList();
-        Check(ByKey(history).SequenceEqual(ByKey(_history.Values)), "a key was not written in the order of its timestamps");
+        var history = _history
+            .Values.OrderBy(PlaceOf)
+            .ThenBy(change => $"{change.Key}", StringComparer.Ordinal)
+            .ToList();
+        Check(
+            ByKey(history).SequenceEqual(ByKey(_history.Values)),
+            "a key was not written in the order of its timestamps"
+        );
         foreach (var watcher in _all.Where(w => !w.Options.Raw && w.Updates.Count > 0))
             Check(watcher, history);
-        foreach (var change in _all.SelectMany(w => w.Updates).SelectMany(u => u.Changes)
-            .Where(c => c.CommitTimestamp > 0 || c.Kind == ChangeKind.Reset))
+        foreach (
+            var change in _all.SelectMany(w => w.Updates)
+                .SelectMany(u => u.Changes)
+                .Where(c => c.CommitTimestamp > 0 || c.Kind == ChangeKind.Reset)
+        )
             Count($"{change.Kind}");
     }
 
@@ -87,10 +122,15 @@ internal sealed class WatchRun(StoreCluster cluster)
             foreach (var change in update.Changes)
             {
                 var next = missing.Find(other => watcher.Options.Ordered || other.Key == change.Key);
-                Check(change with { PreviousValue = default } == next, $"{watcher.Options} delivers {change} instead of {next}");
                 Check(
-                    change.Kind == ChangeKind.DeleteRange || change.PreviousValue?.ToString() == copy.GetValueOrDefault($"{change.Key}"),
-                    $"{change} has a wrong previous value");
+                    change with { PreviousValue = default } == next,
+                    $"{watcher.Options} delivers {change} instead of {next}"
+                );
+                Check(
+                    change.Kind == ChangeKind.DeleteRange
+                        || change.PreviousValue?.ToString() == copy.GetValueOrDefault($"{change.Key}"),
+                    $"{change} has a wrong previous value"
+                );
                 missing.Remove(next!);
                 Apply(copy, [change]);
             }
@@ -98,18 +138,25 @@ internal sealed class WatchRun(StoreCluster cluster)
             var cursor = Position.Of(update.Cursor!.Value);
             Check(
                 !start.IsAfter(cursor) && missing.TrueForAll(c => PlaceOf(c).IsAfter(cursor)),
-                $"{watcher.Options} skips {missing.FirstOrDefault()}");
+                $"{watcher.Options} skips {missing.FirstOrDefault()}"
+            );
             start = cursor;
             if (!watcher.Options.Ordered)
                 continue;
-            Check(update.IsPartial || BankClient.IsBalanced(copy), $"the copy of the bank has a wrong total at {cursor}");
+            Check(
+                update.IsPartial || BankClient.IsBalanced(copy),
+                $"the copy of the bank has a wrong total at {cursor}"
+            );
             Count(update.IsPartial ? "transactions in parts" : "bank totals");
         }
     }
 
     private void Begin(WatchOptions options)
     {
-        var keys = WatchedKeys.Of(options.Raw ? cluster.Keys.Raw : new TxnKeySpace(APIVersion.V1, KeyspaceId.Default), WatchRange.All);
+        var keys = WatchedKeys.Of(
+            options.Raw ? cluster.Keys.Raw : new TxnKeySpace(APIVersion.V1, KeyspaceId.Default),
+            WatchRange.All
+        );
         var watcher = new SimWatcher(cluster, keys, options);
         _all.Add(watcher);
         _running.Add(watcher);
@@ -117,20 +164,26 @@ internal sealed class WatchRun(StoreCluster cluster)
     }
 
     private void Supervise() => cluster.World.After(cluster.Timeout, () =>
-    {
-        foreach (var watcher in _running.FindAll(
-            w => w.HasEnded || (!w.Options.Raw && !cluster.ClientsAreDone && cluster.World.Chance(0.05))))
         {
-            watcher.Stop();
-            _running.Remove(watcher);
-            Count(watcher.HasLostHistory ? "history lost" : "resumed");
-            var from = watcher.HasLostHistory || watcher.Updates.Count == 0 ? null : cluster.World.Pick(watcher.Updates).Cursor;
-            Begin(watcher.Options with { From = from });
-        }
+            foreach (
+                var watcher in _running.FindAll(w =>
+                    w.HasEnded || (!w.Options.Raw && !cluster.ClientsAreDone && cluster.World.Chance(0.05))
+                )
+            )
+            {
+                watcher.Stop();
+                _running.Remove(watcher);
+                Count(watcher.HasLostHistory ? "history lost" : "resumed");
+                var from =
+                    watcher.HasLostHistory || watcher.Updates.Count == 0
+                        ? null
+                        : cluster.World.Pick(watcher.Updates).Cursor;
+                Begin(watcher.Options with { From = from });
+            }
 
-        if (_running.Count > 0)
-            Supervise();
-    });
+            if (_running.Count > 0)
+                Supervise();
+        });
 
     private IEnumerable<string> RawValues() =>
         from key in cluster.Keys.Region.Zip(cluster.Keys.Names)
@@ -144,8 +197,12 @@ internal sealed class WatchRun(StoreCluster cluster)
     {
         foreach (var change in changes)
         {
-            var end = change.Kind is ChangeKind.Put or ChangeKind.Delete ? WatchRange.Key(change.Key).End : change.EndKey;
-            foreach (var key in copy.Keys.Where(key => RegionKeys.Contains(change.Key.Span, end.Span, ((TikvBytes)key).Span)))
+            var end = change.Kind is ChangeKind.Put or ChangeKind.Delete
+                ? WatchRange.Key(change.Key).End
+                : change.EndKey;
+            foreach (
+                var key in copy.Keys.Where(key => RegionKeys.Contains(change.Key.Span, end.Span, ((TikvBytes)key).Span))
+            )
                 copy.Remove(key);
             if (change.Kind == ChangeKind.Put)
                 copy[$"{change.Key}"] = $"{change.Value}";
@@ -156,7 +213,8 @@ internal sealed class WatchRun(StoreCluster cluster)
 
     private static Position PlaceOf(KeyChange change) => new(change.CommitTimestamp, change.StartTimestamp);
 
-    private static IEnumerable<KeyChange> ByKey(IEnumerable<KeyChange> changes) => changes.OrderBy(c => $"{c.Key}", StringComparer.Ordinal);
+    private static IEnumerable<KeyChange> ByKey(IEnumerable<KeyChange> changes) =>
+        changes.OrderBy(c => $"{c.Key}", StringComparer.Ordinal);
 
     private void Record(KeyChange change) =>
         _history.TryAdd(($"{change.Key}", change.CommitTimestamp, change.Kind == ChangeKind.DeleteRange), change);

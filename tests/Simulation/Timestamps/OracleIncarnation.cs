@@ -13,7 +13,10 @@ internal sealed class OracleIncarnation(TimestampCluster cluster, OracleNode nod
 {
     private readonly World _world = cluster.World;
     private readonly TimestampOracle<TimestampRequest> _oracle = new(cluster.Config);
-    private readonly PdState _state = new(new PdConfig(3, APIVersion.V2), ByteString.CopyFrom(BitConverter.GetBytes(id)));
+    private readonly PdState _state = new(
+        new PdConfig(3, APIVersion.V2),
+        ByteString.CopyFrom(BitConverter.GetBytes(id))
+    );
     private readonly Queue<Action> _mailbox = [];
     private bool _recovered;
     private bool _isBusy;
@@ -180,14 +183,22 @@ internal sealed class OracleIncarnation(TimestampCluster cluster, OracleNode nod
         _isWriting = true;
         var sequenceNr = ++_highest;
         cluster.Journal.Write(
-            id, sequenceNr, @event, () => node.IsCut || IsDead, cluster.AttemptTimeout, cluster.CallDeadline, outcome => Handle(() =>
-            {
-                _isWriting = false;
-                _world.Trace($"incarnation {id}: {@event} as {sequenceNr}: {outcome}");
-                if (outcome == WriteOutcome.Accepted)
-                    accepted();
-                else
-                    Crash();
-            }));
+            id,
+            sequenceNr,
+            @event,
+            () => node.IsCut || IsDead,
+            cluster.AttemptTimeout,
+            cluster.CallDeadline,
+            outcome =>
+                Handle(() =>
+                {
+                    _isWriting = false;
+                    _world.Trace($"incarnation {id}: {@event} as {sequenceNr}: {outcome}");
+                    if (outcome == WriteOutcome.Accepted)
+                        accepted();
+                    else
+                        Crash();
+                })
+        );
     }
 }

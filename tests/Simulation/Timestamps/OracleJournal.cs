@@ -24,7 +24,14 @@ internal sealed class OracleJournal(World world)
 
     /// <param name="isCut">Returns whether the writer's node is cut off from the journal.</param>
     public void Write(
-        int writer, int sequenceNr, object @event, Func<bool> isCut, TimeSpan attemptTimeout, TimeSpan deadline, Action<WriteOutcome?> done)
+        int writer,
+        int sequenceNr,
+        object @event,
+        Func<bool> isCut,
+        TimeSpan attemptTimeout,
+        TimeSpan deadline,
+        Action<WriteOutcome?> done
+    )
     {
         var isDone = false;
         var end = world.Now + deadline;
@@ -62,10 +69,10 @@ internal sealed class OracleJournal(World world)
     /// Reads all events that are durable at some moment between the request and the answer, like a read with a read index.
     /// </summary>
     public void Read(Func<bool> isCut, Action<IReadOnlyList<object>> done) => Travel(isCut, () =>
-    {
-        var found = Events;
-        Travel(isCut, () => done(found));
-    });
+        {
+            var found = Events;
+            Travel(isCut, () => done(found));
+        });
 
     private void Travel(Func<bool> isCut, Action arrive)
     {

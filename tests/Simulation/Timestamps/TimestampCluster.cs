@@ -39,7 +39,8 @@ internal sealed class TimestampCluster
             Window: world.Between(TimeSpan.FromSeconds(0.2), TimeSpan.FromSeconds(5)),
             Lease: world.Between(TimeSpan.FromSeconds(0.3), TimeSpan.FromSeconds(3)),
             DriftBound: drift,
-            MaxWaiting: world.Pick([4, 1000]));
+            MaxWaiting: world.Pick([4, 1000])
+        );
         for (var id = 1; id <= 4; id++)
         {
             // The highest allowed rate is picked often, because it is the most likely to show bugs.
@@ -93,7 +94,10 @@ internal sealed class TimestampCluster
     public void Raise(OracleIncarnation incarnation, long ahead)
     {
         _highestRaise = Math.Max(_highestRaise, ahead);
-        var target = TimestampLayout.Compose(OracleNode.Epoch + (long)World.Now.TotalMilliseconds + ahead, World.Random.Next(100));
+        var target = TimestampLayout.Compose(
+            OracleNode.Epoch + (long)World.Now.TotalMilliseconds + ahead,
+            World.Random.Next(100)
+        );
         var probe = target > _lastIssued ? "timestamps were raised" : "a raise found the timestamps ahead";
         incarnation.Receive(new TimestampRequest(1, _ => World.Coverage.Count(probe)) { RaiseTo = target });
     }
@@ -102,15 +106,18 @@ internal sealed class TimestampCluster
     {
         var first = answer.Last - answer.Count + 1;
         World.Trace($"incarnation {by.Id} issues {Show(first)} to {Show(answer.Last)}");
-        World.Check(
-            first > answer.Caller.Floor,
-            () => $"incarnation {by.Id} issued {Show(first)}; {Show(answer.Caller.Floor)} had been delivered before the request arrived");
+        World.Check(first > answer.Caller.Floor, () =>
+            $"incarnation {by.Id} issued {Show(first)}; {Show(answer.Caller.Floor)} had been delivered before the request arrived"
+        );
         World.Check(first > _lastIssued, () => $"incarnation {by.Id} issued {Show(first)} after {Show(_lastIssued)}");
-        World.Check(
-            TimestampLayout.Physical(first) == TimestampLayout.Physical(answer.Last),
-            () => $"the batch {Show(first)} to {Show(answer.Last)} is of two milliseconds");
-        if (TimestampLayout.Logical(first) == 0 && TimestampLayout.Physical(first) == TimestampLayout.Physical(_lastIssued) + 1
-            && TimestampLayout.Physical(first) > by.Node.Wall)
+        World.Check(TimestampLayout.Physical(first) == TimestampLayout.Physical(answer.Last), () =>
+            $"the batch {Show(first)} to {Show(answer.Last)} is of two milliseconds"
+        );
+        if (
+            TimestampLayout.Logical(first) == 0
+            && TimestampLayout.Physical(first) == TimestampLayout.Physical(_lastIssued) + 1
+            && TimestampLayout.Physical(first) > by.Node.Wall
+        )
             World.Coverage.Count("the counter of a millisecond was used up");
         if (TimestampLayout.Physical(first) > by.Node.Wall + 600_000)
             World.Coverage.Count("issued while the clock was far behind");
@@ -118,25 +125,33 @@ internal sealed class TimestampCluster
         _requestsIssued++;
         // The highest time that any clock may have shown so far. A clock's error counts even after it was corrected, because timestamps
         // never go back.
-        var clocks = OracleNode.Epoch + (long)(World.Now * Nodes.Max(n => n.Rate)).TotalMilliseconds
+        var clocks =
+            OracleNode.Epoch
+            + (long)(World.Now * Nodes.Max(n => n.Rate)).TotalMilliseconds
             + Math.Max(_highestRaise, Nodes.Max(n => n.HighestError));
-        var limit = clocks + (long)Config.Window.TotalMilliseconds + (_incarnations * TimestampOracle<TimestampRequest>.Reserve)
+        var limit =
+            clocks
+            + (long)Config.Window.TotalMilliseconds
+            + (_incarnations * TimestampOracle<TimestampRequest>.Reserve)
             + _requestsIssued;
-        World.Check(
-            TimestampLayout.Physical(answer.Last) <= limit,
-            () => $"{Show(answer.Last)} is {TimestampLayout.Physical(answer.Last) - clocks} ms ahead of every clock");
+        World.Check(TimestampLayout.Physical(answer.Last) <= limit, () =>
+            $"{Show(answer.Last)} is {TimestampLayout.Physical(answer.Last) - clocks} ms ahead of every clock"
+        );
         World.Coverage.Count("timestamps issued", answer.Count);
     }
 
     public void Deliver(TimestampOracle<TimestampRequest>.Answer answer) => World.After(Delay(), () =>
-    {
-        HighestDelivered = Math.Max(HighestDelivered, Math.Max(answer.Last, answer.Caller.RaiseTo));
-        answer.Caller.Answered(answer.Last);
-    });
+        {
+            HighestDelivered = Math.Max(HighestDelivered, Math.Max(answer.Last, answer.Caller.RaiseTo));
+            answer.Caller.Answered(answer.Last);
+        });
 
     /// <summary>Returns the delay of a message: up to 3 ms, but sometimes up to two leases.</summary>
     public TimeSpan Delay() =>
-        World.Chance(0.02) ? Lease * (2 * World.Random.NextDouble()) : TimeSpan.FromMilliseconds(World.Random.NextDouble() * 3);
+        World.Chance(0.02)
+            ? Lease * (2 * World.Random.NextDouble())
+            : TimeSpan.FromMilliseconds(World.Random.NextDouble() * 3);
 
-    private static string Show(long timestamp) => $"{TimestampLayout.Physical(timestamp)}.{TimestampLayout.Logical(timestamp)}";
+    private static string Show(long timestamp) =>
+        $"{TimestampLayout.Physical(timestamp)}.{TimestampLayout.Logical(timestamp)}";
 }

@@ -60,8 +60,17 @@ internal sealed class TimestampSimulation
         _faultInterval = _world.Pick([0.7, 3, 6]);
         _faults =
         [
-            (2, Move), (2, MoveBesidePaused), (2, Crash), (2, Release), (2, Pause), (2, Partition), (2, AttackLease), (1, JumpClock),
-            (1, SlowJournal), (1, LossyJournal), (1, Raise),
+            (2, Move),
+            (2, MoveBesidePaused),
+            (2, Crash),
+            (2, Release),
+            (2, Pause),
+            (2, Partition),
+            (2, AttackLease),
+            (1, JumpClock),
+            (1, SlowJournal),
+            (1, LossyJournal),
+            (1, Raise),
         ];
     }
 
@@ -73,7 +82,14 @@ internal sealed class TimestampSimulation
             simulation.MakeTrouble();
             simulation.Recover();
         });
-        return new SimResult(seed, Profiles[0], simulation._world.Steps, simulation._faultCount, simulation._world.Coverage, failure);
+        return new SimResult(
+            seed,
+            Profiles[0],
+            simulation._world.Steps,
+            simulation._faultCount,
+            simulation._world.Coverage,
+            failure
+        );
     }
 
     private void MakeTrouble()
@@ -102,8 +118,9 @@ internal sealed class TimestampSimulation
         var before = _completed.ToArray();
         var deadline = _world.Now + TimeSpan.FromSeconds(60);
         while (!_completed.Zip(before).All(c => c.First > c.Second))
-            World.Check(
-                _world.Now < deadline && _world.Step(), () => "liveness: after peace was made, a client got no timestamp within 60 s");
+            World.Check(_world.Now < deadline && _world.Step(), () =>
+                "liveness: after peace was made, a client got no timestamp within 60 s"
+            );
     }
 
     // ---- Clients. Most requests go to the newest incarnation, some to an older one. A client that gets no answer in time sends a new
@@ -137,32 +154,35 @@ internal sealed class TimestampSimulation
     }
 
     private uint Count() =>
-        _world.Chance(0.1) ? (uint)_world.Random.NextInt64(1, TimestampLayout.LogicalCount + 1) : (uint)_world.Random.Next(1, 100);
+        _world.Chance(0.1)
+            ? (uint)_world.Random.NextInt64(1, TimestampLayout.LogicalCount + 1)
+            : (uint)_world.Random.Next(1, 100);
 
     // ---- Faults
 
     private void NextFault() => _world.After(_cluster.Lease * (_faultInterval * _world.Random.NextDouble()), () =>
-    {
-        if (_isHealed)
-            return;
-        _world.PickWeighted(_faults)();
-        _faultCount++;
-        NextFault();
-    });
+        {
+            if (_isHealed)
+                return;
+            _world.PickWeighted(_faults)();
+            _faultCount++;
+            NextFault();
+        });
 
     /// <summary>Starts a new incarnation when the newest one is dead, as the cluster does with its singleton.</summary>
     private void Supervise() => _world.After(TimeSpan.FromMilliseconds(100), () =>
-    {
-        if (_cluster.Newest is null or { IsDead: true })
-            _cluster.StartOn(AnyNode());
-        Supervise();
-    });
+        {
+            if (_cluster.Newest is null or { IsDead: true })
+                _cluster.StartOn(AnyNode());
+            Supervise();
+        });
 
-    private void WatchJournal(OracleNode node) => _world.After(_world.Between(TimeSpan.FromMilliseconds(1), _cluster.Lease / 2), () =>
-    {
-        _cluster.Journal.Read(() => node.IsCut, events => node.Journal.Saw(events.Count));
-        WatchJournal(node);
-    });
+    private void WatchJournal(OracleNode node) =>
+        _world.After(_world.Between(TimeSpan.FromMilliseconds(1), _cluster.Lease / 2), () =>
+        {
+            _cluster.Journal.Read(() => node.IsCut, events => node.Journal.Saw(events.Count));
+            WatchJournal(node);
+        });
 
     private OracleNode AnyNode() => _world.Pick(_cluster.Nodes);
 
@@ -205,7 +225,9 @@ internal sealed class TimestampSimulation
         // Another PD may start before the release is in the journal.
         var others = _cluster.Nodes.Where(n => n != incarnation.Node).ToList();
         if (_world.Chance(0.5))
-            _world.After(TimeSpan.FromMilliseconds(_world.Random.NextDouble() * 20), () => _cluster.StartOn(_world.Pick(others)));
+            _world.After(TimeSpan.FromMilliseconds(_world.Random.NextDouble() * 20), () =>
+                _cluster.StartOn(_world.Pick(others))
+            );
     }
 
     private void Pause()
@@ -233,15 +255,16 @@ internal sealed class TimestampSimulation
     /// Cuts the holder of the next lease off from the journal as soon as the lease has begun, but not from its clients. Another PD starts
     /// on the machine with the fastest clock.
     /// </summary>
-    private void AttackLease() => _cluster.OnLease = holder =>
-    {
-        if (_isHealed)
-            return;
-        _world.Coverage.Count("fault: attack on the lease");
-        holder.Node.IsCut = true;
-        _world.After(_cluster.Lease * 2, () => holder.Node.IsCut = false);
-        _cluster.StartOn(_cluster.Nodes.Where(n => n != holder.Node).MaxBy(n => n.Rate)!);
-    };
+    private void AttackLease() =>
+        _cluster.OnLease = holder =>
+        {
+            if (_isHealed)
+                return;
+            _world.Coverage.Count("fault: attack on the lease");
+            holder.Node.IsCut = true;
+            _world.After(_cluster.Lease * 2, () => holder.Node.IsCut = false);
+            _cluster.StartOn(_cluster.Nodes.Where(n => n != holder.Node).MaxBy(n => n.Rate)!);
+        };
 
     private void JumpClock()
     {

@@ -22,8 +22,17 @@ public sealed class ClearedRangesTests : IDisposable
         for (var i = 0; i < items; i++)
         {
             using var snapshot = new CountingSnapshot(_rows.Snapshot());
-            using (var scanner =
-                new SnapshotScanner(snapshot, new ReadView(_now), [], [], expectedKeys: 1, cleared: _cleared, appliedIndex: _now))
+            using (
+                var scanner = new SnapshotScanner(
+                    snapshot,
+                    new ReadView(_now),
+                    [],
+                    [],
+                    expectedKeys: 1,
+                    cleared: _cleared,
+                    appliedIndex: _now
+                )
+            )
             {
                 Assert.True(scanner.MoveNext());
                 Assert.Equal(MvccRows.Key(Item(i)), scanner.Key);
@@ -91,7 +100,13 @@ public sealed class ClearedRangesTests : IDisposable
             {
                 var start = MvccRows.Key($"key{random.Next(600):D3}");
                 using var scanner = new SnapshotScanner(
-                    snapshot, new ReadView(timestamp), start, [], cleared: _cleared, appliedIndex: timestamp);
+                    snapshot,
+                    new ReadView(timestamp),
+                    start,
+                    [],
+                    cleared: _cleared,
+                    appliedIndex: timestamp
+                );
                 var found = new List<string>();
                 while (scanner.MoveNext() == true)
                 {
@@ -138,7 +153,14 @@ public sealed class ClearedRangesTests : IDisposable
         using var snapshot = new CountingSnapshot(_rows.Snapshot()) { ReadableMoves = 300 };
         Assert.Throws<IOException>(() =>
         {
-            using var scanner = new SnapshotScanner(snapshot, new ReadView(_now), [], [], cleared: _cleared, appliedIndex: _now);
+            using var scanner = new SnapshotScanner(
+                snapshot,
+                new ReadView(_now),
+                [],
+                [],
+                cleared: _cleared,
+                appliedIndex: _now
+            );
             scanner.MoveNext();
         });
         Assert.Equal(0, snapshot.OpenCursors);
@@ -162,7 +184,16 @@ public sealed class ClearedRangesTests : IDisposable
     {
         using var snapshot = new CountingSnapshot(_rows.Snapshot());
         var found = new List<string>();
-        using (var scanner = new SnapshotScanner(snapshot, new ReadView(timestamp), [], [], cleared: cleared, appliedIndex: timestamp))
+        using (
+            var scanner = new SnapshotScanner(
+                snapshot,
+                new ReadView(timestamp),
+                [],
+                [],
+                cleared: cleared,
+                appliedIndex: timestamp
+            )
+        )
             while (scanner.MoveNext() == true)
                 found.Add(System.Text.Encoding.UTF8.GetString(Protocol.Keys.Memcomparable.Decode(scanner.Key)));
         moves = snapshot.Moves;

@@ -15,7 +15,12 @@ internal sealed class CountingSnapshot(IDataSnapshot inner) : IDataSnapshot
 
     public byte[]? Get(ColumnFamily family, ReadOnlySpan<byte> regionKey) => inner.Get(family, regionKey);
 
-    public IRangeCursor OpenCursor(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, bool fillCache = true)
+    public IRangeCursor OpenCursor(
+        ColumnFamily family,
+        ReadOnlySpan<byte> start,
+        ReadOnlySpan<byte> end,
+        bool fillCache = true
+    )
     {
         OpenCursors++;
         return new Cursor(this, inner.OpenCursor(family, start, end, fillCache));
@@ -32,7 +37,9 @@ internal sealed class CountingSnapshot(IDataSnapshot inner) : IDataSnapshot
         public bool Valid => inner.Valid;
 
         public ReadOnlySpan<byte> Key =>
-            owner.Moves <= owner.ReadableMoves ? inner.Key : throw new InvalidOperationException("the cursor is not at a key");
+            owner.Moves <= owner.ReadableMoves
+                ? inner.Key
+                : throw new InvalidOperationException("the cursor is not at a key");
 
         public ReadOnlySpan<byte> Value => inner.Value;
 

@@ -11,8 +11,13 @@ public class ReadViewTests
 
     private static readonly byte[] Key = MvccRows.Key("k");
     private static readonly byte[] Primary = MvccRows.Key("p");
-    private static readonly LockRecord Found =
-        new() { Kind = LockKind.Put, Primary = ByteString.CopyFromUtf8("p"), StartTs = 50, MinCommitTs = 51 };
+    private static readonly LockRecord Found = new()
+    {
+        Kind = LockKind.Put,
+        Primary = ByteString.CopyFromUtf8("p"),
+        StartTs = 50,
+        MinCommitTs = 51,
+    };
 
     [Theory]
     [InlineData(LockKind.Put, 50, 51, LockEffect.Blocks)]
@@ -24,7 +29,12 @@ public class ReadViewTests
     [InlineData(LockKind.Put, 100, 0, LockEffect.Blocks)]
     [InlineData(LockKind.Put, 50, 101, LockEffect.None)]
     [InlineData(LockKind.Put, 50, 100, LockEffect.Blocks)]
-    public void Lock_blocks_only_reads_that_could_see_its_commit(LockKind kind, ulong startTs, ulong minCommitTs, LockEffect expected)
+    public void Lock_blocks_only_reads_that_could_see_its_commit(
+        LockKind kind,
+        ulong startTs,
+        ulong minCommitTs,
+        LockEffect expected
+    )
     {
         var found = Found with { Kind = kind, StartTs = startTs, MinCommitTs = minCommitTs };
         Assert.Equal(expected, new ReadView(ReadTs).EffectOf(Key, found));
@@ -43,7 +53,10 @@ public class ReadViewTests
     [Fact]
     public void Read_passes_the_locks_of_transactions_whose_outcome_it_knows()
     {
-        Assert.Equal(LockEffect.None, new ReadView(ReadTs, new Context { ResolvedLocks = { 50 } }).EffectOf(Key, Found));
+        Assert.Equal(
+            LockEffect.None,
+            new ReadView(ReadTs, new Context { ResolvedLocks = { 50 } }).EffectOf(Key, Found)
+        );
         var committed = new Context { CommittedLocks = { 50 } };
         Assert.Equal(LockEffect.ReadThrough, new ReadView(ReadTs, committed).EffectOf(Key, Found));
         Assert.Equal(LockEffect.Blocks, new ReadView(ReadTs, committed, needsCommitTs: true).EffectOf(Key, Found));

@@ -39,7 +39,16 @@ public sealed class SnapshotReadTests : IDisposable
         _rows.Put("a", 10, 11, "one");
         _rows.Write("a", 21, new WriteRecord { Kind = WriteKind.Lock, StartTs = 20 });
         _rows.Write("a", 30, WriteRecord.Rollback(30, isProtected: true));
-        _rows.Write("b", 21, new WriteRecord { Kind = WriteKind.Lock, StartTs = 20, LastChange = LastChange.None });
+        _rows.Write(
+            "b",
+            21,
+            new WriteRecord
+            {
+                Kind = WriteKind.Lock,
+                StartTs = 20,
+                LastChange = LastChange.None,
+            }
+        );
 
         AssertSees(40, "a=one@11");
     }
@@ -57,7 +66,12 @@ public sealed class SnapshotReadTests : IDisposable
         AssertSees(20, "a=one@11", "b locked by 20", "c locked by 20", "d=one@11");
         AssertSees(new ReadView(20, new Context { ResolvedLocks = { 20 } }), "a=one@11", "b=one@11", "d=one@11");
         AssertSees(new ReadView(20, new Context { CommittedLocks = { 20 } }), "a=one@11", "b=two@0", "d=one@11");
-        AssertSees(new ReadView(20, new Context { IsolationLevel = IsolationLevel.Rc }), "a=one@11", "b=one@11", "d=one@11");
+        AssertSees(
+            new ReadView(20, new Context { IsolationLevel = IsolationLevel.Rc }),
+            "a=one@11",
+            "b=one@11",
+            "d=one@11"
+        );
     }
 
     [Fact]
@@ -77,7 +91,12 @@ public sealed class SnapshotReadTests : IDisposable
     [Fact]
     public void Version_whose_successor_was_removed_by_GC_is_not_returned()
     {
-        var put = new WriteRecord { Kind = WriteKind.Put, StartTs = 10, ShortValue = ByteString.CopyFromUtf8("one") };
+        var put = new WriteRecord
+        {
+            Kind = WriteKind.Put,
+            StartTs = 10,
+            ShortValue = ByteString.CopyFromUtf8("one"),
+        };
         _rows.Write("a", 11, put with { GcFence = 20 });
         _rows.Write("b", 11, put with { GcFence = 0 });
 
@@ -89,7 +108,10 @@ public sealed class SnapshotReadTests : IDisposable
     public void A_committed_value_that_is_missing_is_corruption()
     {
         _rows.Write("a", 11, new WriteRecord { Kind = WriteKind.Put, StartTs = 10 });
-        Assert.Contains("a committed value is missing", Assert.Throws<CorruptionException>(() => AssertSees(20)).Message);
+        Assert.Contains(
+            "a committed value is missing",
+            Assert.Throws<CorruptionException>(() => AssertSees(20)).Message
+        );
     }
 
     [Fact]
@@ -142,7 +164,16 @@ public sealed class SnapshotReadTests : IDisposable
     {
         _rows.Put("a", 1, 1, "first");
         for (ulong ts = 2; ts <= 1000; ts++)
-            _rows.Write("a", ts, new WriteRecord { Kind = WriteKind.Lock, StartTs = ts, LastChange = new LastChange(1, ts - 1) });
+            _rows.Write(
+                "a",
+                ts,
+                new WriteRecord
+                {
+                    Kind = WriteKind.Lock,
+                    StartTs = ts,
+                    LastChange = new LastChange(1, ts - 1),
+                }
+            );
         _rows.Put("b", 1, 1, "first");
         using var snapshot = new CountingSnapshot(_rows.Snapshot());
 
@@ -168,7 +199,14 @@ public sealed class SnapshotReadTests : IDisposable
 
         using var snapshot = new CountingSnapshot(_rows.Snapshot());
         using var reader = new MvccReader(snapshot);
-        var (keys, last) = reader.FindGarbage(ByteString.Empty, ByteString.Empty, safePoint: 100, limit: 100, maxLooks: 50, out _);
+        var (keys, last) = reader.FindGarbage(
+            ByteString.Empty,
+            ByteString.Empty,
+            safePoint: 100,
+            limit: 100,
+            maxLooks: 50,
+            out _
+        );
         Assert.Equal(["key00", "key01", "key02"], keys.Select(k => UserKey(k.Span)));
         Assert.Equal(keys[^1], last);
         Assert.InRange(snapshot.Moves, 1, 130);
@@ -197,7 +235,10 @@ public sealed class SnapshotReadTests : IDisposable
                     StartTs = startTs,
                     ShortValue = kind == WriteKind.Put ? ByteString.CopyFromUtf8($"{startTs}") : null,
                     GcFence = kind == WriteKind.Put && random.Next(8) == 0 ? commitTs + (ulong)random.Next(20) : null,
-                    LastChange = kind is WriteKind.Put or WriteKind.Delete || random.Next(3) == 0 ? LastChange.Unknown : lastChange,
+                    LastChange =
+                        kind is WriteKind.Put or WriteKind.Delete || random.Next(3) == 0
+                            ? LastChange.Unknown
+                            : lastChange,
                 };
                 if (record.ChangesData)
                     lastChange = new LastChange(commitTs, 1);
@@ -217,8 +258,16 @@ public sealed class SnapshotReadTests : IDisposable
     {
         _rows.Lock("b", 10);
         _rows.Lock("d", 10);
-        var held = new LockRecord { Kind = LockKind.Pessimistic, Primary = ByteString.Empty, StartTs = 20 };
-        var memory = new[] { "a", "b", "c", "e", "z" }.ToDictionary(k => ByteString.CopyFrom(MvccRows.Key(k)), _ => held);
+        var held = new LockRecord
+        {
+            Kind = LockKind.Pessimistic,
+            Primary = ByteString.Empty,
+            StartTs = 20,
+        };
+        var memory = new[] { "a", "b", "c", "e", "z" }.ToDictionary(
+            k => ByteString.CopyFrom(MvccRows.Key(k)),
+            _ => held
+        );
         using var snapshot = _rows.Snapshot();
         using var reader = new MvccReader(snapshot, memory);
 
@@ -227,8 +276,10 @@ public sealed class SnapshotReadTests : IDisposable
         // Key b was prewritten after the peer had passed on its locks in memory, so the stored lock is the newer one.
         Assert.Equal(
             ["a 20", "b 10", "c 20", "d 10", "e 20"],
-            reader.ReadLocks(ByteString.Empty, ByteString.CopyFrom(MvccRows.Key("z")))
-                .Select(l => $"{UserKey(l.Key.Span)} {l.Lock.StartTs}"));
+            reader
+                .ReadLocks(ByteString.Empty, ByteString.CopyFrom(MvccRows.Key("z")))
+                .Select(l => $"{UserKey(l.Key.Span)} {l.Lock.StartTs}")
+        );
     }
 
     [Fact]
@@ -243,8 +294,10 @@ public sealed class SnapshotReadTests : IDisposable
         Assert.Null(reader.ReadLock(MvccRows.Key("c")));
         Assert.Equal(
             ["b 10", "d 10"],
-            reader.ReadLocks(ByteString.CopyFrom(MvccRows.Key("b")), ByteString.CopyFrom(MvccRows.Key("z")))
-                .Select(l => $"{UserKey(l.Key.Span)} {l.Lock.StartTs}"));
+            reader
+                .ReadLocks(ByteString.CopyFrom(MvccRows.Key("b")), ByteString.CopyFrom(MvccRows.Key("z")))
+                .Select(l => $"{UserKey(l.Key.Span)} {l.Lock.StartTs}")
+        );
     }
 
     private static string? Walk(string key, SortedDictionary<ulong, WriteRecord> records, ulong readTs)
@@ -275,13 +328,21 @@ public sealed class SnapshotReadTests : IDisposable
         {
             var key = MvccRows.Key(row.Split('=', ' ')[0]);
             Assert.Equal(row, Describe(key, reader.Read(key, view)));
-            using var single = new MvccReader(snapshot) { Bounds = (ByteString.CopyFrom(key), ByteString.CopyFrom(key)) };
+            using var single = new MvccReader(snapshot)
+            {
+                Bounds = (ByteString.CopyFrom(key), ByteString.CopyFrom(key)),
+            };
             Assert.Equal(row, Describe(key, single.Read(key, view)));
         }
         Assert.Equal(SnapshotRow.Nothing, reader.Read(MvccRows.Key("no such key"), view));
     }
 
-    private static List<string> Scan(IDataSnapshot snapshot, ReadView view, bool isReverse, uint expectedKeys = uint.MaxValue)
+    private static List<string> Scan(
+        IDataSnapshot snapshot,
+        ReadView view,
+        bool isReverse,
+        uint expectedKeys = uint.MaxValue
+    )
     {
         using var scanner = new SnapshotScanner(snapshot, view, [], [], isReverse, expectedKeys: expectedKeys);
         var rows = new List<string>();
@@ -290,13 +351,16 @@ public sealed class SnapshotReadTests : IDisposable
         return rows;
     }
 
-    private static string Describe(ReadOnlySpan<byte> regionKey, SnapshotRow row) => UserKey(regionKey) + row switch
-    {
-        { Error.Locked: { } locked } => $" locked by {locked.LockVersion}",
-        { Error.Conflict: { } conflict } => $" conflicts with {conflict.ConflictCommitTs}",
-        { Value: { } value } => $"={value.ToStringUtf8()}@{row.CommitTs}",
-        _ => " has nothing",
-    };
+    private static string Describe(ReadOnlySpan<byte> regionKey, SnapshotRow row) =>
+        UserKey(regionKey)
+        + row switch
+        {
+            { Error.Locked: { } locked } => $" locked by {locked.LockVersion}",
+            { Error.Conflict: { } conflict } => $" conflicts with {conflict.ConflictCommitTs}",
+            { Value: { } value } => $"={value.ToStringUtf8()}@{row.CommitTs}",
+            _ => " has nothing",
+        };
 
-    private static string UserKey(ReadOnlySpan<byte> regionKey) => Encoding.UTF8.GetString(Memcomparable.Decode(regionKey));
+    private static string UserKey(ReadOnlySpan<byte> regionKey) =>
+        Encoding.UTF8.GetString(Memcomparable.Decode(regionKey));
 }

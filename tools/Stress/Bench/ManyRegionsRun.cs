@@ -20,13 +20,17 @@ internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<Regi
 {
     private const int Stores = 3;
 
-    private static readonly TikvClientOptions _options =
-        new() { ConnectTimeout = TimeSpan.FromMinutes(5), CallTimeout = TimeSpan.FromMinutes(5) };
+    private static readonly TikvClientOptions _options = new()
+    {
+        ConnectTimeout = TimeSpan.FromMinutes(5),
+        CallTimeout = TimeSpan.FromMinutes(5),
+    };
 
     /// <summary>The first key of each region but the first one.</summary>
     private readonly List<TikvBytes> _keys =
     [
-        .. Enumerable.Range(1, regions - 1)
+        .. Enumerable
+            .Range(1, regions - 1)
             .Select(i => (TikvBytes)Encoding.ASCII.GetBytes(i.ToString("D8", CultureInfo.InvariantCulture))),
     ];
 
@@ -35,10 +39,14 @@ internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<Regi
         var directory = Directory.CreateTempSubdirectory("tkv-regions-");
         try
         {
-            await using var log = TextWriter.Synchronized(new StreamWriter(Path.Combine(directory.FullName, "nodes.log")));
+            await using var log = TextWriter.Synchronized(
+                new StreamWriter(Path.Combine(directory.FullName, "nodes.log"))
+            );
             await using var cluster = await ProcessCluster.StartAsync(
                 ProcessCluster.Options(Path.Combine(directory.FullName, "data"), Stores, Stores),
-                line => log.Write(line + "\n"), cancellation);
+                line => log.Write(line + "\n"),
+                cancellation
+            );
             await RunAsync(cluster, cancellation);
         }
         finally
@@ -53,7 +61,9 @@ internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<Regi
         await StepAsync("split into regions", () => client.Admin.SplitRegionsAsync(_keys, KeyKind.Raw, cancellation));
         await StepAsync(
             string.Create(CultureInfo.InvariantCulture, $"{idleTime.TotalSeconds:0} s without requests"),
-            () => Task.Delay(idleTime, cancellation), reads: false);
+            () => Task.Delay(idleTime, cancellation),
+            reads: false
+        );
         await StepAsync("restart of all stores", async () =>
         {
             await Task.WhenAll(cluster.Nodes.Select(n => n.StopAsync()));
@@ -80,9 +90,14 @@ internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<Regi
                 await client.Raw.BatchGetAsync(_keys, cancellation);
             var time = watch.Elapsed;
             var after = Processes(cluster);
-            done(new RegionsStep(
-                name, time, after.Aggregate(TimeSpan.Zero, (sum, p) => sum + p.Value.Cpu - before.GetValueOrDefault(p.Key).Cpu),
-                after.Values.Sum(p => p.MemoryBytes)));
+            done(
+                new RegionsStep(
+                    name,
+                    time,
+                    after.Aggregate(TimeSpan.Zero, (sum, p) => sum + p.Value.Cpu - before.GetValueOrDefault(p.Key).Cpu),
+                    after.Values.Sum(p => p.MemoryBytes)
+                )
+            );
         }
     }
 

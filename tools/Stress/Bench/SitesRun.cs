@@ -20,7 +20,14 @@ internal enum SitesPart
 /// <summary>Runs <c>tkv bench sites</c>.</summary>
 /// <param name="inA">A client in site a; likewise the next two.</param>
 internal sealed class SitesRun(
-    Check.RelayedCluster cluster, SiteLayout sites, TikvClient inA, TikvClient inB, TikvClient inC, Output output, CancellationToken stop)
+    Check.RelayedCluster cluster,
+    SiteLayout sites,
+    TikvClient inA,
+    TikvClient inB,
+    TikvClient inC,
+    Output output,
+    CancellationToken stop
+)
 {
     private const int Rounds = 3;
     private const int SnapshotMiB = 80;
@@ -31,19 +38,27 @@ internal sealed class SitesRun(
     /// <exception cref="CommandException">The cluster has failed a check.</exception>
     public static async Task RunAsync(SitesPart[] parts, TimeSpan jitterTime, Output output, CancellationToken stop)
     {
-        var sites = new SiteLayout("a=2,b=2,c=1", "a-b=30ms,a-c=80ms,b-c=80ms", parts.Contains(SitesPart.Jitter) ? "20ms" : null);
+        var sites = new SiteLayout(
+            "a=2,b=2,c=1",
+            "a-b=30ms,a-c=80ms,b-c=80ms",
+            parts.Contains(SitesPart.Jitter) ? "20ms" : null
+        );
         var directory = Directory.CreateTempSubdirectory("tkv-sites-");
         output.Message($"data and log are in {directory.FullName}, and stay there after a failure");
         var options = ProcessCluster.OverSites(directory.FullName, sites) with
         {
             Settings = ["tikv.snapshot.max-rate=16MiB", "akka.loglevel=INFO"],
         };
-        await using (var log = TextWriter.Synchronized(
-            new StreamWriter(Path.Combine(directory.FullName, "stores.log")) { AutoFlush = true }))
+        await using (
+            var log = TextWriter.Synchronized(
+                new StreamWriter(Path.Combine(directory.FullName, "stores.log")) { AutoFlush = true }
+            )
+        )
         await using (var cluster = new Check.RelayedCluster(options, () => new Dictionary<int, Party>(), log.WriteLine))
         {
             await cluster.Processes.StartAsync(stop);
-            await using TikvClient inA = await cluster.ConnectAsync(1, stop), inB = await cluster.ConnectAsync(2, stop),
+            await using TikvClient inA = await cluster.ConnectAsync(1, stop),
+                inB = await cluster.ConnectAsync(2, stop),
                 inC = await cluster.ConnectAsync(3, stop);
             await inA.Admin.SplitRegionAsync("m", KeyKind.Transactional, stop);
             var run = new SitesRun(cluster, sites, inA, inB, inC, output, stop);
@@ -57,20 +72,24 @@ internal sealed class SitesRun(
     private async Task RunAsync(SitesPart part, TimeSpan jitterTime)
     {
         await SettleAsync(sites.Plan!);
-        await (part switch
-        {
-            SitesPart.Latency => MeasureLatenciesAsync(),
-            SitesPart.Failover => MeasureFailoversAsync(),
-            SitesPart.Cut => CutOffAsync(),
-            SitesPart.Snapshot => MeasureSnapshotsAsync(),
-            _ => EndureJitterAsync(jitterTime),
-        });
+        await (
+            part switch
+            {
+                SitesPart.Latency => MeasureLatenciesAsync(),
+                SitesPart.Failover => MeasureFailoversAsync(),
+                SitesPart.Cut => CutOffAsync(),
+                SitesPart.Snapshot => MeasureSnapshotsAsync(),
+                _ => EndureJitterAsync(jitterTime),
+            }
+        );
     }
 
     private async Task MeasureLatenciesAsync()
     {
         // This comes first, because it also lets .NET optimize the code.
-        var busy = await LoadAsync(clients: 256, warmup: 40, seconds: 10, (key, value, _) => inA.Raw.PutAsync(key, value, null, stop));
+        var busy = await LoadAsync(clients: 256, warmup: 40, seconds: 10, (key, value, _) =>
+            inA.Raw.PutAsync(key, value, null, stop)
+        );
         Report("256 writers", $"{busy.PerSecond:N0} /s, {Describe(busy)}");
         await TimeAsync("leader read", key => inA.Raw.GetAsync(key, stop));
         await TimeAsync("timestamp", _ => inA.Admin.GetTimestampAsync(stop));
@@ -78,7 +97,9 @@ internal sealed class SitesRun(
         await TimeAsync("transaction in one region", key => CommitAsync(inA, key));
         await TimeAsync("async commit in two regions", key => CommitAsync(inA, key, [(byte)'z', .. key]));
         // These keys are too long for an async commit.
-        await TimeAsync("two-phase commit", key => CommitAsync(inA, [.. key, .. new byte[2100]], [(byte)'z', .. key, .. new byte[2100]]));
+        await TimeAsync("two-phase commit", key =>
+            CommitAsync(inA, [.. key, .. new byte[2100]], [(byte)'z', .. key, .. new byte[2100]])
+        );
         await TimeAsync("from c: stale read, 3 s old", async key =>
         {
             using var snapshot = await inC.Transactions.StaleSnapshotAsync(_staleness, stop);
@@ -88,7 +109,10 @@ internal sealed class SitesRun(
         {
             // SnapshotAt would first ask PD about the timestamp, which a snapshot does only once for all its reads.
             using var snapshot = new Snapshot(
-                inC.TxnCluster, await inA.Admin.GetTimestampAsync(stop), new SnapshotOptions { ReplicaRead = ReplicaRead.Follower });
+                inC.TxnCluster,
+                await inA.Admin.GetTimestampAsync(stop),
+                new SnapshotOptions { ReplicaRead = ReplicaRead.Follower }
+            );
             await snapshot.GetAsync(key, stop);
         });
     }
@@ -121,17 +145,24 @@ internal sealed class SitesRun(
     /// <summary>Writes from site b before, during and after a change, and then looks for every acknowledged write.</summary>
     private async Task WriteThroughAsync(string name, Func<Task> change)
     {
-        var (raw, transactions) =
-            (new SteadyWriter(key => inB.Raw.PutAsync(key, key, null, stop)), new SteadyWriter(key => CommitAsync(inB, key)));
-        var changed = Task.Run(async () =>
-        {
-            await Task.WhenAll(raw.Begun, transactions.Begun);
-            await change();
-        }, stop);
-        await Task.WhenAll(changed, raw.RunAsync(changed), transactions.RunAsync(changed)).WaitAsync(2 * _patience, stop);
+        var (raw, transactions) = (
+            new SteadyWriter(key => inB.Raw.PutAsync(key, key, null, stop)),
+            new SteadyWriter(key => CommitAsync(inB, key))
+        );
+        var changed = Task.Run(
+            async () =>
+            {
+                await Task.WhenAll(raw.Begun, transactions.Begun);
+                await change();
+            },
+            stop
+        );
+        await Task.WhenAll(changed, raw.RunAsync(changed), transactions.RunAsync(changed))
+            .WaitAsync(2 * _patience, stop);
         using var snapshot = await inB.Transactions.SnapshotAsync(stop);
-        var found = (await inB.Raw.BatchGetAsync(raw.Acknowledged, stop))
-            .Concat(await snapshot.BatchGetAsync(transactions.Acknowledged, stop));
+        var found = (await inB.Raw.BatchGetAsync(raw.Acknowledged, stop)).Concat(
+            await snapshot.BatchGetAsync(transactions.Acknowledged, stop)
+        );
         if (found.Count(value => value is null) is > 0 and var lost)
             throw new CommandException(ExitCode.Failed, $"{name}: {lost} acknowledged writes are lost");
         Report(name, $"raw writes {raw}; transactions {transactions}");
@@ -145,7 +176,8 @@ internal sealed class SitesRun(
         cluster.Network.Begin(cut);
         var loads = await Task.WhenAll(
             LoadAsync(clients: 4, warmup: 0, seconds: 45, (key, _, _) => CommitAsync(inA, key), rate: 20),
-            LoadAsync(clients: 1, warmup: 0, seconds: 45, (key, _, _) => old.GetAsync(key, stop), rate: 20));
+            LoadAsync(clients: 1, warmup: 0, seconds: 45, (key, _, _) => old.GetAsync(key, stop), rate: 20)
+        );
         cluster.Network.End(cut);
         Report("c is cut off: transactions in a", $"{Describe(loads[0])}");
         Report("c is cut off: stale reads in c", $"{Describe(loads[1])}");
@@ -154,10 +186,14 @@ internal sealed class SitesRun(
     /// <summary>Takes a region's replica away from site c, and measures the time until c has one again.</summary>
     private async Task MeasureSnapshotsAsync()
     {
-        var region = (await inA.Admin.SplitRegionAsync("~", KeyKind.Raw, stop)).Single(r => r.StartKey is [(byte)'~']).Region;
+        var region = (await inA.Admin.SplitRegionAsync("~", KeyKind.Raw, stop))
+            .Single(r => r.StartKey is [(byte)'~'])
+            .Region;
         for (var mib = 0; mib < SnapshotMiB; mib++)
         {
-            var pairs = Enumerable.Range(0, 64).Select(n => new RawKeyValue($"~{mib}.{n}", RandomNumberGenerator.GetBytes(16 << 10)));
+            var pairs = Enumerable
+                .Range(0, 64)
+                .Select(n => new RawKeyValue($"~{mib}.{n}", RandomNumberGenerator.GetBytes(16 << 10)));
             await inA.Raw.BatchPutAsync([.. pairs], null, stop);
         }
 
@@ -167,7 +203,10 @@ internal sealed class SitesRun(
             StartKey = region.StartKey,
             EndKey = region.EndKey,
             Count = 4,
-            Constraints = { new LabelConstraint { Key = Sites.Label, Values = { "a", "b" } } },
+            Constraints =
+            {
+                new LabelConstraint { Key = Sites.Label, Values = { "a", "b" } },
+            },
         };
         for (var round = 0; round < Rounds; round++)
         {
@@ -176,7 +215,10 @@ internal sealed class SitesRun(
             await inA.Admin.RemovePlacementRuleAsync(notInC.Id, stop);
             var watch = Stopwatch.StartNew();
             await SettleAsync(sites.Plan!);
-            Report("new voter in c", $"{SnapshotMiB} MiB in {watch.Elapsed.TotalSeconds:0.0} s, with a limit of 16 MiB/s");
+            Report(
+                "new voter in c",
+                $"{SnapshotMiB} MiB in {watch.Elapsed.TotalSeconds:0.0} s, with a limit of 16 MiB/s"
+            );
         }
     }
 
@@ -189,20 +231,32 @@ internal sealed class SitesRun(
         var began = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
         Report($"{duration.TotalMinutes} minutes of jitter", $"{Describe(await WriteAsync(duration.TotalSeconds))}");
         var report = await inA.Monitoring.GetReportAsync(new NodeReportRequest { WithEvents = true }, stop);
-        var disturbances = report.Nodes.SelectMany(node => node.Events)
-            .Where(e => e.TimeMillis >= began && e.Kind is NodeEvent.Types.Kind.Election or NodeEvent.Types.Kind.Membership)
+        var disturbances = report
+            .Nodes.SelectMany(node => node.Events)
+            .Where(e =>
+                e.TimeMillis >= began && e.Kind is NodeEvent.Types.Kind.Election or NodeEvent.Types.Kind.Membership
+            )
             .Select(e => $"after {(e.TimeMillis - began) / 1000} s: {e.Text}")
-            .Concat(report.Nodes.Select(node => node.Error).Where(error => error.Length > 0)).ToList();
+            .Concat(report.Nodes.Select(node => node.Error).Where(error => error.Length > 0))
+            .ToList();
         if (disturbances.Count > 0)
             throw new CommandException(ExitCode.Failed, string.Join('\n', disturbances));
         Report("elections and lost nodes", $"none");
-        foreach (var status in (await inA.Admin.ListSchedulersAsync(stop)).Schedulers.Where(s => s.Scheduler.Name == "evict-slow-store"))
+        foreach (
+            var status in (await inA.Admin.ListSchedulersAsync(stop)).Schedulers.Where(s =>
+                s.Scheduler.Name == "evict-slow-store"
+            )
+        )
             Report(status.Scheduler.Name, $"{status.Finding}");
 
-        Task<LoadResult> WriteAsync(double seconds) => LoadAsync(
-            clients: 4, warmup: 0, seconds,
-            (key, value, _) => Task.WhenAll(inA.Raw.PutAsync(key, value, null, stop), CommitAsync(inA, key)),
-            rate: 5);
+        Task<LoadResult> WriteAsync(double seconds) =>
+            LoadAsync(
+                clients: 4,
+                warmup: 0,
+                seconds,
+                (key, value, _) => Task.WhenAll(inA.Raw.PutAsync(key, value, null, stop), CommitAsync(inA, key)),
+                rate: 5
+            );
     }
 
     private async Task MoveAsync(SitePlan plan)
@@ -224,7 +278,13 @@ internal sealed class SitesRun(
     private async Task TimeAsync(string name, Func<byte[], Task> operation) =>
         Report(name, $"{Describe(await LoadAsync(clients: 1, warmup: 2, seconds: 6, (key, _, _) => operation(key)))}");
 
-    private Task<LoadResult> LoadAsync(int clients, double warmup, double seconds, LoadGenerator.Operation operation, int? rate = null)
+    private Task<LoadResult> LoadAsync(
+        int clients,
+        double warmup,
+        double seconds,
+        LoadGenerator.Operation operation,
+        int? rate = null
+    )
     {
         var load = new LoadOptions
         {
@@ -241,13 +301,16 @@ internal sealed class SitesRun(
 
     private static FormattableString Describe(LoadResult load)
     {
-        var (median, slow) = (load.Latencies.Percentile(0.5).TotalMilliseconds, load.Latencies.Percentile(0.99).TotalMilliseconds);
+        var (median, slow) = (
+            load.Latencies.Percentile(0.5).TotalMilliseconds,
+            load.Latencies.Percentile(0.99).TotalMilliseconds
+        );
         return $"p50 {median:0.0} ms, p99 {slow:0.0} ms; {load.Done:N0} done, {load.Errors.Sum(e => e.Value)} failed";
     }
 
     private void Report(string name, FormattableString result)
     {
-        output.Line(FormattableString.Invariant($"{name,-33} {result}"));
+        output.Line(FormattableString.Invariant($"{name, -33} {result}"));
         output.Flush();
     }
 }

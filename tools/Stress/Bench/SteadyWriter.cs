@@ -22,7 +22,7 @@ internal sealed class SteadyWriter(Func<byte[], Task> write)
     public async Task RunAsync(Task change)
     {
         var gap = new Stopwatch();
-        for (var left = Margin; left > 0;)
+        for (var left = Margin; left > 0; )
         {
             byte[] key = [(byte)'k', .. Guid.NewGuid().ToByteArray()];
             try
@@ -45,5 +45,6 @@ internal sealed class SteadyWriter(Func<byte[], Task> write)
         }
     }
 
-    public override string ToString() => FormattableString.Invariant($"paused for {_longestGap.TotalSeconds:0.0} s, {_failures} failed");
+    public override string ToString() =>
+        FormattableString.Invariant($"paused for {_longestGap.TotalSeconds:0.0} s, {_failures} failed");
 }

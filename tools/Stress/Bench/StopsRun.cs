@@ -67,7 +67,14 @@ internal sealed record StopsOptions
 /// <param name="ClientGap">The longest time that a single client of these waited for its next answer.</param>
 /// <param name="TimestampGap">The longest time in which no client got a timestamp.</param>
 internal sealed record StopMeasured(
-    StopKind Kind, IReadOnlyList<int> Nodes, TimeSpan WriteGap, TimeSpan ReadGap, TimeSpan ClientGap, TimeSpan TimestampGap, int Errors);
+    StopKind Kind,
+    IReadOnlyList<int> Nodes,
+    TimeSpan WriteGap,
+    TimeSpan ReadGap,
+    TimeSpan ClientGap,
+    TimeSpan TimestampGap,
+    int Errors
+);
 
 /// <summary>
 /// Runs <c>tkv bench stops</c>: a cluster of processes under a steady load, in which a node is stopped again and again. It is started again
@@ -98,7 +105,8 @@ internal sealed class StopsRun : IAsyncDisposable
         (_options, _cluster, _client) = (options, cluster, client);
         _workers =
         [
-            .. Enumerable.Range(0, options.Clients)
+            .. Enumerable
+                .Range(0, options.Clients)
                 .Select<int, Worker>(i => i % 2 == 0 ? new Writer(client.Raw, i) : new Reader(client.Raw, i)),
             .. Enumerable.Range(0, Math.Max(1, options.Clients / 8)).Select(_ => new TimestampTaker(client.Admin)),
         ];
@@ -107,15 +115,32 @@ internal sealed class StopsRun : IAsyncDisposable
 
     /// <exception cref="CommandException">A timestamp is not greater than one that PD had issued before.</exception>
     public static async Task<IReadOnlyList<StopMeasured>> RunAsync(
-        StopsOptions options, Action<StopMeasured> done, CancellationToken cancellation)
+        StopsOptions options,
+        Action<StopMeasured> done,
+        CancellationToken cancellation
+    )
     {
         var directory = Directory.CreateTempSubdirectory("tkv-stops-");
         try
         {
-            await using var log = TextWriter.Synchronized(new StreamWriter(Path.Combine(directory.FullName, "nodes.log")));
-            var playground = ProcessCluster.Options(Path.Combine(directory.FullName, "data"), options.Nodes, options.Nodes);
-            await using var cluster = await ProcessCluster.StartAsync(playground, line => log.Write(line + "\n"), cancellation);
-            await using var run = new StopsRun(options, cluster, await TikvClient.ConnectAsync(cluster.Endpoints, null, cancellation));
+            await using var log = TextWriter.Synchronized(
+                new StreamWriter(Path.Combine(directory.FullName, "nodes.log"))
+            );
+            var playground = ProcessCluster.Options(
+                Path.Combine(directory.FullName, "data"),
+                options.Nodes,
+                options.Nodes
+            );
+            await using var cluster = await ProcessCluster.StartAsync(
+                playground,
+                line => log.Write(line + "\n"),
+                cancellation
+            );
+            await using var run = new StopsRun(
+                options,
+                cluster,
+                await TikvClient.ConnectAsync(cluster.Endpoints, null, cancellation)
+            );
             var all = new List<StopMeasured>();
             foreach (var kind in options.Kinds)
             {
@@ -157,12 +182,17 @@ internal sealed class StopsRun : IAsyncDisposable
         else
         {
             stopped = await NodesToStopAsync(cancellation);
-            interrupt = () => Task.WhenAll(stopped.Select(n => kind switch
-            {
-                StopKind.Kill => n.KillAsync(),
-                StopKind.Stop => n.StopAsync(),
-                _ => n.PauseAsync(),
-            }));
+            interrupt = () =>
+                Task.WhenAll(
+                    stopped.Select(n =>
+                        kind switch
+                        {
+                            StopKind.Kill => n.KillAsync(),
+                            StopKind.Stop => n.StopAsync(),
+                            _ => n.PauseAsync(),
+                        }
+                    )
+                );
         }
 
         foreach (var worker in _workers)
@@ -173,9 +203,14 @@ internal sealed class StopsRun : IAsyncDisposable
         var ended = Stopwatch.GetTimestamp();
         TimeSpan Gap<T>() => LongestGap(_workers.OfType<T>().Cast<Worker>(), began, ended);
         var measured = new StopMeasured(
-            kind, [.. stopped.Select(n => n.Number)], Gap<Writer>(), Gap<Reader>(),
-            _workers.Where(w => w is not TimestampTaker).Max(w => LongestGap([w], began, ended)), Gap<TimestampTaker>(),
-            _workers.Sum(w => w.Errors));
+            kind,
+            [.. stopped.Select(n => n.Number)],
+            Gap<Writer>(),
+            Gap<Reader>(),
+            _workers.Where(w => w is not TimestampTaker).Max(w => LongestGap([w], began, ended)),
+            Gap<TimestampTaker>(),
+            _workers.Sum(w => w.Errors)
+        );
         await Task.WhenAll(stopped.Select(n => n.IsPaused ? n.ResumeAsync() : n.StartAsync()));
         foreach (var node in stopped)
             await CaughtUpAsync(node, cancellation);
@@ -206,10 +241,15 @@ internal sealed class StopsRun : IAsyncDisposable
         return async () =>
         {
             await UntilAsync(
-                () => BeginsTransferAsync(region.Region.Id, to.StoreId, cancellation), $"PD moves region {region.Region.Id}", cancellation);
+                () => BeginsTransferAsync(region.Region.Id, to.StoreId, cancellation),
+                $"PD moves region {region.Region.Id}",
+                cancellation
+            );
             await UntilAsync(
                 async () => (await _client.Admin.GetRegionOfKeyAsync(key, cancellation))!.Leader?.StoreId == to.StoreId,
-                $"store {to.StoreId} leads region {region.Region.Id}", cancellation);
+                $"store {to.StoreId} leads region {region.Region.Id}",
+                cancellation
+            );
         };
     }
 
@@ -231,8 +271,13 @@ internal sealed class StopsRun : IAsyncDisposable
     {
         var goals = _workers.Select(w => w.Count + Served).ToArray();
         await UntilAsync(
-            () => Task.FromResult(_load.IsFaulted || _workers.Zip(goals, (w, goal) => w.Count >= goal).All(served => served)),
-            "every client is served", cancellation);
+            () =>
+                Task.FromResult(
+                    _load.IsFaulted || _workers.Zip(goals, (w, goal) => w.Count >= goal).All(served => served)
+                ),
+            "every client is served",
+            cancellation
+        );
         if (_load.IsFaulted)
             await _load;
     }
@@ -242,13 +287,19 @@ internal sealed class StopsRun : IAsyncDisposable
         if (_options.Target == StopTarget.Each)
             return _cluster.Nodes[_stops++ % _cluster.Nodes.Count];
         NodeProcess? target = null;
-        await UntilAsync(async () =>
-        {
-            var address = _options.Target == StopTarget.Pd
-                ? (await ShowAsync(_cluster.Nodes[0], cancellation))?.Pd : await LeaderAsync(cancellation);
-            target = _cluster.Nodes.FirstOrDefault(n => n.Endpoint == address || n.StoreAddress == address);
-            return target is not null;
-        }, "the region has a leader and a node runs PD", cancellation);
+        await UntilAsync(
+            async () =>
+            {
+                var address =
+                    _options.Target == StopTarget.Pd
+                        ? (await ShowAsync(_cluster.Nodes[0], cancellation))?.Pd
+                        : await LeaderAsync(cancellation);
+                target = _cluster.Nodes.FirstOrDefault(n => n.Endpoint == address || n.StoreAddress == address);
+                return target is not null;
+            },
+            "the region has a leader and a node runs PD",
+            cancellation
+        );
         return target!;
     }
 
@@ -259,14 +310,24 @@ internal sealed class StopsRun : IAsyncDisposable
         return region?.Leader is { } leader ? stores.First(s => s.Id == leader.StoreId).Address : null;
     }
 
-    private async Task EverybodyIsUpAsync(CancellationToken cancellation) => await UntilAsync(async () =>
-    {
-        var views = await Task.WhenAll(_cluster.Nodes.Select(n => ShowAsync(n, cancellation)));
-        return views.All(v => v?.Members.Count(m => m is { Status: "Up", Unreachable: false }) == _cluster.Nodes.Count);
-    }, "every node is a member of the cluster", cancellation);
+    private async Task EverybodyIsUpAsync(CancellationToken cancellation) =>
+        await UntilAsync(
+            async () =>
+            {
+                var views = await Task.WhenAll(_cluster.Nodes.Select(n => ShowAsync(n, cancellation)));
+                return views.All(v =>
+                    v?.Members.Count(m => m is { Status: "Up", Unreachable: false }) == _cluster.Nodes.Count
+                );
+            },
+            "every node is a member of the cluster",
+            cancellation
+        );
 
     /// <returns>Null if the node doesn't accept connections yet.</returns>
-    private static async Task<Protocol.ClusterStateResponse?> ShowAsync(NodeProcess node, CancellationToken cancellation)
+    private static async Task<Protocol.ClusterStateResponse?> ShowAsync(
+        NodeProcess node,
+        CancellationToken cancellation
+    )
     {
         await using var client = new TikvClient(node.PdAddress);
         try
@@ -286,13 +347,20 @@ internal sealed class StopsRun : IAsyncDisposable
     private async Task CaughtUpAsync(NodeProcess node, CancellationToken cancellation)
     {
         var goal = (await Task.WhenAll(_cluster.Nodes.Where(n => n != node).Select(AppliedAsync))).Max();
-        await UntilAsync(async () => await AppliedAsync(node) >= goal, $"store {node.Number} has caught up", cancellation);
+        await UntilAsync(
+            async () => await AppliedAsync(node) >= goal,
+            $"store {node.Number} has caught up",
+            cancellation
+        );
     }
 
     /// <summary>Returns the sum of the applied indexes of all regions.</summary>
-    private static async Task<ulong> AppliedAsync(NodeProcess node) => (await node.AskAsync("checksums"))
-        .Split(' ', StringSplitOptions.RemoveEmptyEntries)
-        .Aggregate(0ul, (sum, region) => sum + ulong.Parse(region.Split('@', '=')[1], CultureInfo.InvariantCulture));
+    private static async Task<ulong> AppliedAsync(NodeProcess node) =>
+        (await node.AskAsync("checksums"))
+            .Split(' ', StringSplitOptions.RemoveEmptyEntries)
+            .Aggregate(0ul, (sum, region) =>
+                sum + ulong.Parse(region.Split('@', '=')[1], CultureInfo.InvariantCulture)
+            );
 
     private static async Task UntilAsync(Func<Task<bool>> condition, string what, CancellationToken cancellation)
     {
@@ -300,7 +368,10 @@ internal sealed class StopsRun : IAsyncDisposable
         while (!await condition())
         {
             if (watch.Elapsed > _patience)
-                throw new CommandException(ExitCode.Failed, $"timed out after {_patience.TotalSeconds:0} s while waiting until {what}");
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"timed out after {_patience.TotalSeconds:0} s while waiting until {what}"
+                );
             await Task.Delay(_pollInterval, cancellation);
         }
     }
@@ -309,7 +380,9 @@ internal sealed class StopsRun : IAsyncDisposable
     {
         var longest = TimeSpan.Zero;
         var before = began;
-        foreach (var answer in workers.SelectMany(w => w.Answers()).Where(a => a > began && a <= ended).Append(ended).Order())
+        foreach (
+            var answer in workers.SelectMany(w => w.Answers()).Where(a => a > began && a <= ended).Append(ended).Order()
+        )
         {
             var gap = Stopwatch.GetElapsedTime(before, answer);
             if (gap > longest)
@@ -372,7 +445,8 @@ internal sealed class StopsRun : IAsyncDisposable
 
         public static byte[] NextKey(Random random) => Key(random.Next(Keys));
 
-        public static byte[] Key(int number) => Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"stops-{number:D4}"));
+        public static byte[] Key(int number) =>
+            Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"stops-{number:D4}"));
     }
 
     private sealed class Writer(IRawClient client, int seed) : Worker
@@ -403,9 +477,15 @@ internal sealed class StopsRun : IAsyncDisposable
             var before = Volatile.Read(ref _greatest);
             var timestamp = await admin.GetTimestampAsync(CancellationToken.None);
             if (timestamp <= before)
-                throw new CommandException(ExitCode.Failed, $"timestamps out of order: PD issued {timestamp} after {before}");
-            for (var seen = before; seen < timestamp;)
-                seen = Interlocked.CompareExchange(ref _greatest, timestamp, seen) is var now && now == seen ? timestamp : now;
+                throw new CommandException(
+                    ExitCode.Failed,
+                    $"timestamps out of order: PD issued {timestamp} after {before}"
+                );
+            for (var seen = before; seen < timestamp; )
+                seen =
+                    Interlocked.CompareExchange(ref _greatest, timestamp, seen) is var now && now == seen
+                        ? timestamp
+                        : now;
         }
     }
 }

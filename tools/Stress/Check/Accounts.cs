@@ -27,7 +27,8 @@ internal static class Accounts
             if (sum != accounts * Opening)
                 return string.Create(
                     CultureInfo.InvariantCulture,
-                    $"{audit.Name} found a sum of {sum} in {accounts} accounts that began with {Opening} each");
+                    $"{audit.Name} found a sum of {sum} in {accounts} accounts that began with {Opening} each"
+                );
         }
 
         return null;

@@ -7,18 +7,24 @@ namespace TiKvActors.Stress.Check;
 /// <param name="number">The number of the client.</param>
 internal sealed class CallRecorder(HistoryWriter history, int number)
 {
-    public Task RunAsync(HistoryKind kind, Action<Utf8JsonWriter> invocation, Func<Task> call) => RunAsync(
-        kind,
-        invocation,
-        async () =>
-        {
-            await call();
-            return true;
-        },
-        (_, _) => { });
+    public Task RunAsync(HistoryKind kind, Action<Utf8JsonWriter> invocation, Func<Task> call) =>
+        RunAsync(
+            kind,
+            invocation,
+            async () =>
+            {
+                await call();
+                return true;
+            },
+            (_, _) => { }
+        );
 
     public async Task<T> RunAsync<T>(
-        HistoryKind kind, Action<Utf8JsonWriter> invocation, Func<Task<T>> call, Action<Utf8JsonWriter, T> result)
+        HistoryKind kind,
+        Action<Utf8JsonWriter> invocation,
+        Func<Task<T>> call,
+        Action<Utf8JsonWriter, T> result
+    )
     {
         var operation = history.Invoke(number, kind, invocation);
         LostAnswers.During(() => history.AnswerLost(operation));
@@ -39,10 +45,11 @@ internal sealed class CallRecorder(HistoryWriter history, int number)
     }
 
     /// <summary>Returns Failed only if the client guarantees that the call had no effect.</summary>
-    private static HistoryOutcome OutcomeOf(Exception failure) => failure switch
-    {
-        UndeterminedException => HistoryOutcome.Unknown,
-        TikvException or OperationCanceledException => HistoryOutcome.Failed,
-        _ => HistoryOutcome.Unknown,
-    };
+    private static HistoryOutcome OutcomeOf(Exception failure) =>
+        failure switch
+        {
+            UndeterminedException => HistoryOutcome.Unknown,
+            TikvException or OperationCanceledException => HistoryOutcome.Failed,
+            _ => HistoryOutcome.Unknown,
+        };
 }

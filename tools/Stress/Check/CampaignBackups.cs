@@ -10,7 +10,12 @@ namespace TiKvActors.Stress.Check;
 /// read them, so the checker proves that each backup is a snapshot with everything that was committed before the backup began.
 /// </summary>
 internal sealed class CampaignBackups(
-    TikvClient client, ProcessCluster cluster, CheckOptions options, string directory, Action<string> messages) : IDisposable
+    TikvClient client,
+    ProcessCluster cluster,
+    CheckOptions options,
+    string directory,
+    Action<string> messages
+) : IDisposable
 {
     private const string Process = "backups";
 
@@ -29,7 +34,10 @@ internal sealed class CampaignBackups(
         for (var due = interval / 2; due < options.Duration; due += interval)
         {
             await Task.Delay(due > watch.Elapsed ? due - watch.Elapsed : TimeSpan.Zero, cancellation);
-            var (name, began) = (string.Create(CultureInfo.InvariantCulture, $"backup-{_made.Count + 1}"), HistoryWriter.Now);
+            var (name, began) = (
+                string.Create(CultureInfo.InvariantCulture, $"backup-{_made.Count + 1}"),
+                HistoryWriter.Now
+            );
             await CreateAsync(name, () => watch.Elapsed < options.Duration, cancellation);
             _made.Add((name, began));
         }
@@ -44,7 +52,15 @@ internal sealed class CampaignBackups(
         foreach (var (name, began) in _made)
         {
             await client.Backups.RestoreAsync(
-                _location, new RestoreOptions { Name = name, Keyspace = "DEFAULT", IntoKeyspace = name }, cancellation);
+                _location,
+                new RestoreOptions
+                {
+                    Name = name,
+                    Keyspace = "DEFAULT",
+                    IntoKeyspace = name,
+                },
+                cancellation
+            );
             await using var copy = await cluster.ConnectAsync(new TikvClientOptions { Keyspace = name }, cancellation);
             using var snapshot = await copy.Transactions.SnapshotAsync(cancellation);
             await new CallRecorder(history, 1).RunAsync(
@@ -55,7 +71,8 @@ internal sealed class CampaignBackups(
                     HistoryWriter.WriteTexts(json, "keys", accounts.Select(key => key.ToArray()));
                 },
                 () => snapshot.BatchGetAsync(accounts, cancellation),
-                (json, values) => HistoryWriter.WriteTexts(json, "values", values));
+                (json, values) => HistoryWriter.WriteTexts(json, "values", values)
+            );
             messages($"{name} restored");
         }
 
@@ -72,7 +89,11 @@ internal sealed class CampaignBackups(
             var beganUnderFaults = hasFaults();
             try
             {
-                var backup = await client.Backups.CreateAsync(_location, new BackupOptions { Name = name }, cancellation);
+                var backup = await client.Backups.CreateAsync(
+                    _location,
+                    new BackupOptions { Name = name },
+                    cancellation
+                );
                 messages(string.Create(CultureInfo.InvariantCulture, $"{name} complete, with {backup.Keys:N0} keys"));
                 return;
             }

@@ -11,24 +11,41 @@ internal sealed record CampaignReport(long Writes, string? Loss, int RestoredBac
     private const int PrintedPeriods = 6;
 
     /// <summary>The verdict if the campaign has failed; else null.</summary>
-    public string? Failure => Loss is not null ? "A WRITE WAS LOST" : Trend.Growing.Count > 0 ? "RESOURCES DO NOT LEVEL OFF" : null;
+    public string? Failure =>
+        Loss is not null ? "A WRITE WAS LOST"
+        : Trend.Growing.Count > 0 ? "RESOURCES DO NOT LEVEL OFF"
+        : null;
 
     public void Print(Output output)
     {
-        output.Line($"raw keys   {Text(Writes)} writes of large values; {(Loss is null ? "none lost" : $"LOST: {Loss}")}");
+        output.Line(
+            $"raw keys   {Text(Writes)} writes of large values; {(Loss is null ? "none lost" : $"LOST: {Loss}")}"
+        );
         output.Line($"backups    {Text(RestoredBackups)} restored, and checked as part of the history");
         output.Line("");
         output.Table(
             ["until minute", .. ResourceTrend.Resources.Select(r => $"{r.Name} (peak)")],
-            Trend.Periods(PrintedPeriods).Select(period => (string[])
-            [
-                period.Key.TotalMinutes.ToString("0.#", CultureInfo.InvariantCulture),
-                .. ResourceTrend.Resources.Select(r => $"{Text(period.Average(r.ValueOf))} ({Text(period.Max(r.ValueOf))})"),
-            ]));
+            Trend
+                .Periods(PrintedPeriods)
+                .Select(period =>
+                    (string[])
+                        [
+                            period.Key.TotalMinutes.ToString("0.#", CultureInfo.InvariantCulture),
+                            .. ResourceTrend.Resources.Select(r =>
+                                $"{Text(period.Average(r.ValueOf))} ({Text(period.Max(r.ValueOf))})"
+                            ),
+                        ]
+                )
+        );
         output.Line("");
-        output.Line("resources  " + (!Trend.IsLongEnough ? "not judged: that takes a campaign of an hour"
-            : Trend.Growing.Count == 0 ? "level off"
-            : $"STILL GROW: {string.Join(", ", Trend.Growing)}"));
+        output.Line(
+            "resources  "
+                + (
+                    !Trend.IsLongEnough ? "not judged: that takes a campaign of an hour"
+                    : Trend.Growing.Count == 0 ? "level off"
+                    : $"STILL GROW: {string.Join(", ", Trend.Growing)}"
+                )
+        );
     }
 
     private static string Text(double number) => number.ToString("N0", CultureInfo.InvariantCulture);

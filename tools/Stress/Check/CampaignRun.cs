@@ -17,7 +17,9 @@ internal sealed class CampaignRun : IAsyncDisposable
     public CampaignRun(RelayedCluster cluster, CheckOptions options, string directory, Action<string> messages)
     {
         _client = new TikvClient(
-            cluster.Processes.Endpoints, new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(60), Tls = cluster.Processes.Tls });
+            cluster.Processes.Endpoints,
+            new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(60), Tls = cluster.Processes.Tls }
+        );
         _options = options;
         _load = new OverwriteLoad(_client.Raw, options.Seed, messages);
         _backups = new CampaignBackups(_client, cluster.Processes, options, directory, messages);
@@ -28,17 +30,24 @@ internal sealed class CampaignRun : IAsyncDisposable
     public static IReadOnlyList<string> Settings { get; } = ["tikv.resources.memory=512MiB"];
 
     /// <returns>Completes after <see cref="CheckOptions.Duration"/>, when the calls that are under way have ended.</returns>
-    public Task RunAsync(CancellationToken cancellation) => Task.WhenAll(
-        _load.RunAsync(_options.Duration, cancellation),
-        _backups.RunAsync(cancellation),
-        _sampler.RunAsync(_options.SparingTime, cancellation));
+    public Task RunAsync(CancellationToken cancellation) =>
+        Task.WhenAll(
+            _load.RunAsync(_options.Duration, cancellation),
+            _backups.RunAsync(cancellation),
+            _sampler.RunAsync(_options.SparingTime, cancellation)
+        );
 
     /// <summary>Reads the large values once more, and restores the backups. All faults must have ended.</summary>
     public async Task<CampaignReport> FinishAsync(CancellationToken cancellation)
     {
         await _load.ReadAllAsync(cancellation);
         var restored = await _backups.RestoreAllAsync(cancellation);
-        return new CampaignReport(_load.Writes, _load.Loss, restored, new ResourceTrend(_sampler.Samples, _options.SparingTime));
+        return new CampaignReport(
+            _load.Writes,
+            _load.Loss,
+            restored,
+            new ResourceTrend(_sampler.Samples, _options.SparingTime)
+        );
     }
 
     public ValueTask DisposeAsync()

@@ -20,7 +20,8 @@ internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
     private static readonly TimeSpan _connectInterval = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan _knockInterval = TimeSpan.FromMilliseconds(50);
 
-    public static byte[] Key(int number) => Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"check-{number:D4}"));
+    public static byte[] Key(int number) =>
+        Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"check-{number:D4}"));
 
     /// <param name="connected">Called before the first call is made.</param>
     /// <returns>Completes when all calls have ended and every key was read once more.</returns>
@@ -29,12 +30,26 @@ internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
         await using var hastyClient = await ConnectAsync(load.Endpoints, load.Client);
         await using var patientClient = await ConnectAsync(
             load.Endpoints,
-            load.Client with { AttemptTimeout = _patience, SlowAttemptTimeout = _patience, SilenceTimeout = _patience });
+            load.Client with
+            {
+                AttemptTimeout = _patience,
+                SlowAttemptTimeout = _patience,
+                SilenceTimeout = _patience,
+            }
+        );
         var (hasty, patient) = (hastyClient.Raw, patientClient.Raw);
         connected();
         var knocks = KnockAsync(new RecordingClient(patient, history, load.Clients + 1), stop);
-        await Task.WhenAll(Enumerable.Range(1, load.Clients)
-            .Select(number => Task.Run(() => WorkerOf(number, number % 2 == 0 ? hasty : patient).RunAsync(stop), CancellationToken.None)));
+        await Task.WhenAll(
+            Enumerable
+                .Range(1, load.Clients)
+                .Select(number =>
+                    Task.Run(
+                        () => WorkerOf(number, number % 2 == 0 ? hasty : patient).RunAsync(stop),
+                        CancellationToken.None
+                    )
+                )
+        );
         await knocks;
         var last = new RecordingClient(hasty, history, 0);
         for (var key = 0; key < load.Keys; key++)
@@ -128,13 +143,20 @@ internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
                     await client.BatchGetAsync([.. SomeKeys().Select(Key)]);
                     break;
                 default:
-                    await client.ScanAsync(Key(key), Key(Math.Min(keys, key + 20)), 1 + random.Next(15), random.Next(2) == 0);
+                    await client.ScanAsync(
+                        Key(key),
+                        Key(Math.Min(keys, key + 20)),
+                        1 + random.Next(15),
+                        random.Next(2) == 0
+                    );
                     break;
             }
         }
 
-        private IEnumerable<int> SomeKeys() => Enumerable.Range(0, 1 + random.Next(MaxBatch)).Select(_ => random.Next(keys)).Distinct();
+        private IEnumerable<int> SomeKeys() =>
+            Enumerable.Range(0, 1 + random.Next(MaxBatch)).Select(_ => random.Next(keys)).Distinct();
 
-        private byte[] NewValue() => Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{valuePrefix}{++_lastValue}"));
+        private byte[] NewValue() =>
+            Encoding.ASCII.GetBytes(string.Create(CultureInfo.InvariantCulture, $"{valuePrefix}{++_lastValue}"));
     }
 }

@@ -20,8 +20,12 @@ internal sealed class CheckReport
     private readonly List<long> _reads;
 
     private CheckReport(
-        IReadOnlyList<HistoryOperation> history, HistoryVerdict verdict, TimeSpan checkTime,
-        CheckedFaults? faults, CampaignReport? campaign)
+        IReadOnlyList<HistoryOperation> history,
+        HistoryVerdict verdict,
+        TimeSpan checkTime,
+        CheckedFaults? faults,
+        CampaignReport? campaign
+    )
     {
         (_history, _verdict, _checkTime, _faults, _campaign) = (history, verdict, checkTime, faults, campaign);
         var successes = history.Where(o => o.Outcome == HistoryOutcome.Ok).ToLookup(o => o.IsWrite, o => o.Completed);
@@ -29,12 +33,18 @@ internal sealed class CheckReport
     }
 
     /// <summary>Whether the check has passed. If no operation succeeded, it has not: then nothing was proved.</summary>
-    public bool HasPassed => _verdict is { IsLinearizable: true, IsIsolated: true } && _writes.Count + _reads.Count > 0
+    public bool HasPassed =>
+        _verdict is { IsLinearizable: true, IsIsolated: true }
+        && _writes.Count + _reads.Count > 0
         && _campaign?.Failure is null
         && (_faults is null || (_faults is { Difference: null, WatchProblem: null } && _faults.HasResumed(_writes)));
 
     /// <param name="faults">Null if the history was recorded elsewhere.</param>
-    public static CheckReport Of(IReadOnlyList<HistoryOperation> history, CheckedFaults? faults, CampaignReport? campaign = null)
+    public static CheckReport Of(
+        IReadOnlyList<HistoryOperation> history,
+        CheckedFaults? faults,
+        CampaignReport? campaign = null
+    )
     {
         var watch = Stopwatch.StartNew();
         var verdict = HistoryChecker.Check(history);
@@ -50,29 +60,49 @@ internal sealed class CheckReport
     }
 
     private IEnumerable<(HistoryKind Kind, int Ok, int Failed, int Unknown, int Lost)> Kinds() =>
-        _history.Select(o => o.Kind).Distinct().Order()
+        _history
+            .Select(o => o.Kind)
+            .Distinct()
+            .Order()
             .Select(kind =>
             {
                 var all = _history.Where(o => o.Kind == kind).ToList();
-                return (kind, all.Count(o => o.Outcome == HistoryOutcome.Ok), all.Count(o => o.Outcome == HistoryOutcome.Failed),
-                    all.Count(o => o.Outcome == HistoryOutcome.Unknown), all.Sum(o => o.LostTries));
+                return (
+                    kind,
+                    all.Count(o => o.Outcome == HistoryOutcome.Ok),
+                    all.Count(o => o.Outcome == HistoryOutcome.Failed),
+                    all.Count(o => o.Outcome == HistoryOutcome.Unknown),
+                    all.Sum(o => o.LostTries)
+                );
             });
 
     private void PrintText(Output output)
     {
         output.Table(
             ["operations", "ok", "failed", "unknown", "lost answers"],
-            Kinds().Select(k => new[] { HistorySplitter.NameOf(k.Kind), Text(k.Ok), Text(k.Failed), Text(k.Unknown), Text(k.Lost) }));
+            Kinds()
+                .Select(k =>
+                    new[] { HistorySplitter.NameOf(k.Kind), Text(k.Ok), Text(k.Failed), Text(k.Unknown), Text(k.Lost) }
+                )
+        );
         if (_faults is not null)
             PrintFaults(output, _faults);
         _campaign?.Print(output);
-        output.Line(string.Create(
-            CultureInfo.InvariantCulture,
-            $"checked    {_verdict.Operations:N0} operations on {_verdict.Keys:N0} keys in {_checkTime.TotalSeconds:0.0} s"));
+        output.Line(
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"checked    {_verdict.Operations:N0} operations on {_verdict.Keys:N0} keys in {_checkTime.TotalSeconds:0.0} s"
+            )
+        );
         foreach (var finding in _verdict.Findings.OrderBy(f => f.CounterExample.Count).Take(PrintedFindings))
             output.Line(finding.Describe(_verdict.Start));
         if (_verdict.Findings.Count > PrintedFindings)
-            output.Line(string.Create(CultureInfo.InvariantCulture, $"... and {_verdict.Findings.Count - PrintedFindings} more keys"));
+            output.Line(
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"... and {_verdict.Findings.Count - PrintedFindings} more keys"
+                )
+            );
         foreach (var problem in TransactionProblems())
             output.Line(problem);
         output.Line($"verdict    {Verdict}");
@@ -81,37 +111,57 @@ internal sealed class CheckReport
     private void PrintFaults(Output output, CheckedFaults faults)
     {
         output.Line("");
-        output.Table(["faults", "done", "overlapping", "one way", "seconds", "skipped"], Kinds(faults).Select(k => new[]
-        {
-            PlannedFault.NameOf(k.Kind),
-            Text(k.Done.Count),
-            Text(k.Done.Count(f => f.Overlapped)),
-            Text(k.Done.Count(f => f.Plan.IsOneWay)),
-            Seconds(k.Done),
-            Text(k.Impossible),
-        }));
+        output.Table(
+            ["faults", "done", "overlapping", "one way", "seconds", "skipped"],
+            Kinds(faults)
+                .Select(k =>
+                    new[]
+                    {
+                        PlannedFault.NameOf(k.Kind),
+                        Text(k.Done.Count),
+                        Text(k.Done.Count(f => f.Overlapped)),
+                        Text(k.Done.Count(f => f.Plan.IsOneWay)),
+                        Seconds(k.Done),
+                        Text(k.Impossible),
+                    }
+                )
+        );
         output.Line("");
-        output.Line($"overlap    several faults at the same time for {Seconds(faults.TimeWithSeveral)} of {Seconds(faults.Length)} s");
-        var resumptions = faults.Resumptions(_writes);
-        var worst = resumptions.Count == 0 ? "" : $"; after each time, writes resumed within {Seconds(resumptions[0].Length)} s";
         output.Line(
-            $"majority   lost {Text(faults.TimesWithoutMajority)} times, for {Seconds(faults.TimeWithoutMajority)} s in total{worst}");
+            $"overlap    several faults at the same time for {Seconds(faults.TimeWithSeveral)} of {Seconds(faults.Length)} s"
+        );
+        var resumptions = faults.Resumptions(_writes);
+        var worst =
+            resumptions.Count == 0
+                ? ""
+                : $"; after each time, writes resumed within {Seconds(resumptions[0].Length)} s";
+        output.Line(
+            $"majority   lost {Text(faults.TimesWithoutMajority)} times, for {Seconds(faults.TimeWithoutMajority)} s in total{worst}"
+        );
         foreach (var (what, gap) in Gaps(faults))
         {
             var cause = string.Join("; ", faults.Under(gap).Select(f => f.What));
-            output.Line($"no {what,-8}for {Seconds(gap.Length)} s: {(cause.Length == 0 ? "no fault was active" : cause)}");
+            output.Line(
+                $"no {what, -8}for {Seconds(gap.Length)} s: {(cause.Length == 0 ? "no fault was active" : cause)}"
+            );
         }
 
         output.Line($"replicas   {(faults.Difference is null ? "equal" : $"DIFFERENT: {faults.Difference}")}");
-        output.Line($"watches    {(faults.WatchProblem is null ? "agree with the history" : $"WRONG: {faults.WatchProblem}")}");
+        output.Line(
+            $"watches    {(faults.WatchProblem is null ? "agree with the history" : $"WRONG: {faults.WatchProblem}")}"
+        );
     }
 
     private static IEnumerable<(FaultKind Kind, List<FaultDone> Done, int Impossible)> Kinds(CheckedFaults faults) =>
         Enum.GetValues<FaultKind>()
-            .Select(kind => (kind, faults.Log.Done.Where(f => f.Plan.Kind == kind).ToList(), faults.Log.Impossible(kind)));
+            .Select(kind =>
+                (kind, faults.Log.Done.Where(f => f.Plan.Kind == kind).ToList(), faults.Log.Impossible(kind))
+            );
 
     private IEnumerable<(string What, ServiceGap Gap)> Gaps(CheckedFaults faults) =>
-        ServiceGaps.Longest(_writes, faults.Began, faults.Ended, PrintedGaps).Select(g => ("write", g))
+        ServiceGaps
+            .Longest(_writes, faults.Began, faults.Ended, PrintedGaps)
+            .Select(g => ("write", g))
             .Concat(ServiceGaps.Longest(_reads, faults.Began, faults.Ended, PrintedGaps).Select(g => ("read", g)));
 
     private IEnumerable<string> TransactionProblems()
@@ -122,47 +172,57 @@ internal sealed class CheckReport
             yield return missing;
     }
 
-    private string Verdict => HasPassed
-        ? !_history.Any(o => o.Kind == HistoryKind.Transaction) ? "linearizable"
-            : _verdict.Isolation is null ? "serializable"
-            : "snapshot isolation"
-        : !_verdict.IsIsolated ? "NO SNAPSHOT ISOLATION"
-        : !_verdict.IsLinearizable
-            ? _verdict.Findings.Any(f => f.Verdict == RegisterVerdict.NotLinearizable) ? "NOT LINEARIZABLE" : "UNDECIDED"
-        : _faults?.Difference is not null ? "REPLICAS DIFFER"
-        : _faults?.WatchProblem is not null ? "A WATCH IS WRONG"
-        : _writes.Count + _reads.Count == 0 ? "NOTHING SUCCEEDED"
-        : _campaign?.Failure ?? "SERVICE DID NOT RESUME";
+    private string Verdict =>
+        HasPassed
+            ? !_history.Any(o => o.Kind == HistoryKind.Transaction)
+                ? "linearizable"
+                : _verdict.Isolation is null
+                    ? "serializable"
+                    : "snapshot isolation"
+            : !_verdict.IsIsolated
+                ? "NO SNAPSHOT ISOLATION"
+                : !_verdict.IsLinearizable
+                    ? _verdict.Findings.Any(f => f.Verdict == RegisterVerdict.NotLinearizable)
+                        ? "NOT LINEARIZABLE"
+                        : "UNDECIDED"
+                    : _faults?.Difference is not null
+                        ? "REPLICAS DIFFER"
+                        : _faults?.WatchProblem is not null
+                            ? "A WATCH IS WRONG"
+                            : _writes.Count + _reads.Count == 0
+                                ? "NOTHING SUCCEEDED"
+                                : _campaign?.Failure ?? "SERVICE DID NOT RESUME";
 
-    private void PrintJson(Output output) => output.JsonLine(json =>
-    {
-        json.WriteStartObject();
-        json.WriteStartObject("operations");
-        foreach (var (kind, ok, failed, unknown, lost) in Kinds())
+    private void PrintJson(Output output) =>
+        output.JsonLine(json =>
         {
-            json.WriteStartObject(HistorySplitter.NameOf(kind));
-            json.WriteNumber("ok", ok);
-            json.WriteNumber("failed", failed);
-            json.WriteNumber("unknown", unknown);
-            json.WriteNumber("lostTries", lost);
-            json.WriteEndObject();
-        }
+            json.WriteStartObject();
+            json.WriteStartObject("operations");
+            foreach (var (kind, ok, failed, unknown, lost) in Kinds())
+            {
+                json.WriteStartObject(HistorySplitter.NameOf(kind));
+                json.WriteNumber("ok", ok);
+                json.WriteNumber("failed", failed);
+                json.WriteNumber("unknown", unknown);
+                json.WriteNumber("lostTries", lost);
+                json.WriteEndObject();
+            }
 
-        json.WriteEndObject();
-        if (_faults is not null)
-            WriteFaults(json, _faults);
-        json.WriteNumber("keys", _verdict.Keys);
-        json.WriteNumber("checkSeconds", Math.Round(_checkTime.TotalSeconds, 3));
-        json.WriteStartArray("findings");
-        foreach (var finding in _verdict.Findings)
-            json.WriteStringValue(finding.Describe(_verdict.Start));
-        foreach (var problem in TransactionProblems())
-            json.WriteStringValue(problem);
-        json.WriteEndArray();
-        json.WriteBoolean("passed", HasPassed);
-        json.WriteString("verdict", Verdict.ToLowerInvariant());
-        json.WriteEndObject();
-    });
+            json.WriteEndObject();
+            if (_faults is not null)
+                WriteFaults(json, _faults);
+            json.WriteNumber("keys", _verdict.Keys);
+            json.WriteNumber("checkSeconds", Math.Round(_checkTime.TotalSeconds, 3));
+            json.WriteStartArray("findings");
+            foreach (var finding in _verdict.Findings)
+                json.WriteStringValue(finding.Describe(_verdict.Start));
+            foreach (var problem in TransactionProblems())
+                json.WriteStringValue(problem);
+            json.WriteEndArray();
+            json.WriteBoolean("passed", HasPassed);
+            json.WriteString("verdict", Verdict.ToLowerInvariant());
+            json.WriteEndObject();
+        });
 
     private void WriteFaults(Utf8JsonWriter json, CheckedFaults faults)
     {

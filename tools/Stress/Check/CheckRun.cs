@@ -17,7 +17,9 @@ internal static class CheckRun
         var watch = Stopwatch.StartNew();
         void Message(string text)
         {
-            output.Message(string.Create(CultureInfo.InvariantCulture, $"{watch.Elapsed.TotalSeconds,7:0.0} s  {text}"));
+            output.Message(
+                string.Create(CultureInfo.InvariantCulture, $"{watch.Elapsed.TotalSeconds, 7:0.0} s  {text}")
+            );
             output.Flush();
         }
 
@@ -39,16 +41,30 @@ internal static class CheckRun
     }
 
     private static async Task<CheckReport> RunAsync(
-        CheckOptions options, string directory, string historyFile, Action<string> message, CancellationToken cancellation)
+        CheckOptions options,
+        string directory,
+        string historyFile,
+        Action<string> message,
+        CancellationToken cancellation
+    )
     {
-        await using var log = TextWriter.Synchronized(new StreamWriter(Path.Combine(directory, "stores.log")) { AutoFlush = true });
+        await using var log = TextWriter.Synchronized(
+            new StreamWriter(Path.Combine(directory, "stores.log")) { AutoFlush = true }
+        );
         var security = options.IsCampaign ? new CampaignSecurity(directory) : null;
         using var clients = new ClientProcesses(options, directory, security?.Folder, message);
         var data = Path.Combine(directory, "data");
-        var layout = options.Sites is { } sites ? ProcessCluster.OverSites(data, sites) : ProcessCluster.Options(data, CheckOptions.Stores);
+        var layout = options.Sites is { } sites
+            ? ProcessCluster.OverSites(data, sites)
+            : ProcessCluster.Options(data, CheckOptions.Stores);
         await using var cluster = new RelayedCluster(
-            layout with { Settings = security is null ? [] : [.. CampaignRun.Settings, .. security.Settings] },
-            () => clients.Parties, line => log.Write(line + "\n"));
+            layout with
+            {
+                Settings = security is null ? [] : [.. CampaignRun.Settings, .. security.Settings],
+            },
+            () => clients.Parties,
+            line => log.Write(line + "\n")
+        );
         if (options.Faults.Contains(FaultKind.PowerLoss) && Gcc.Unavailable is null)
             cluster.SimulateDisks(Path.Combine(directory, "disks"));
         var processes = cluster.Processes;
@@ -58,7 +74,12 @@ internal static class CheckRun
             await CampaignSecurity.EnableAsync(processes, cancellation);
         message($"{processes.Nodes.Count} stores are ready, with PD at {processes.Endpoints}; seed {options.Seed}");
         var plan = FaultSchedule.Plan(
-            options.Faults, options.Duration, options.Sites?.Names.Count ?? CheckOptions.Stores, options.Processes, options.Seed);
+            options.Faults,
+            options.Duration,
+            options.Sites?.Names.Count ?? CheckOptions.Stores,
+            options.Processes,
+            options.Seed
+        );
         if (options.IsCampaign)
             plan = [.. plan.Select(fault => fault with { At = fault.At * CampaignRun.FaultSpacing })];
         foreach (var fault in plan.Where(_ => !options.IsCampaign))
@@ -68,23 +89,30 @@ internal static class CheckRun
             message(problem);
 
         var nemesis = new Nemesis(cluster, clients, options, plan, message);
-        var watch = options.Workload == KeyKind.Raw
-            ? new WatchOptions { Raw = true, CurrentValues = true }
-            : new WatchOptions { From = WatchCursor.At(0), PreviousValues = true };
+        var watch =
+            options.Workload == KeyKind.Raw
+                ? new WatchOptions { Raw = true, CurrentValues = true }
+                : new WatchOptions { From = WatchCursor.At(0), PreviousValues = true };
         await using var immediate = new CheckWatcher(processes, watch);
         await using var ordered = watch.Raw ? null : new CheckWatcher(processes, watch with { Ordered = true });
         await using var campaign = options.IsCampaign ? new CampaignRun(cluster, options, directory, message) : null;
         await clients.StartAsync(processes.Endpoints, cluster.Routes);
         var began = HistoryWriter.Now;
         var running = Task.WhenEach(
-            nemesis.RunAsync(cancellation), campaign?.RunAsync(cancellation) ?? Task.Delay(options.Duration, cancellation));
+            nemesis.RunAsync(cancellation),
+            campaign?.RunAsync(cancellation) ?? Task.Delay(options.Duration, cancellation)
+        );
         await await Task.WhenAny(AllOrFirstFailureAsync(running), clients.EndAsync());
         await processes.ServesAsync(cancellation);
         var ended = HistoryWriter.Now;
         message("all faults have ended; waiting for the clients to finish");
         await clients.StopAsync();
         var ofCampaign = campaign is null ? null : await campaign.FinishAsync(cancellation);
-        await HistoryReader.JoinAsync(Directory.GetFiles(directory, HistoryWriter.FileNameOf("*")).Order(), historyFile, cancellation);
+        await HistoryReader.JoinAsync(
+            Directory.GetFiles(directory, HistoryWriter.FileNameOf("*")).Order(),
+            historyFile,
+            cancellation
+        );
         var history = HistoryReader.Read([historyFile]);
         var ofWatches = await immediate.CheckAsync(history, cancellation)
             ?? (ordered is null ? null : await ordered.CheckAsync(history, cancellation));

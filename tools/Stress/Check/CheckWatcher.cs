@@ -33,14 +33,18 @@ internal sealed class CheckWatcher : IAsyncDisposable
     public async Task<string?> CheckAsync(IReadOnlyList<HistoryOperation> history, CancellationToken cancellation)
     {
         using var snapshot = await _client.Transactions.SnapshotAsync(cancellation);
-        var pairs = await (_options.Raw ? (IKeyReader)_client.Raw : snapshot).ScanAsync("", "", null, cancellation)
+        var pairs = await (_options.Raw ? (IKeyReader)_client.Raw : snapshot)
+            .ScanAsync("", "", null, cancellation)
             .ToListAsync(cancellation);
         for (var waited = System.Diagnostics.Stopwatch.StartNew(); ; await Task.Delay(100, cancellation))
         {
             var updates = Updates;
             if (_running.Exception is { } failure)
                 return $"the watch has failed: {failure.GetBaseException().Message}";
-            if ((_options.Raw || updates.LastOrDefault()?.Cursor?.Timestamp >= snapshot.Timestamp) && WatchChecker.EndsWith(updates, pairs))
+            if (
+                (_options.Raw || updates.LastOrDefault()?.Cursor?.Timestamp >= snapshot.Timestamp)
+                && WatchChecker.EndsWith(updates, pairs)
+            )
                 return WatchChecker.FindProblem(updates, _options, history);
             if (waited.Elapsed > _patience)
                 return $"the watch has not reached the stored values; its last update is {updates.LastOrDefault()}";

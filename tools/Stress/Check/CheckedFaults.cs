@@ -5,7 +5,13 @@ namespace TiKvActors.Stress.Check;
 /// <param name="Ended">When the last fault had ended and every region was served again.</param>
 /// <param name="Difference">How the replicas differ; null if they are equal.</param>
 /// <param name="WatchProblem">How the updates of a watch differ from the history; null if they don't.</param>
-internal sealed record CheckedFaults(FaultLog Log, long Began, long Ended, string? Difference, string? WatchProblem = null)
+internal sealed record CheckedFaults(
+    FaultLog Log,
+    long Began,
+    long Ended,
+    string? Difference,
+    string? WatchProblem = null
+)
 {
     /// <summary>The longest time that may pass from the return of a majority to the next successful write.</summary>
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(30);
@@ -23,17 +29,19 @@ internal sealed record CheckedFaults(FaultLog Log, long Began, long Ended, strin
     /// fault was under way that can stop the service.
     /// </summary>
     public IReadOnlyList<ServiceGap> Resumptions(IReadOnlyCollection<long> writes) =>
-    [
-        .. ServiceGaps.After(WithoutMajorityEnds, writes, Ended)
-            .Where(g => !Under(g).Any(f => f.Plan.MayStopService))
-            .OrderByDescending(g => g.Length),
-    ];
+        [
+            .. ServiceGaps
+                .After(WithoutMajorityEnds, writes, Ended)
+                .Where(g => !Under(g).Any(f => f.Plan.MayStopService))
+                .OrderByDescending(g => g.Length),
+        ];
 
     /// <summary>Whether the service resumed in time whenever a majority had returned.</summary>
     public bool HasResumed(IReadOnlyCollection<long> writes) => Resumptions(writes).All(g => g.Length <= _patience);
 
     /// <summary>Returns the faults that were under way during the gap.</summary>
-    public IEnumerable<FaultDone> Under(ServiceGap gap) => Log.Done.Where(f => f.Began < gap.Ended && f.Ended > gap.Began);
+    public IEnumerable<FaultDone> Under(ServiceGap gap) =>
+        Log.Done.Where(f => f.Began < gap.Ended && f.Ended > gap.Began);
 
     private IEnumerable<long> WithoutMajorityEnds => Log.EndsOf(Away, CheckOptions.Majority);
 

@@ -19,7 +19,12 @@ public readonly record struct TxnWrite(string Key, string Value);
 
 /// <param name="Outcome">If unknown, the transaction counts as committed once another one has found what it wrote.</param>
 /// <param name="Writes">In the order in which they were made. If a register is written several times, the last write counts.</param>
-public sealed record CheckedTransaction(string Name, HistoryOutcome Outcome, IReadOnlyList<TxnRead> Reads, IReadOnlyList<TxnWrite> Writes)
+public sealed record CheckedTransaction(
+    string Name,
+    HistoryOutcome Outcome,
+    IReadOnlyList<TxnRead> Reads,
+    IReadOnlyList<TxnWrite> Writes
+)
 {
     /// <summary>
     /// A moment before the transaction's snapshot: the transaction must see everything that had ended by then. 0: it may read the past.

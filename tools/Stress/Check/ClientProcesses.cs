@@ -11,7 +11,12 @@ namespace TiKvActors.Stress.Check;
 /// has its own name and its own history. Each process stops when its standard input is closed.
 /// </summary>
 /// <param name="certificates">The folder with the clients' certificate; null if the cluster has no TLS.</param>
-internal sealed class ClientProcesses(CheckOptions options, string directory, string? certificates, Action<string> messages) : IDisposable
+internal sealed class ClientProcesses(
+    CheckOptions options,
+    string directory,
+    string? certificates,
+    Action<string> messages
+) : IDisposable
 {
     /// <summary>What a process prints when its calls begin.</summary>
     public const string Connected = "connected";
@@ -21,7 +26,9 @@ internal sealed class ClientProcesses(CheckOptions options, string directory, st
 
     private readonly ConcurrentDictionary<int, Running> _running = new();
     private readonly ConcurrentDictionary<int, int> _starts = new();
-    private readonly TaskCompletionSource<string> _unexpectedEnd = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource<string> _unexpectedEnd = new(
+        TaskCreationOptions.RunContinuationsAsynchronously
+    );
     private string _endpoints = "";
     private string _routes = "";
 
@@ -68,13 +75,32 @@ internal sealed class ClientProcesses(CheckOptions options, string directory, st
         var clients = (options.Clients + number - 1) / options.Processes;
         var seed = unchecked(options.Seed * 31 + number + (life - 1) * 1_000);
         string Text(int value) => value.ToString(CultureInfo.InvariantCulture);
-        var process = ChildProcess.Start(typeof(ClientProcesses).Assembly,
-        [
-            "check-client", "--endpoint", _endpoints, "--routes", _routes, "--name", name, "--clients", Text(clients),
-            "--keys", Text(options.Keys), "--seed", Text(seed), "--history", history, "--workload", CheckOptions.NameOf(options.Workload),
-            .. options.Sites is { } sites ? [$"--site={sites.SiteOf(Party.Client(number))}"] : Array.Empty<string>(),
-            .. certificates is null ? Array.Empty<string>() : [$"--certificates={certificates}"],
-        ]);
+        var process = ChildProcess.Start(
+            typeof(ClientProcesses).Assembly,
+            [
+                "check-client",
+                "--endpoint",
+                _endpoints,
+                "--routes",
+                _routes,
+                "--name",
+                name,
+                "--clients",
+                Text(clients),
+                "--keys",
+                Text(options.Keys),
+                "--seed",
+                Text(seed),
+                "--history",
+                history,
+                "--workload",
+                CheckOptions.NameOf(options.Workload),
+                .. options.Sites is { } sites
+                    ? [$"--site={sites.SiteOf(Party.Client(number))}"]
+                    : Array.Empty<string>(),
+                .. certificates is null ? Array.Empty<string>() : [$"--certificates={certificates}"],
+            ]
+        );
         process.ErrorDataReceived += (_, line) =>
         {
             if (line.Data is { } text)

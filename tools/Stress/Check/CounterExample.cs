@@ -14,13 +14,15 @@ public static class CounterExample
     {
         var end = operations[failedAt].Completed;
         // A write that completes later may not have taken place yet, and a read says nothing before it completes.
-        var kept = operations.Where(o => o.Invoked <= end && (o.Completed <= end || o.Action != RegisterAction.Read))
+        var kept = operations
+            .Where(o => o.Invoked <= end && (o.Completed <= end || o.Action != RegisterAction.Read))
             .Select(o => o.Completed <= end ? o : o with { IsCertain = false, Completed = RegisterOperation.Never })
-            .OrderBy(o => o.Invoked).ToList();
+            .OrderBy(o => o.Invoked)
+            .ToList();
         for (var size = Math.Max(1, kept.Count / 2); ; size = Math.Max(1, size / 2))
         {
             var before = kept.Count;
-            for (var first = 0; first < kept.Count;)
+            for (var first = 0; first < kept.Count; )
             {
                 var fewer = WithoutSome(kept, first, size);
                 if (fewer.Count < kept.Count && RegisterChecker.Check(fewer).Verdict == RegisterVerdict.NotLinearizable)
@@ -62,7 +64,10 @@ public static class CounterExample
         var absentIsFound = false;
         for (var i = 0; i < all.Count; i++)
         {
-            if (all[i].Action == RegisterAction.Write || (all[i].Action == RegisterAction.Read && i >= first && i < last))
+            if (
+                all[i].Action == RegisterAction.Write
+                || (all[i].Action == RegisterAction.Read && i >= first && i < last)
+            )
                 continue;
             if (all[i].Found is { } value)
                 found.Add(value);
@@ -70,7 +75,8 @@ public static class CounterExample
                 absentIsFound = true;
         }
 
-        bool MayGo(RegisterOperation o) => o.Action == RegisterAction.Read || !(o.Value is null ? absentIsFound : found.Contains(o.Value));
+        bool MayGo(RegisterOperation o) =>
+            o.Action == RegisterAction.Read || !(o.Value is null ? absentIsFound : found.Contains(o.Value));
         return [.. all.Where((o, i) => i < first || i >= last || !MayGo(o))];
     }
 }

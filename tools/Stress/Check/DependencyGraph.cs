@@ -29,7 +29,10 @@ internal readonly record struct Dependency(int From, int To, DependencyKind Kind
 /// </summary>
 internal sealed class DependencyGraph(int transactions)
 {
-    private readonly List<Dependency>[] _after = [.. Enumerable.Range(0, transactions).Select(_ => new List<Dependency>())];
+    private readonly List<Dependency>[] _after =
+    [
+        .. Enumerable.Range(0, transactions).Select(_ => new List<Dependency>()),
+    ];
 
     public void Add(int from, int to, DependencyKind kind, string key)
     {
@@ -124,8 +127,7 @@ internal sealed class DependencyGraph(int transactions)
                 var (before, by) = ways[place];
                 cycle.Insert(0, by);
                 place = before;
-            }
-            while (place != start);
+            } while (place != start);
             return cycle;
         }
     }

@@ -1,4 +1,3 @@
-
 namespace TiKvActors.Stress.Check;
 
 /// <summary>A fault that has taken place.</summary>
@@ -86,9 +85,9 @@ internal sealed class FaultLog
 
     private IEnumerable<(long Began, long Ended, int Weight)> Stretches(Func<FaultDone, int> weigh)
     {
-        var changes = Done
-            .SelectMany(f => new[] { (At: f.Began, Change: weigh(f)), (At: f.Ended, Change: -weigh(f)) })
-            .OrderBy(c => c.At).ToList();
+        var changes = Done.SelectMany(f => new[] { (At: f.Began, Change: weigh(f)), (At: f.Ended, Change: -weigh(f)) })
+            .OrderBy(c => c.At)
+            .ToList();
         var weight = 0;
         for (var i = 0; i < changes.Count; i++)
         {

@@ -12,7 +12,13 @@ public static class FaultSchedule
     /// </summary>
     private const int LongestClientCut = 12_000;
 
-    public static IReadOnlyList<PlannedFault> Plan(IReadOnlyList<FaultKind> kinds, TimeSpan duration, int stores, int clients, int seed)
+    public static IReadOnlyList<PlannedFault> Plan(
+        IReadOnlyList<FaultKind> kinds,
+        TimeSpan duration,
+        int stores,
+        int clients,
+        int seed
+    )
     {
         var plan = new List<PlannedFault>();
         if (kinds.Count == 0)
@@ -50,20 +56,26 @@ public static class FaultSchedule
             case FaultKind.Stop:
                 return fault with { Length = Between(random, 0, 3_000), MeansLeader = random.Next(2) == 0 };
             case FaultKind.Partition:
-                return Cut(random, fault with
-                {
-                    Length = Between(random, 1_500, 10_000),
-                    MeansAll = mayTakeMajority && random.Next(3) == 0,
-                    MeansLeader = random.Next(2) == 0,
-                    Other = random.Next(3) == 0 ? 1 + fault.Store % stores : 0,
-                });
+                return Cut(
+                    random,
+                    fault with
+                    {
+                        Length = Between(random, 1_500, 10_000),
+                        MeansAll = mayTakeMajority && random.Next(3) == 0,
+                        MeansLeader = random.Next(2) == 0,
+                        Other = random.Next(3) == 0 ? 1 + fault.Store % stores : 0,
+                    }
+                );
             case FaultKind.ClientPartition:
-                return Cut(random, fault with
-                {
-                    Length = Between(random, 1_000, LongestClientCut),
-                    MeansLeader = random.Next(2) == 0,
-                    Other = random.Next(3) == 0 ? 0 : 1 + random.Next(clients),
-                });
+                return Cut(
+                    random,
+                    fault with
+                    {
+                        Length = Between(random, 1_000, LongestClientCut),
+                        MeansLeader = random.Next(2) == 0,
+                        Other = random.Next(3) == 0 ? 0 : 1 + random.Next(clients),
+                    }
+                );
             case FaultKind.ClientKill:
                 return fault with { Length = Between(random, 0, 1_000), Other = 1 + random.Next(clients) };
             case FaultKind.Shuffle:

@@ -5,7 +5,12 @@ using System.Text;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>The operations of a key that are not linearizable, or could not be decided.</summary>
-public sealed record KeyFinding(string Key, RegisterVerdict Verdict, int Operations, IReadOnlyList<RegisterOperation> CounterExample)
+public sealed record KeyFinding(
+    string Key,
+    RegisterVerdict Verdict,
+    int Operations,
+    IReadOnlyList<RegisterOperation> CounterExample
+)
 {
     /// <summary>Describes the operations, with times in milliseconds since <paramref name="start"/> (nanoseconds).</summary>
     public string Describe(long start)
@@ -13,18 +18,24 @@ public sealed record KeyFinding(string Key, RegisterVerdict Verdict, int Operati
         if (Verdict == RegisterVerdict.Undecided)
             return $"key \"{Key}\" is undecided: its {Operations} operations have too many possible orders to check";
         var text = new StringBuilder(
-            $"key \"{Key}\" is not linearizable. No order explains these {CounterExample.Count} of its {Operations} operations:\n");
+            $"key \"{Key}\" is not linearizable. No order explains these {CounterExample.Count} of its {Operations} operations:\n"
+        );
         text.Append("     invoked ms  completed ms\n");
         foreach (var operation in CounterExample)
         {
-            var completed = operation.Completed == RegisterOperation.Never ? "never" : Milliseconds(operation.Completed - start);
-            text.Append(CultureInfo.InvariantCulture, $"  {Milliseconds(operation.Invoked - start),13} {completed,13}  {operation.Name}\n");
+            var completed =
+                operation.Completed == RegisterOperation.Never ? "never" : Milliseconds(operation.Completed - start);
+            text.Append(
+                CultureInfo.InvariantCulture,
+                $"  {Milliseconds(operation.Invoked - start), 13} {completed, 13}  {operation.Name}\n"
+            );
         }
 
         return text.ToString().TrimEnd('\n');
     }
 
-    private static string Milliseconds(long nanoseconds) => (nanoseconds / 1e6).ToString("0.000", CultureInfo.InvariantCulture);
+    private static string Milliseconds(long nanoseconds) =>
+        (nanoseconds / 1e6).ToString("0.000", CultureInfo.InvariantCulture);
 }
 
 /// <param name="Findings">Sorted by key. Empty if the history is linearizable.</param>
@@ -63,22 +74,36 @@ public static class HistoryChecker
             history.Count,
             keys.Count + transactions.SelectMany(t => t.Keys).Distinct().Count(),
             [.. findings.OrderBy(f => f.Key, StringComparer.Ordinal)],
-            history.Count == 0 ? 0 : history.Min(o => o.Invoked))
+            history.Count == 0 ? 0 : history.Min(o => o.Invoked)
+        )
         {
-            Isolation = IsolationChecker.Check([.. transactions.Where(t => t.Values.Count == t.Keys.Count).Select(ToTransaction)]),
+            Isolation = IsolationChecker.Check([
+                .. transactions.Where(t => t.Values.Count == t.Keys.Count).Select(ToTransaction),
+            ]),
             MissingMoney = Accounts.FindMissingMoney(transactions),
         };
     }
 
-    private static CheckedTransaction ToTransaction(HistoryOperation call) => new(
-        call.Name,
-        call.Outcome,
-        [.. call.Keys.Zip(call.Values, (key, value) => new TxnRead(key, value is null ? [] : [value], call.IsLocked))],
-        [.. call.Keys.Zip(call.Written).Where(w => w.Second is not null).Select(w => new TxnWrite(w.First, w.Second!))])
-    {
-        Began = call.Began,
-        Ended = call.Outcome == HistoryOutcome.Ok ? call.Completed : RegisterOperation.Never,
-    };
+    private static CheckedTransaction ToTransaction(HistoryOperation call) =>
+        new(
+            call.Name,
+            call.Outcome,
+            [
+                .. call.Keys.Zip(call.Values, (key, value) =>
+                    new TxnRead(key, value is null ? [] : [value], call.IsLocked)
+                ),
+            ],
+            [
+                .. call
+                    .Keys.Zip(call.Written)
+                    .Where(w => w.Second is not null)
+                    .Select(w => new TxnWrite(w.First, w.Second!)),
+            ]
+        )
+        {
+            Began = call.Began,
+            Ended = call.Outcome == HistoryOutcome.Ok ? call.Completed : RegisterOperation.Never,
+        };
 
     /// <returns>Null if the operations are linearizable.</returns>
     public static KeyFinding? Find(string key, IReadOnlyList<RegisterOperation> operations)
@@ -88,7 +113,12 @@ public static class HistoryChecker
         {
             RegisterVerdict.Linearizable => null,
             RegisterVerdict.Undecided => new KeyFinding(key, result.Verdict, operations.Count, []),
-            _ => new KeyFinding(key, result.Verdict, operations.Count, CounterExample.Minimize(operations, result.FailedAt)),
+            _ => new KeyFinding(
+                key,
+                result.Verdict,
+                operations.Count,
+                CounterExample.Minimize(operations, result.FailedAt)
+            ),
         };
     }
 }

@@ -91,6 +91,7 @@ public sealed record HistoryOperation
 
     public string Name => $"process {Process}, client {Client}, operation {Number}";
 
-    public bool IsWrite => Kind is HistoryKind.Put or HistoryKind.Delete or HistoryKind.CompareAndSwap or HistoryKind.BatchPut
+    public bool IsWrite =>
+        Kind is HistoryKind.Put or HistoryKind.Delete or HistoryKind.CompareAndSwap or HistoryKind.BatchPut
         || Written.Any(v => v is not null);
 }

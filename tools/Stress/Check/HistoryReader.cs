@@ -72,7 +72,8 @@ public static class HistoryReader
             if (waiting is not null && endsInLine)
                 Take(waiting);
             return _process is not null
-                ? _operations : throw new FormatException($"{path} is empty: the first line must name format, version and process");
+                ? _operations
+                : throw new FormatException($"{path} is empty: the first line must name format, version and process");
         }
 
         private void Take(string line)
@@ -90,7 +91,8 @@ public static class HistoryReader
                 else
                     TakeCompletion(json.RootElement);
             }
-            catch (Exception e) when (e is JsonException or KeyNotFoundException or InvalidOperationException or FormatException)
+            catch (Exception e)
+                when (e is JsonException or KeyNotFoundException or InvalidOperationException or FormatException)
             {
                 throw new FormatException($"{path}, line {_lineNumber}: {e.Message}", e);
             }
@@ -98,9 +100,13 @@ public static class HistoryReader
 
         private void TakeHeader(JsonElement line)
         {
-            if (line.GetProperty("format").GetString() != HistoryWriter.Format
-                || line.GetProperty("version").GetInt32() != HistoryWriter.Version)
-                throw new FormatException($"the first line must name format {HistoryWriter.Format}, version {HistoryWriter.Version}");
+            if (
+                line.GetProperty("format").GetString() != HistoryWriter.Format
+                || line.GetProperty("version").GetInt32() != HistoryWriter.Version
+            )
+                throw new FormatException(
+                    $"the first line must name format {HistoryWriter.Format}, version {HistoryWriter.Version}"
+                );
             _process = line.GetProperty("process").GetString()!;
             if (!processes.Add(_process))
                 throw new FormatException($"process \"{_process}\" has another history; check the two separately");
@@ -113,24 +119,26 @@ public static class HistoryReader
             if (!_open.TryAdd(number, _operations.Count))
                 throw new FormatException($"operation {number} has two invoke events");
             var kind = KindOf(line.GetProperty("do").GetString()!);
-            _operations.Add(new HistoryOperation
-            {
-                Process = _process!,
-                Number = number,
-                Client = line.GetProperty("client").GetInt32(),
-                Kind = kind,
-                Invoked = line.GetProperty("at").GetInt64(),
-                Keys = kind == HistoryKind.Scan ? [] : Texts(line, "keys")!,
-                Values = Texts(line, "values") ?? [],
-                Expected = Text(line, "expected"),
-                Written = Texts(line, "written") ?? [],
-                IsLocked = line.TryGetProperty("locked", out var locked) && locked.GetBoolean(),
-                Began = line.TryGetProperty("began", out var began) ? began.GetInt64() : 0,
-                Start = Text(line, "start") ?? "",
-                End = Text(line, "end") ?? "",
-                Limit = line.TryGetProperty("limit", out var limit) ? limit.GetInt32() : int.MaxValue,
-                Reverse = line.TryGetProperty("reverse", out var reverse) && reverse.GetBoolean(),
-            });
+            _operations.Add(
+                new HistoryOperation
+                {
+                    Process = _process!,
+                    Number = number,
+                    Client = line.GetProperty("client").GetInt32(),
+                    Kind = kind,
+                    Invoked = line.GetProperty("at").GetInt64(),
+                    Keys = kind == HistoryKind.Scan ? [] : Texts(line, "keys")!,
+                    Values = Texts(line, "values") ?? [],
+                    Expected = Text(line, "expected"),
+                    Written = Texts(line, "written") ?? [],
+                    IsLocked = line.TryGetProperty("locked", out var locked) && locked.GetBoolean(),
+                    Began = line.TryGetProperty("began", out var began) ? began.GetInt64() : 0,
+                    Start = Text(line, "start") ?? "",
+                    End = Text(line, "end") ?? "",
+                    Limit = line.TryGetProperty("limit", out var limit) ? limit.GetInt32() : int.MaxValue,
+                    Reverse = line.TryGetProperty("reverse", out var reverse) && reverse.GetBoolean(),
+                }
+            );
         }
 
         private void TakeLostTry(JsonElement line)
@@ -155,7 +163,9 @@ public static class HistoryReader
                     "ok" => HistoryOutcome.Ok,
                     "failed" => HistoryOutcome.Failed,
                     "unknown" => HistoryOutcome.Unknown,
-                    var other => throw new FormatException($"unknown event \"{other}\": the events are invoke, lost, ok, failed, unknown"),
+                    var other => throw new FormatException(
+                        $"unknown event \"{other}\": the events are invoke, lost, ok, failed, unknown"
+                    ),
                 },
                 Error = Text(line, "error"),
                 Keys = begun.Kind == HistoryKind.Scan ? Texts(line, "keys") ?? [] : begun.Keys,
@@ -163,10 +173,14 @@ public static class HistoryReader
                 Swapped = line.TryGetProperty("swapped", out var swapped) && swapped.GetBoolean(),
                 Previous = Text(line, "previous"),
             };
-            var count = done.Kind == HistoryKind.Delete || (done.Outcome != HistoryOutcome.Ok && !done.IsWrite)
-                ? done.Values.Count : done.Keys.Count;
+            var count =
+                done.Kind == HistoryKind.Delete || (done.Outcome != HistoryOutcome.Ok && !done.IsWrite)
+                    ? done.Values.Count
+                    : done.Keys.Count;
             if (done.Values.Count != count)
-                throw new FormatException($"operation {number} has {done.Values.Count} values for {done.Keys.Count} keys");
+                throw new FormatException(
+                    $"operation {number} has {done.Values.Count} values for {done.Keys.Count} keys"
+                );
             _operations[index] = done;
         }
 
@@ -178,7 +192,8 @@ public static class HistoryReader
             throw new FormatException($"unknown kind of operation: \"{name}\"");
         }
 
-        private static string? Text(JsonElement line, string name) => line.TryGetProperty(name, out var value) ? value.GetString() : null;
+        private static string? Text(JsonElement line, string name) =>
+            line.TryGetProperty(name, out var value) ? value.GetString() : null;
 
         // Intern the strings, because most of them repeat, keys above all.
         private static string[]? Texts(JsonElement line, string name) =>

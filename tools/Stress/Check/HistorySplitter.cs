@@ -36,8 +36,14 @@ public static class HistorySplitter
             {
                 case HistoryKind.Get or HistoryKind.BatchGet:
                     if (call.Outcome == HistoryOutcome.Ok)
-                        into.Add(RegisterOperation.Read(
-                            call.Values[i], call.Invoked, call.Completed, Name(call, $"found {Text(call.Values[i])}")));
+                        into.Add(
+                            RegisterOperation.Read(
+                                call.Values[i],
+                                call.Invoked,
+                                call.Completed,
+                                Name(call, $"found {Text(call.Values[i])}")
+                            )
+                        );
                     break;
                 case HistoryKind.CompareAndSwap:
                     AddSwap(into, call);
@@ -61,8 +67,15 @@ public static class HistorySplitter
         {
             into.Add(RegisterOperation.Write(value, call.Invoked, call.Completed, Name(call, what)));
             for (var i = 0; i < call.LostTries; i++)
-                into.Add(RegisterOperation.Write(
-                    value, call.Invoked, call.Completed, Name(call, $"{what} in an attempt whose answer was lost"), isCertain: false));
+                into.Add(
+                    RegisterOperation.Write(
+                        value,
+                        call.Invoked,
+                        call.Completed,
+                        Name(call, $"{what} in an attempt whose answer was lost"),
+                        isCertain: false
+                    )
+                );
             return;
         }
 
@@ -71,7 +84,13 @@ public static class HistorySplitter
         for (var i = 0; i < tries; i++)
             into.Add(
                 RegisterOperation.Write(
-                    value, call.Invoked, RegisterOperation.Never, Name(call, $"{what} (outcome unknown)"), isCertain: false));
+                    value,
+                    call.Invoked,
+                    RegisterOperation.Never,
+                    Name(call, $"{what} (outcome unknown)"),
+                    isCertain: false
+                )
+            );
     }
 
     private static void AddSwap(List<RegisterOperation> into, HistoryOperation call)
@@ -79,24 +98,47 @@ public static class HistorySplitter
         switch (call.Outcome)
         {
             case HistoryOutcome.Ok when call.Swapped:
-                into.Add(RegisterOperation.Swap(
-                    call.Expected, call.Values[0], call.Invoked, call.Completed,
-                    Name(call, $"swapped {Text(call.Expected)} for {Text(call.Values[0])}")));
+                into.Add(
+                    RegisterOperation.Swap(
+                        call.Expected,
+                        call.Values[0],
+                        call.Invoked,
+                        call.Completed,
+                        Name(call, $"swapped {Text(call.Expected)} for {Text(call.Values[0])}")
+                    )
+                );
                 // The previous value that the call reports must be the one that it compared with.
                 if (call.Previous != call.Expected)
-                    into.Add(RegisterOperation.Read(
-                        call.Previous, call.Invoked, call.Completed,
-                        Name(call, $"swapped {Text(call.Expected)}, but found {Text(call.Previous)}")));
+                    into.Add(
+                        RegisterOperation.Read(
+                            call.Previous,
+                            call.Invoked,
+                            call.Completed,
+                            Name(call, $"swapped {Text(call.Expected)}, but found {Text(call.Previous)}")
+                        )
+                    );
                 break;
             case HistoryOutcome.Ok:
-                into.Add(RegisterOperation.Read(
-                    call.Previous, call.Invoked, call.Completed,
-                    Name(call, $"did not swap {Text(call.Expected)}: found {Text(call.Previous)}")));
+                into.Add(
+                    RegisterOperation.Read(
+                        call.Previous,
+                        call.Invoked,
+                        call.Completed,
+                        Name(call, $"did not swap {Text(call.Expected)}: found {Text(call.Previous)}")
+                    )
+                );
                 break;
             case HistoryOutcome.Unknown:
-                into.Add(RegisterOperation.Swap(
-                    call.Expected, call.Values[0], call.Invoked, RegisterOperation.Never,
-                    Name(call, $"swapped {Text(call.Expected)} for {Text(call.Values[0])} (outcome unknown)"), isCertain: false));
+                into.Add(
+                    RegisterOperation.Swap(
+                        call.Expected,
+                        call.Values[0],
+                        call.Invoked,
+                        RegisterOperation.Never,
+                        Name(call, $"swapped {Text(call.Expected)} for {Text(call.Values[0])} (outcome unknown)"),
+                        isCertain: false
+                    )
+                );
                 break;
         }
     }
@@ -111,7 +153,9 @@ public static class HistorySplitter
         foreach (var (key, into) in keys)
         {
             if (found.TryGetValue(key, out var value))
-                into.Add(RegisterOperation.Read(value, call.Invoked, call.Completed, Name(call, $"found {Text(value)}")));
+                into.Add(
+                    RegisterOperation.Read(value, call.Invoked, call.Completed, Name(call, $"found {Text(value)}"))
+                );
             else if (Covers(call, key))
                 into.Add(RegisterOperation.Read(null, call.Invoked, call.Completed, Name(call, "did not find it")));
         }
@@ -137,16 +181,17 @@ public static class HistorySplitter
 
     private static string Text(string? value) => value is null ? "nothing" : $"\"{value}\"";
 
-    public static string NameOf(HistoryKind kind) => kind switch
-    {
-        HistoryKind.Get => "get",
-        HistoryKind.Put => "put",
-        HistoryKind.Delete => "delete",
-        HistoryKind.CompareAndSwap => "cas",
-        HistoryKind.BatchPut => "batch-put",
-        HistoryKind.BatchGet => "batch-get",
-        HistoryKind.Scan => "scan",
-        HistoryKind.Transaction => "txn",
-        _ => throw new ArgumentOutOfRangeException(nameof(kind), kind, null),
-    };
+    public static string NameOf(HistoryKind kind) =>
+        kind switch
+        {
+            HistoryKind.Get => "get",
+            HistoryKind.Put => "put",
+            HistoryKind.Delete => "delete",
+            HistoryKind.CompareAndSwap => "cas",
+            HistoryKind.BatchPut => "batch-put",
+            HistoryKind.BatchGet => "batch-get",
+            HistoryKind.Scan => "scan",
+            HistoryKind.Transaction => "txn",
+            _ => throw new ArgumentOutOfRangeException(nameof(kind), kind, null),
+        };
 }

@@ -16,7 +16,7 @@ public sealed class HistoryWriter : IDisposable
     private static readonly JsonWriterOptions _options = new()
     {
         Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
-        SkipValidation = true
+        SkipValidation = true,
     };
 
     private readonly Lock _gate = new();
@@ -83,7 +83,15 @@ public sealed class HistoryWriter : IDisposable
             Write(json =>
             {
                 json.WriteNumber("at", at);
-                json.WriteString("event", outcome switch { HistoryOutcome.Ok => "ok", HistoryOutcome.Failed => "failed", _ => "unknown" });
+                json.WriteString(
+                    "event",
+                    outcome switch
+                    {
+                        HistoryOutcome.Ok => "ok",
+                        HistoryOutcome.Failed => "failed",
+                        _ => "unknown",
+                    }
+                );
                 json.WriteNumber("op", number);
                 details(json);
             });

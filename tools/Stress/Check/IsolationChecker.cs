@@ -33,7 +33,9 @@ public sealed class IsolationChecker
             foreach (var (key, value) in history[i].Writes)
             {
                 if (!_writers.TryAdd(new Version(key, value), i))
-                    throw new ArgumentException($"{value} was written to {key} twice: every written value must be unique");
+                    throw new ArgumentException(
+                        $"{value} was written to {key} twice: every written value must be unique"
+                    );
                 if (last.TryGetValue(key, out var before))
                     _replaced[new Version(key, before)] = value;
                 last[key] = value;
@@ -48,7 +50,9 @@ public sealed class IsolationChecker
         if ((checker.CheckReads() ?? checker.OrderVersions()) is { } finding)
             return finding;
         var graph = checker.FindDependencies();
-        return checker.FindCycle(graph, withWriteSkew: false) ?? checker.CheckFreshness() ?? checker.FindCycle(graph, withWriteSkew: true);
+        return checker.FindCycle(graph, withWriteSkew: false)
+            ?? checker.CheckFreshness()
+            ?? checker.FindCycle(graph, withWriteSkew: true);
     }
 
     // ---- reads
@@ -61,7 +65,10 @@ public sealed class IsolationChecker
             foreach (var read in transaction.Reads)
             {
                 if (AnomalyOf(read) is { } anomaly)
-                    return new IsolationFinding(anomaly, $"{transaction.Name} found {string.Join(' ', read.Found)} in {read.Key}");
+                    return new IsolationFinding(
+                        anomaly,
+                        $"{transaction.Name} found {string.Join(' ', read.Found)} in {read.Key}"
+                    );
             }
         }
 
@@ -94,7 +101,10 @@ public sealed class IsolationChecker
         {
             for (var i = 1; i < read.Found.Count; i++)
             {
-                if (Follow(new Version(read.Key, read.Found[i - 1]), new Version(read.Key, read.Found[i])) is { } finding)
+                if (
+                    Follow(new Version(read.Key, read.Found[i - 1]), new Version(read.Key, read.Found[i])) is
+                    { } finding
+                )
                     return finding;
             }
         }
@@ -129,7 +139,9 @@ public sealed class IsolationChecker
             return null;
         var (one, other) = (_history[_writers[_successors[before]]].Name, _history[_writers[after]].Name);
         return new IsolationFinding(
-            Anomaly.LostUpdate, $"{one} and {other} have both replaced {before.Value ?? "nothing"} in {before.Key}");
+            Anomaly.LostUpdate,
+            $"{one} and {other} have both replaced {before.Value ?? "nothing"} in {before.Key}"
+        );
     }
 
     /// <summary>
@@ -159,7 +171,12 @@ public sealed class IsolationChecker
                 if (read.Version is { } found)
                     graph.Add(_writers[new Version(read.Key, found)], reader, DependencyKind.WriteRead, read.Key);
                 foreach (var writer in NextWriters(read))
-                    graph.Add(reader, writer, read.IsLocked ? DependencyKind.LockedReadWrite : DependencyKind.ReadWrite, read.Key);
+                    graph.Add(
+                        reader,
+                        writer,
+                        read.IsLocked ? DependencyKind.LockedReadWrite : DependencyKind.ReadWrite,
+                        read.Key
+                    );
             }
         }
 
@@ -178,7 +195,9 @@ public sealed class IsolationChecker
     {
         var antis = cycle.Count(d => d.IsAnti);
         if (antis == 0)
-            return cycle.All(d => d.Kind == DependencyKind.WriteWrite) ? Anomaly.DirtyWrite : Anomaly.CircularInformationFlow;
+            return cycle.All(d => d.Kind == DependencyKind.WriteWrite)
+                ? Anomaly.DirtyWrite
+                : Anomaly.CircularInformationFlow;
         if (antis == 1)
             return Anomaly.ReadSkew;
         return cycle.Zip(cycle.Skip(1).Append(cycle[0])).Any(p => p.First.IsAnti && p.Second.IsAnti)
@@ -194,11 +213,14 @@ public sealed class IsolationChecker
         {
             foreach (var read in reader.Reads)
             {
-                if (NextWriters(read).Select(w => _history[w]).FirstOrDefault(w => w.Ended < reader.Began) is { } writer)
+                if (
+                    NextWriters(read).Select(w => _history[w]).FirstOrDefault(w => w.Ended < reader.Began) is { } writer
+                )
                     return new IsolationFinding(
                         Anomaly.StaleRead,
                         $"{reader.Name} found {read.Version ?? "nothing"} in {read.Key}, "
-                            + $"although {writer.Name} had already written a newer value");
+                            + $"although {writer.Name} had already written a newer value"
+                    );
             }
         }
 

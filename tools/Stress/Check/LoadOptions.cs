@@ -7,18 +7,26 @@ namespace TiKvActors.Stress.Check;
 /// <param name="Process">The name of the client process.</param>
 /// <param name="Routes">The addresses to connect to, by the addresses that the cluster gives.</param>
 internal sealed record LoadOptions(
-    string Endpoints, IReadOnlyDictionary<string, string> Routes, string Process, int Clients, int Keys, int Seed, string? Site,
-    TikvTlsOptions? Tls)
+    string Endpoints,
+    IReadOnlyDictionary<string, string> Routes,
+    string Process,
+    int Clients,
+    int Keys,
+    int Seed,
+    string? Site,
+    TikvTlsOptions? Tls
+)
 {
     /// <summary>The options of each client in the process.</summary>
-    public TikvClientOptions Client => new()
-    {
-        CallTimeout = TimeSpan.FromSeconds(10),
-        ConnectTimeout = TimeSpan.FromSeconds(60),
-        Site = Site,
-        Tls = Tls,
-        TranslateAddress = address => Routes.GetValueOrDefault(address, address),
-    };
+    public TikvClientOptions Client =>
+        new()
+        {
+            CallTimeout = TimeSpan.FromSeconds(10),
+            ConnectTimeout = TimeSpan.FromSeconds(60),
+            Site = Site,
+            Tls = Tls,
+            TranslateAddress = address => Routes.GetValueOrDefault(address, address),
+        };
 
     public Random RandomOf(int client) => new(unchecked(Seed * 1_000 + client));
 

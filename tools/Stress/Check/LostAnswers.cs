@@ -10,9 +10,7 @@ internal sealed class LostAnswers : IObserver<DiagnosticListener>, IObserver<Key
 
     static LostAnswers() => DiagnosticListener.AllListeners.Subscribe(new LostAnswers());
 
-    private LostAnswers()
-    {
-    }
+    private LostAnswers() { }
 
     /// <summary>Sets the callback for the calls that the current method makes from here on.</summary>
     public static void During(Action onLost) => _onLost.Value = onLost;
@@ -29,19 +27,11 @@ internal sealed class LostAnswers : IObserver<DiagnosticListener>, IObserver<Key
             _onLost.Value?.Invoke();
     }
 
-    void IObserver<DiagnosticListener>.OnCompleted()
-    {
-    }
+    void IObserver<DiagnosticListener>.OnCompleted() { }
 
-    void IObserver<KeyValuePair<string, object?>>.OnCompleted()
-    {
-    }
+    void IObserver<KeyValuePair<string, object?>>.OnCompleted() { }
 
-    void IObserver<DiagnosticListener>.OnError(Exception error)
-    {
-    }
+    void IObserver<DiagnosticListener>.OnError(Exception error) { }
 
-    void IObserver<KeyValuePair<string, object?>>.OnError(Exception error)
-    {
-    }
+    void IObserver<KeyValuePair<string, object?>>.OnError(Exception error) { }
 }

@@ -14,7 +14,12 @@ namespace TiKvActors.Stress.Check;
 /// doing at that moment. So the same seed gives the same faults, but not the same history. Every fault ends by itself.
 /// </summary>
 internal sealed class Nemesis(
-    RelayedCluster cluster, ClientProcesses clients, CheckOptions options, IReadOnlyList<PlannedFault> plan, Action<string> messages)
+    RelayedCluster cluster,
+    ClientProcesses clients,
+    CheckOptions options,
+    IReadOnlyList<PlannedFault> plan,
+    Action<string> messages
+)
 {
     private const int MostRegions = 8;
 
@@ -67,7 +72,11 @@ internal sealed class Nemesis(
     /// <summary>
     /// Waits until few enough faults are under way. If the fault has to leave a majority alone, it also waits until that majority serves.
     /// </summary>
-    private async Task ReadyAsync(PlannedFault fault, List<(PlannedFault Fault, Task Done)> underWay, CancellationToken cancellation)
+    private async Task ReadyAsync(
+        PlannedFault fault,
+        List<(PlannedFault Fault, Task Done)> underWay,
+        CancellationToken cancellation
+    )
     {
         bool Is(PlannedFault other) => other.StoresAway(CheckOptions.Stores) > 0;
         var waitsForStores = Is(fault) && !fault.MayTakeMajority;
@@ -93,37 +102,73 @@ internal sealed class Nemesis(
             Log.End(new FaultDone(fault, what, began, HistoryWriter.Now, overlaps));
             messages($"fault {fault.Number}: {what}");
         }
-        catch (Exception e) when (e is ImpossibleException or TikvException
-            || (e is CommandException && fault.Kind is FaultKind.Transfer or FaultKind.Split))
+        catch (Exception e)
+            when (e is ImpossibleException or TikvException
+                || (e is CommandException && fault.Kind is FaultKind.Transfer or FaultKind.Split)
+            )
         {
             Log.WasImpossible(fault);
             messages($"fault {fault.Number}: {PlannedFault.NameOf(fault.Kind)} skipped: {e.Message}");
         }
     }
 
-    private Task<string> PerformAsync(PlannedFault fault, CancellationToken cancellation) => fault.Kind switch
-    {
-        FaultKind.Kill => AwayAsync(fault, "killed, restarted", n => n.KillAsync(), n => n.StartAsync(), cancellation),
-        FaultKind.PowerLoss when Gcc.Unavailable is { } why => throw new ImpossibleException(why),
-        FaultKind.PowerLoss => AwayAsync(fault, "lost power, restarted", n => LosePowerAsync(n, fault), n => n.StartAsync(), cancellation),
-        FaultKind.Pause => AwayAsync(fault, "paused, resumed", n => n.PauseAsync(), n => n.ResumeAsync(), cancellation),
-        FaultKind.Stop => AwayAsync(fault, "stopped, restarted", n => n.StopAsync(), n => n.StartAsync(), cancellation),
-        FaultKind.Partition => PartitionAsync(fault, cancellation),
-        FaultKind.ClientPartition => ClientPartitionAsync(fault, cancellation),
-        FaultKind.ClientKill => ClientKillAsync(fault, cancellation),
-        FaultKind.Transfer when options.Sites is { Plan: { } sitePlan } => MovePrimaryAsync(sitePlan, fault, cancellation),
-        FaultKind.Transfer => TransferAsync(fault, cancellation),
-        FaultKind.Split => SplitAsync(fault, cancellation),
-        FaultKind.Merge => MergeAsync(fault, cancellation),
-        FaultKind.Move => MoveAsync(fault, cancellation),
-        FaultKind.Shuffle => ShuffleAsync(fault, cancellation),
-        _ => throw new ArgumentOutOfRangeException(nameof(fault), fault.Kind, null),
-    };
+    private Task<string> PerformAsync(PlannedFault fault, CancellationToken cancellation) =>
+        fault.Kind switch
+        {
+            FaultKind.Kill => AwayAsync(
+                fault,
+                "killed, restarted",
+                n => n.KillAsync(),
+                n => n.StartAsync(),
+                cancellation
+            ),
+            FaultKind.PowerLoss when Gcc.Unavailable is { } why => throw new ImpossibleException(why),
+            FaultKind.PowerLoss => AwayAsync(
+                fault,
+                "lost power, restarted",
+                n => LosePowerAsync(n, fault),
+                n => n.StartAsync(),
+                cancellation
+            ),
+            FaultKind.Pause => AwayAsync(
+                fault,
+                "paused, resumed",
+                n => n.PauseAsync(),
+                n => n.ResumeAsync(),
+                cancellation
+            ),
+            FaultKind.Stop => AwayAsync(
+                fault,
+                "stopped, restarted",
+                n => n.StopAsync(),
+                n => n.StartAsync(),
+                cancellation
+            ),
+            FaultKind.Partition => PartitionAsync(fault, cancellation),
+            FaultKind.ClientPartition => ClientPartitionAsync(fault, cancellation),
+            FaultKind.ClientKill => ClientKillAsync(fault, cancellation),
+            FaultKind.Transfer when options.Sites is { Plan: { } sitePlan } => MovePrimaryAsync(
+                sitePlan,
+                fault,
+                cancellation
+            ),
+            FaultKind.Transfer => TransferAsync(fault, cancellation),
+            FaultKind.Split => SplitAsync(fault, cancellation),
+            FaultKind.Merge => MergeAsync(fault, cancellation),
+            FaultKind.Move => MoveAsync(fault, cancellation),
+            FaultKind.Shuffle => ShuffleAsync(fault, cancellation),
+            _ => throw new ArgumentOutOfRangeException(nameof(fault), fault.Kind, null),
+        };
 
     // ---- processes
 
     private async Task<string> AwayAsync(
-        PlannedFault fault, string what, Func<NodeProcess, Task> stop, Func<NodeProcess, Task> start, CancellationToken cancellation)
+        PlannedFault fault,
+        string what,
+        Func<NodeProcess, Task> stop,
+        Func<NodeProcess, Task> start,
+        CancellationToken cancellation
+    )
     {
         var first = await FirstAsync(fault, cancellation);
         var victims = Take(fault, first);
@@ -145,7 +190,9 @@ internal sealed class Nemesis(
     {
         await node.KillAsync();
         var disk = cluster.Disks[node.Number - 1];
-        await Task.Run(() => disk.LosePower(keepNames: fault.Choice % 2 == 0, tails: "random", (ulong)(fault.Choice + node.Number)));
+        await Task.Run(() =>
+            disk.LosePower(keepNames: fault.Choice % 2 == 0, tails: "random", (ulong)(fault.Choice + node.Number))
+        );
     }
 
     private async Task<string> ClientKillAsync(PlannedFault fault, CancellationToken cancellation)
@@ -172,12 +219,17 @@ internal sealed class Nemesis(
     private List<NodeProcess> Take(PlannedFault fault, NodeProcess first)
     {
         var count = fault.MeansAll ? _nodes.Count : 1;
-        var spared = fault.Kind != FaultKind.Pause && _watch.Elapsed < options.SparingTime ? CheckOptions.SparedStore : 0;
+        var spared =
+            fault.Kind != FaultKind.Pause && _watch.Elapsed < options.SparingTime ? CheckOptions.SparedStore : 0;
         lock (_gate)
         {
             var inOrder = _nodes.Skip(first.Number - 1).Concat(_nodes.Take(first.Number - 1));
-            var free = inOrder.Where(n => n.Number != spared && !_taken.Contains(Party.Store(n.Number)))
-                .GroupBy(n => UnitOf(n.Number)).Take(count).SelectMany(unit => unit).ToList();
+            var free = inOrder
+                .Where(n => n.Number != spared && !_taken.Contains(Party.Store(n.Number)))
+                .GroupBy(n => UnitOf(n.Number))
+                .Take(count)
+                .SelectMany(unit => unit)
+                .ToList();
             if (free.Count == 0)
                 throw new ImpossibleException("other faults affect all stores");
             foreach (var node in free)
@@ -202,11 +254,16 @@ internal sealed class Nemesis(
         var store = (await FirstAsync(fault, cancellation)).Number;
         var other = fault.Other != 0 && UnitOf(fault.Other) == UnitOf(store) ? fault.Store : fault.Other;
         bool IsEnd(Party party) => fault.MeansAll || UnitOf(party.Number) == UnitOf(store);
-        bool IsOtherEnd(Party party) => fault.MeansAll || (!IsEnd(party) && (other == 0 || UnitOf(party.Number) == UnitOf(other)));
+        bool IsOtherEnd(Party party) =>
+            fault.MeansAll || (!IsEnd(party) && (other == 0 || UnitOf(party.Number) == UnitOf(other)));
         bool IsCut(Party from, Party to) =>
-            from.IsStore && to.IsStore && Holds(fault.Direction, IsEnd(to) && IsOtherEnd(from), IsEnd(from) && IsOtherEnd(to));
+            from.IsStore
+            && to.IsStore
+            && Holds(fault.Direction, IsEnd(to) && IsOtherEnd(from), IsEnd(from) && IsOtherEnd(to));
         await CutAsync(fault, IsCut, cancellation);
-        var between = fault.MeansAll ? "all stores" : $"{UnitOf(store)} and {(other == 0 ? "all other stores" : UnitOf(other))}";
+        var between = fault.MeansAll
+            ? "all stores"
+            : $"{UnitOf(store)} and {(other == 0 ? "all other stores" : UnitOf(other))}";
         return $"connections between {between} cut{How(fault, UnitOf(store))} for {Text(fault.Length)}";
     }
 
@@ -214,7 +271,8 @@ internal sealed class Nemesis(
     {
         var store = Party.Store((await FirstAsync(fault, cancellation)).Number);
         bool IsClient(Party party) => !party.IsStore && (fault.Other == 0 || party.Number == fault.Other);
-        bool IsCut(Party from, Party to) => Holds(fault.Direction, to == store && IsClient(from), from == store && IsClient(to));
+        bool IsCut(Party from, Party to) =>
+            Holds(fault.Direction, to == store && IsClient(from), from == store && IsClient(to));
         await CutAsync(fault, IsCut, cancellation);
         var whom = fault.Other == 0 ? "all clients" : $"client process {fault.Other}";
         return $"connections between store {store.Number} and {whom} cut{How(fault, "the store")} for {Text(fault.Length)}";
@@ -239,12 +297,13 @@ internal sealed class Nemesis(
         }
     }
 
-    private static string How(PlannedFault fault, string end) => fault.Direction switch
-    {
-        CutDirection.In => $" (only data to {end})",
-        CutDirection.Out => $" (only data from {end})",
-        _ => fault.Resets ? " (with resets)" : "",
-    };
+    private static string How(PlannedFault fault, string end) =>
+        fault.Direction switch
+        {
+            CutDirection.In => $" (only data to {end})",
+            CutDirection.Out => $" (only data from {end})",
+            _ => fault.Resets ? " (with resets)" : "",
+        };
 
     // ---- regions
 
@@ -259,7 +318,9 @@ internal sealed class Nemesis(
         var others = region.Region.Peers.Where(p => p.Id != region.Leader!.Id).ToList();
         var target = others[fault.Choice % others.Count];
         var leader = await NodeOfAsync(admin, region.Leader!.StoreId, cancellation);
-        await leader.AskAsync(string.Create(CultureInfo.InvariantCulture, $"transfer {region.Region.Id} {target.StoreId}"));
+        await leader.AskAsync(
+            string.Create(CultureInfo.InvariantCulture, $"transfer {region.Region.Id} {target.StoreId}")
+        );
         return $"leader of region {region.Region.Id} transferred from the store with id {region.Leader.StoreId} to {target.StoreId}";
     }
 
@@ -292,7 +353,11 @@ internal sealed class Nemesis(
         var at = fault.Choice % (regions.Count - 1);
         var (source, target) = fault.Choice % 2 == 0 ? (regions[at], regions[at + 1]) : (regions[at + 1], regions[at]);
         await tikv.Admin.MergeRegionAsync(source.Region.Id, target.Region.Id, cancellation);
-        var isDone = await ComesTrueAsync(tikv.Admin, now => now.All(r => r.Region.Id != source.Region.Id), cancellation);
+        var isDone = await ComesTrueAsync(
+            tikv.Admin,
+            now => now.All(r => r.Region.Id != source.Region.Id),
+            cancellation
+        );
         return $"region {source.Region.Id} {(isDone ? "merged" : "told to merge")} into {target.Region.Id}";
     }
 
@@ -308,7 +373,10 @@ internal sealed class Nemesis(
             throw new ImpossibleException($"region {region.Id} has a replica on every store");
         await tikv.Admin.MovePeerAsync(region.Id, from, to, cancellation);
         var isDone = await ComesTrueAsync(
-            tikv.Admin, now => now.Any(r => r.Region.Id == region.Id && r.Region.Peers.All(p => p.StoreId != from)), cancellation);
+            tikv.Admin,
+            now => now.Any(r => r.Region.Id == region.Id && r.Region.Peers.All(p => p.StoreId != from)),
+            cancellation
+        );
         return $"replica of region {region.Id} {(isDone ? "moved" : "told to move")} from the store with id {from} to {to}";
     }
 
@@ -322,7 +390,11 @@ internal sealed class Nemesis(
         try
         {
             foreach (var name in _shuffleSchedulers)
-                await tikv.Admin.ChangeSchedulerAsync(new Scheduler { Name = name }, SchedulerChange.Add, cancellationToken: cancellation);
+                await tikv.Admin.ChangeSchedulerAsync(
+                    new Scheduler { Name = name },
+                    SchedulerChange.Add,
+                    cancellationToken: cancellation
+                );
             await Task.Delay(fault.Length, cancellation);
         }
         finally
@@ -332,7 +404,8 @@ internal sealed class Nemesis(
             Volatile.Write(ref _isShuffling, false);
         }
 
-        var done = operators.Where(o => o.Status == OperatorStatus.Success && o.EndedMillis <= (ulong)watch.ElapsedMilliseconds)
+        var done = operators
+            .Where(o => o.Status == OperatorStatus.Success && o.EndedMillis <= (ulong)watch.ElapsedMilliseconds)
             .ToLookup(o => o.Kind);
         return $"regions shuffled for {Text(fault.Length)}; operators done: "
             + $"{string.Join(", ", _shuffleSchedulers.Select(n => $"{done[n].Count()} {n}"))}";
@@ -350,14 +423,20 @@ internal sealed class Nemesis(
             {
                 var schedulers = (await admin.ListSchedulersAsync(cancellation)).Schedulers.Select(s => s.Scheduler);
                 foreach (var scheduler in schedulers.Where(s => _shuffleSchedulers.Contains(s.Name)))
-                    await admin.ChangeSchedulerAsync(scheduler, SchedulerChange.Remove, cancellationToken: cancellation);
+                    await admin.ChangeSchedulerAsync(
+                        scheduler,
+                        SchedulerChange.Remove,
+                        cancellationToken: cancellation
+                    );
                 return await admin.ListOperatorsAsync(withEnded: true, cancellationToken: cancellation);
             }
             catch (TikvException e)
             {
                 if (watch.Elapsed > _pdPatience)
                     throw new CommandException(
-                        ExitCode.Failed, $"PD has not removed the schedulers of a shuffle within {Text(_pdPatience)}: {e.Message}");
+                        ExitCode.Failed,
+                        $"PD has not removed the schedulers of a shuffle within {Text(_pdPatience)}: {e.Message}"
+                    );
                 await Task.Delay(TimeSpan.FromMilliseconds(100), cancellation);
             }
         }
@@ -367,7 +446,10 @@ internal sealed class Nemesis(
     /// Waits until the regions with the clients' keys have reached the state, for a few seconds at most: other faults may prevent it.
     /// </summary>
     private async Task<bool> ComesTrueAsync(
-        AdminApi admin, Func<IReadOnlyList<Client.RegionInfo>, bool> isTrue, CancellationToken cancellation)
+        AdminApi admin,
+        Func<IReadOnlyList<Client.RegionInfo>, bool> isTrue,
+        CancellationToken cancellation
+    )
     {
         var watch = Stopwatch.StartNew();
         while (!isTrue(await RegionsAsync(admin, cancellation)))
@@ -401,8 +483,12 @@ internal sealed class Nemesis(
             await using var tikv = await ConnectAsync(cancellation);
             var admin = tikv.Admin;
             var leaders = (await RegionsAsync(admin, cancellation))
-                .Where(r => r.Leader is not null).Select(r => r.Leader!.StoreId).ToList();
-            return leaders.Count == 0 ? planned : await NodeOfAsync(admin, leaders[fault.Choice % leaders.Count], cancellation);
+                .Where(r => r.Leader is not null)
+                .Select(r => r.Leader!.StoreId)
+                .ToList();
+            return leaders.Count == 0
+                ? planned
+                : await NodeOfAsync(admin, leaders[fault.Choice % leaders.Count], cancellation);
         }
         catch (TikvException)
         {
@@ -417,11 +503,20 @@ internal sealed class Nemesis(
         return _nodes.First(n => n.StoreAddress == address);
     }
 
-    private Task<TikvClient> ConnectAsync(CancellationToken cancellation) => TikvClient.ConnectAsync(
-        cluster.Processes.Endpoints,
-        new TikvClientOptions { ConnectTimeout = _adminTimeout, CallTimeout = _adminTimeout, Tls = cluster.Processes.Tls }, cancellation);
+    private Task<TikvClient> ConnectAsync(CancellationToken cancellation) =>
+        TikvClient.ConnectAsync(
+            cluster.Processes.Endpoints,
+            new TikvClientOptions
+            {
+                ConnectTimeout = _adminTimeout,
+                CallTimeout = _adminTimeout,
+                Tls = cluster.Processes.Tls,
+            },
+            cancellation
+        );
 
-    private static string Text(TimeSpan time) => string.Create(CultureInfo.InvariantCulture, $"{time.TotalSeconds:0.0} s");
+    private static string Text(TimeSpan time) =>
+        string.Create(CultureInfo.InvariantCulture, $"{time.TotalSeconds:0.0} s");
 
     /// <summary>A fault can't be injected at the moment.</summary>
     private sealed class ImpossibleException(string why) : Exception(why);

@@ -37,7 +37,11 @@ internal sealed class OverwriteLoad(IRawClient client, int seed, Action<string> 
     {
         var watch = Stopwatch.StartNew();
         using var timer = new PeriodicTimer(_interval);
-        for (var version = Absent + 1; watch.Elapsed < duration && await timer.WaitForNextTickAsync(cancellation); version++)
+        for (
+            var version = Absent + 1;
+            watch.Elapsed < duration && await timer.WaitForNextTickAsync(cancellation);
+            version++
+        )
         {
             try
             {
@@ -75,10 +79,13 @@ internal sealed class OverwriteLoad(IRawClient client, int seed, Action<string> 
 
     private async Task ReadAsync(int key, CancellationToken cancellation)
     {
-        var found = await client.GetAsync(NameOf(key), cancellation) is { } value ? BinaryPrimitives.ReadInt64BigEndian(value) : Absent;
+        var found = await client.GetAsync(NameOf(key), cancellation) is { } value
+            ? BinaryPrimitives.ReadInt64BigEndian(value)
+            : Absent;
         if (found == _acknowledged[key] || _undetermined.Contains(found) || Loss is not null)
             return;
-        Loss = $"{NameOf(key)} has version {found}, although the write of version {_acknowledged[key]} was acknowledged";
+        Loss =
+            $"{NameOf(key)} has version {found}, although the write of version {_acknowledged[key]} was acknowledged";
         messages(Loss);
     }
 }

@@ -86,51 +86,63 @@ public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeS
     public int Choice { get; init; }
 
     /// <summary>Returns how many stores can't be part of a majority during the fault.</summary>
-    public int StoresAway(int stores) => Kind switch
-    {
-        _ when HaltsStores => MeansAll ? stores : 1,
-        FaultKind.Partition => MeansAll ? stores : Other == 0 ? 1 : 0,
-        _ => 0,
-    };
+    public int StoresAway(int stores) =>
+        Kind switch
+        {
+            _ when HaltsStores => MeansAll ? stores : 1,
+            FaultKind.Partition => MeansAll ? stores
+            : Other == 0 ? 1
+            : 0,
+            _ => 0,
+        };
 
     /// <summary>Whether some clients may have to wait during the fault.</summary>
     public bool MayStopService => HaltsStores || Kind is FaultKind.Partition or FaultKind.ClientPartition;
 
     public bool IsOneWay => Kind is FaultKind.Partition or FaultKind.ClientPartition && Direction != CutDirection.Both;
 
-    public static string NameOf(FaultKind kind) => kind switch
-    {
-        FaultKind.ClientPartition => "client-partition",
-        FaultKind.ClientKill => "client-kill",
-        FaultKind.PowerLoss => "power-loss",
-        _ => kind.ToString().ToLowerInvariant(),
-    };
+    public static string NameOf(FaultKind kind) =>
+        kind switch
+        {
+            FaultKind.ClientPartition => "client-partition",
+            FaultKind.ClientKill => "client-kill",
+            FaultKind.PowerLoss => "power-loss",
+            _ => kind.ToString().ToLowerInvariant(),
+        };
 
-    public override string ToString() => string.Create(
-        CultureInfo.InvariantCulture,
-        $"fault {Number}, planned at {At.TotalSeconds:0.0} s: {NameOf(Kind)}{About}{HowLong}");
+    public override string ToString() =>
+        string.Create(
+            CultureInfo.InvariantCulture,
+            $"fault {Number}, planned at {At.TotalSeconds:0.0} s: {NameOf(Kind)}{About}{HowLong}"
+        );
 
     private bool HaltsStores => Kind is FaultKind.Kill or FaultKind.PowerLoss or FaultKind.Pause or FaultKind.Stop;
 
     private string HowLong =>
         Length > TimeSpan.Zero ? string.Create(CultureInfo.InvariantCulture, $" for {Length.TotalSeconds:0.0} s") : "";
 
-    private string About => Kind switch
-    {
-        _ when HaltsStores => $" of {Victim}",
-        FaultKind.Partition when MeansAll => $" of all stores{How}",
-        FaultKind.Partition => $" between {Victim} and {(Other == 0 ? "all other stores" : $"store {Other}")}{How}",
-        FaultKind.ClientPartition => $" between {(Other == 0 ? "all clients" : $"client process {Other}")} and {Victim}{How}",
-        FaultKind.ClientKill => $" of client process {Other}",
-        _ => "",
-    };
+    private string About =>
+        Kind switch
+        {
+            _ when HaltsStores => $" of {Victim}",
+            FaultKind.Partition when MeansAll => $" of all stores{How}",
+            FaultKind.Partition => $" between {Victim} and {(Other == 0 ? "all other stores" : $"store {Other}")}{How}",
+            FaultKind.ClientPartition =>
+                $" between {(Other == 0 ? "all clients" : $"client process {Other}")} and {Victim}{How}",
+            FaultKind.ClientKill => $" of client process {Other}",
+            _ => "",
+        };
 
-    private string Victim => MeansAll ? "all stores" : MeansLeader ? "the leader's store" : $"store {Store}";
+    private string Victim =>
+        MeansAll ? "all stores"
+        : MeansLeader ? "the leader's store"
+        : $"store {Store}";
 
-    private string How => Direction switch
-    {
-        CutDirection.In => $", only data to {Victim}",
-        CutDirection.Out => $", only data from {Victim}",
-        _ => Resets ? ", with resets" : "",
-    };
+    private string How =>
+        Direction switch
+        {
+            CutDirection.In => $", only data to {Victim}",
+            CutDirection.Out => $", only data from {Victim}",
+            _ => Resets ? ", with resets" : "",
+        };
 }

@@ -39,8 +39,10 @@ public static class RegisterChecker
     /// <param name="maxConfigurations">
     /// The limit at any one moment. Beyond it the verdict is <see cref="RegisterVerdict.Undecided"/>.
     /// </param>
-    public static RegisterResult Check(IReadOnlyList<RegisterOperation> operations, int maxConfigurations = DefaultMaxConfigurations) =>
-        new Search(operations, maxConfigurations).Run();
+    public static RegisterResult Check(
+        IReadOnlyList<RegisterOperation> operations,
+        int maxConfigurations = DefaultMaxConfigurations
+    ) => new Search(operations, maxConfigurations).Run();
 
     /// <param name="BlindAt">The event at which the last write took place; -1 if none has.</param>
     /// <param name="Taken">The open operations that have taken place, ascending.</param>
@@ -53,7 +55,10 @@ public static class RegisterChecker
         public Configuration Without(int operation) => this with { Taken = [.. Taken.Where(o => o != operation)] };
 
         public bool Equals(Configuration? other) =>
-            other is not null && Value == other.Value && BlindAt == other.BlindAt && Taken.AsSpan().SequenceEqual(other.Taken);
+            other is not null
+            && Value == other.Value
+            && BlindAt == other.BlindAt
+            && Taken.AsSpan().SequenceEqual(other.Taken);
 
         public override int GetHashCode()
         {
@@ -66,12 +71,19 @@ public static class RegisterChecker
         }
     }
 
-    private readonly record struct Step(RegisterAction Action, int Found, int Value, bool IsCertain, bool IsOpenForEver);
+    private readonly record struct Step(
+        RegisterAction Action,
+        int Found,
+        int Value,
+        bool IsCertain,
+        bool IsOpenForEver
+    );
 
     private readonly record struct Event(long Time, bool IsCompletion, int Operation) : IComparable<Event>
     {
         /// <summary>Sorts invocations before completions at the same time: such operations may have overlapped.</summary>
-        public int CompareTo(Event other) => (Time, IsCompletion, Operation).CompareTo((other.Time, other.IsCompletion, other.Operation));
+        public int CompareTo(Event other) =>
+            (Time, IsCompletion, Operation).CompareTo((other.Time, other.IsCompletion, other.Operation));
     }
 
     private sealed class Search
@@ -102,13 +114,26 @@ public static class RegisterChecker
             _maxConfigurations = maxConfigurations;
             var values = new Dictionary<string, int>(StringComparer.Ordinal);
             int Number(string? value) =>
-                value is null ? 0 : values.TryGetValue(value, out var known) ? known : values[value] = values.Count + 1;
-            _steps = [.. operations.Select(
-                o => new Step(o.Action, Number(o.Found), Number(o.Value), o.IsCertain, o.Completed == RegisterOperation.Never))];
+                value is null ? 0
+                : values.TryGetValue(value, out var known) ? known
+                : values[value] = values.Count + 1;
+            _steps =
+            [
+                .. operations.Select(o => new Step(
+                    o.Action,
+                    Number(o.Found),
+                    Number(o.Value),
+                    o.IsCertain,
+                    o.Completed == RegisterOperation.Never
+                )),
+            ];
             var found = _steps.Where(s => s.Action != RegisterAction.Write).Select(s => s.Found).ToHashSet();
             for (var i = 0; i < _steps.Length; i++)
             {
-                if (!_steps[i].IsCertain && (_steps[i].Action == RegisterAction.Read || !found.Contains(_steps[i].Value)))
+                if (
+                    !_steps[i].IsCertain
+                    && (_steps[i].Action == RegisterAction.Read || !found.Contains(_steps[i].Value))
+                )
                     continue;
                 _events.Add(new Event(operations[i].Invoked, false, i));
                 if (operations[i].Completed != RegisterOperation.Never)
@@ -127,7 +152,9 @@ public static class RegisterChecker
                     _invokedAt[_events[at].Operation] = at;
                 var step = _steps[_events[at].Operation];
                 if (step.Action != RegisterAction.Write)
-                    _lastFoundAt[step.Found] = step.IsOpenForEver ? int.MaxValue : Math.Max(_lastFoundAt[step.Found], at);
+                    _lastFoundAt[step.Found] = step.IsOpenForEver
+                        ? int.MaxValue
+                        : Math.Max(_lastFoundAt[step.Found], at);
             }
         }
 
@@ -189,7 +216,10 @@ public static class RegisterChecker
 
             _openReads.Add(operation);
             _openReaders[_steps[operation].Found]++;
-            _configurations = [.. _configurations.Select(c => c.Value == _steps[operation].Found ? c.With(operation) : c)];
+            _configurations =
+            [
+                .. _configurations.Select(c => c.Value == _steps[operation].Found ? c.With(operation) : c),
+            ];
         }
 
         private void End(int operation)
@@ -211,7 +241,10 @@ public static class RegisterChecker
 
             // The write need not have taken place, or another write overwrote it at once. That it took place now matters only if its value
             // is found later.
-            if (!step.IsCertain || (step.Action == RegisterAction.Write && configuration.BlindAt >= _invokedAt[operation]))
+            if (
+                !step.IsCertain
+                || (step.Action == RegisterAction.Write && configuration.BlindAt >= _invokedAt[operation])
+            )
             {
                 next.Add(configuration);
                 if (_lastFoundAt[step.Value] < at)
@@ -232,7 +265,10 @@ public static class RegisterChecker
                 foreach (var operation in _openWrites)
                 {
                     var step = _steps[operation];
-                    if (now.Configuration.Has(operation) || (step.Action == RegisterAction.Swap && now.Configuration.Value != step.Found))
+                    if (
+                        now.Configuration.Has(operation)
+                        || (step.Action == RegisterAction.Swap && now.Configuration.Value != step.Found)
+                    )
                         continue;
                     // A write that is overwritten before any operation has found its value need not be in the order: see Complete.
                     if (step.Action == RegisterAction.Write && now.IsUnseenWrite)
@@ -254,19 +290,32 @@ public static class RegisterChecker
             var step = _steps[operation];
             var taken = new List<int>(configuration.Taken) { operation };
             if (step.Action == RegisterAction.Write)
-                taken.AddRange(_openWrites.Where(w => w != operation && IsOpenWithItsReaders(_steps[w]) && !configuration.Has(w)));
+                taken.AddRange(
+                    _openWrites.Where(w => w != operation && IsOpenWithItsReaders(_steps[w]) && !configuration.Has(w))
+                );
             var overwritten = taken.Skip(configuration.Taken.Length + 1).Select(w => _steps[w].Value).ToHashSet();
             if (overwritten.Count > 0)
-                taken.AddRange(_openReads.Where(r => overwritten.Contains(_steps[r].Found) && _steps[r].Found != step.Value));
+                taken.AddRange(
+                    _openReads.Where(r => overwritten.Contains(_steps[r].Found) && _steps[r].Found != step.Value)
+                );
             var before = taken.Count;
             taken.AddRange(_openReads.Where(r => _steps[r].Found == step.Value && !configuration.Has(r)));
             var isSeen = taken.Count > before;
             taken.Sort();
-            return (new Configuration(step.Value, step.Action == RegisterAction.Write ? at : configuration.BlindAt, [.. taken]), isSeen);
+            return (
+                new Configuration(
+                    step.Value,
+                    step.Action == RegisterAction.Write ? at : configuration.BlindAt,
+                    [.. taken]
+                ),
+                isSeen
+            );
         }
 
         private bool IsOpenWithItsReaders(Step step) =>
-            step.Action == RegisterAction.Write && _readers[step.Value] > 0 && _readers[step.Value] == _openReaders[step.Value];
+            step.Action == RegisterAction.Write
+            && _readers[step.Value] > 0
+            && _readers[step.Value] == _openReaders[step.Value];
 
         /// <summary>Removes configurations from which nothing can be reached that another one can't reach too.</summary>
         private HashSet<Configuration> WithoutDominated(HashSet<Configuration> all)
@@ -274,13 +323,21 @@ public static class RegisterChecker
             if (all.Count is 1 or > 2_000)
                 return all;
             var kept = new HashSet<Configuration>();
-            foreach (var alike in all.GroupBy(c => (c.Value, string.Join(',', c.Taken.Where(o => !_steps[o].IsOpenForEver)))))
+            foreach (
+                var alike in all.GroupBy(c => (c.Value, string.Join(',', c.Taken.Where(o => !_steps[o].IsOpenForEver))))
+            )
             {
                 var list = alike.OrderBy(c => c.Taken.Length).ThenByDescending(c => c.BlindAt).ToList();
                 foreach (var candidate in list)
                 {
-                    if (!list.Any(other => other != candidate && kept.Contains(other) && other.BlindAt >= candidate.BlindAt
-                        && other.Taken.All(candidate.Has)))
+                    if (
+                        !list.Any(other =>
+                            other != candidate
+                            && kept.Contains(other)
+                            && other.BlindAt >= candidate.BlindAt
+                            && other.Taken.All(candidate.Has)
+                        )
+                    )
                         kept.Add(candidate);
                 }
             }

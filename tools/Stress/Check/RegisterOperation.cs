@@ -41,9 +41,22 @@ public sealed record RegisterOperation
     public string? Value { get; init; }
 
     public static RegisterOperation Read(string? found, long invoked, long completed, string name = "") =>
-        new() { Action = RegisterAction.Read, Found = found, Invoked = invoked, Completed = completed, Name = name };
+        new()
+        {
+            Action = RegisterAction.Read,
+            Found = found,
+            Invoked = invoked,
+            Completed = completed,
+            Name = name,
+        };
 
-    public static RegisterOperation Write(string? value, long invoked, long completed, string name = "", bool isCertain = true) =>
+    public static RegisterOperation Write(
+        string? value,
+        long invoked,
+        long completed,
+        string name = "",
+        bool isCertain = true
+    ) =>
         new()
         {
             Action = RegisterAction.Write,
@@ -51,11 +64,17 @@ public sealed record RegisterOperation
             Invoked = invoked,
             Completed = completed,
             Name = name,
-            IsCertain = isCertain
+            IsCertain = isCertain,
         };
 
     public static RegisterOperation Swap(
-        string? found, string? value, long invoked, long completed, string name = "", bool isCertain = true) =>
+        string? found,
+        string? value,
+        long invoked,
+        long completed,
+        string name = "",
+        bool isCertain = true
+    ) =>
         new()
         {
             Action = RegisterAction.Swap,
@@ -64,6 +83,6 @@ public sealed record RegisterOperation
             Invoked = invoked,
             Completed = completed,
             Name = name,
-            IsCertain = isCertain
+            IsCertain = isCertain,
         };
 }

@@ -15,13 +15,28 @@ internal sealed class RelayedCluster : IAsyncDisposable
     private readonly Func<IReadOnlyDictionary<int, Party>> _clients;
 
     /// <param name="clients">Returns the client processes by process id. Called on any thread.</param>
-    public RelayedCluster(PlaygroundOptions options, Func<IReadOnlyDictionary<int, Party>> clients, Action<string> messages)
+    public RelayedCluster(
+        PlaygroundOptions options,
+        Func<IReadOnlyDictionary<int, Party>> clients,
+        Action<string> messages
+    )
     {
-        (_clients, _sites, _data, Network) = (clients, options.Sites, options.DataDirectory!, new Network(options.Sites));
+        (_clients, _sites, _data, Network) = (
+            clients,
+            options.Sites,
+            options.DataDirectory!,
+            new Network(options.Sites)
+        );
         _relays =
         [
-            .. Enumerable.Range(1, options.Stores)
-                .Select(store => new StoreRelay(Network, store, PlaygroundAddress.PortOf(store, options.PortOffset), FindOwnerAsync)),
+            .. Enumerable
+                .Range(1, options.Stores)
+                .Select(store => new StoreRelay(
+                    Network,
+                    store,
+                    PlaygroundAddress.PortOf(store, options.PortOffset),
+                    FindOwnerAsync
+                )),
         ];
         Processes = new ProcessCluster(options with { PublicPorts = [.. _relays.Select(r => r.Port)] }, messages);
         Routes = AddRoutes(Processes.Nodes, FindOwnerAsync);
@@ -44,7 +59,9 @@ internal sealed class RelayedCluster : IAsyncDisposable
         Disks =
         [
             .. Processes.Nodes.Select(node => new FaultFs(
-                new DirectoryInfo(PlaygroundNode.DirectoryOf(directory, node.Number)), PlaygroundNode.DirectoryOf(_data, node.Number))),
+                new DirectoryInfo(PlaygroundNode.DirectoryOf(directory, node.Number)),
+                PlaygroundNode.DirectoryOf(_data, node.Number)
+            )),
         ];
         foreach (var (node, disk) in Processes.Nodes.Zip(Disks))
             node.Environment = disk.Environment;
@@ -54,10 +71,17 @@ internal sealed class RelayedCluster : IAsyncDisposable
     public Task<TikvClient> ConnectAsync(int site, CancellationToken cancellation)
     {
         var name = _sites!.Names[site - 1];
-        var routes = AddRoutes(
-            Processes.Nodes.Where(n => _sites.SiteOf(n.Number) != name), _ => Task.FromResult<Party?>(Party.Client(site)));
+        var routes = AddRoutes(Processes.Nodes.Where(n => _sites.SiteOf(n.Number) != name), _ =>
+            Task.FromResult<Party?>(Party.Client(site))
+        );
         return Processes.ConnectAsync(
-            new TikvClientOptions { Site = name, TranslateAddress = address => routes.GetValueOrDefault(address, address) }, cancellation);
+            new TikvClientOptions
+            {
+                Site = name,
+                TranslateAddress = address => routes.GetValueOrDefault(address, address),
+            },
+            cancellation
+        );
     }
 
     public async ValueTask DisposeAsync()
@@ -69,10 +93,21 @@ internal sealed class RelayedCluster : IAsyncDisposable
 
     private Dictionary<string, string> AddRoutes(IEnumerable<NodeProcess> nodes, Func<Socket, Task<Party?>> ownerOf)
     {
-        var added = nodes.SelectMany(node => new[] { node.PdAddress, node.StoreAddress }.Select(address =>
-            (Address: address, Relay: new StoreRelay(Network, node.Number, new Uri($"http://{address}").Port, ownerOf)))).ToList();
+        var added = nodes
+            .SelectMany(node =>
+                new[] { node.PdAddress, node.StoreAddress }.Select(address =>
+                    (
+                        Address: address,
+                        Relay: new StoreRelay(Network, node.Number, new Uri($"http://{address}").Port, ownerOf)
+                    )
+                )
+            )
+            .ToList();
         _relays.AddRange(added.Select(r => r.Relay));
-        return added.ToDictionary(r => r.Address, r => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{r.Relay.Port}"));
+        return added.ToDictionary(
+            r => r.Address,
+            r => string.Create(CultureInfo.InvariantCulture, $"127.0.0.1:{r.Relay.Port}")
+        );
     }
 
     private Task<Party?> FindOwnerAsync(Socket accepted) => Task.FromResult(OwnerOf(accepted));

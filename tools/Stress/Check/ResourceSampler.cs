@@ -18,20 +18,29 @@ internal sealed class ResourceSampler(RelayedCluster cluster, Action<string> mes
     public async Task RunAsync(TimeSpan duration, CancellationToken cancellation)
     {
         var watch = Stopwatch.StartNew();
-        using var process = Process.GetProcessById(cluster.Processes.Nodes[CheckOptions.SparedStore - 1].ProcessId!.Value);
+        using var process = Process.GetProcessById(
+            cluster.Processes.Nodes[CheckOptions.SparedStore - 1].ProcessId!.Value
+        );
         using var timer = new PeriodicTimer(_interval);
         while (await timer.WaitForNextTickAsync(cancellation) && watch.Elapsed < duration - _interval)
         {
             process.Refresh();
             var sample = new ResourceSample(
-                watch.Elapsed, process.WorkingSet64, cluster.Disks[CheckOptions.SparedStore - 1].CountDescriptors(process.Id),
-                process.Threads.Count, cluster.Disks.Sum(disk => SizeOf(new DirectoryInfo(disk.Root))));
+                watch.Elapsed,
+                process.WorkingSet64,
+                cluster.Disks[CheckOptions.SparedStore - 1].CountDescriptors(process.Id),
+                process.Threads.Count,
+                cluster.Disks.Sum(disk => SizeOf(new DirectoryInfo(disk.Root)))
+            );
             _samples.Add(sample);
             if (_samples.Count % SamplesPerMessage == 0)
-                messages(string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"in use: {sample.MemoryBytes >> 20} MiB of memory, {sample.Descriptors} descriptors, {sample.Threads} threads, "
-                        + $"{sample.DiskBytes >> 20} MiB on all disks"));
+                messages(
+                    string.Create(
+                        CultureInfo.InvariantCulture,
+                        $"in use: {sample.MemoryBytes >> 20} MiB of memory, {sample.Descriptors} descriptors, {sample.Threads} threads, "
+                            + $"{sample.DiskBytes >> 20} MiB on all disks"
+                    )
+                );
         }
     }
 
@@ -40,7 +49,8 @@ internal sealed class ResourceSampler(RelayedCluster cluster, Action<string> mes
         try
         {
             // Exists also caches the length, so a file that is deleted afterwards causes no exception.
-            return directory.EnumerateFiles().Sum(file => file.Exists ? file.Length : 0) + directory.EnumerateDirectories().Sum(SizeOf);
+            return directory.EnumerateFiles().Sum(file => file.Exists ? file.Length : 0)
+                + directory.EnumerateDirectories().Sum(SizeOf);
         }
         catch (DirectoryNotFoundException)
         {

@@ -25,9 +25,15 @@ internal sealed class ResourceTrend(IReadOnlyList<ResourceSample> samples, TimeS
     public bool IsLongEnough => duration >= _shortestDuration;
 
     /// <summary>The names of the resources whose use still grows. Empty if the time is too short to tell.</summary>
-    public IReadOnlyList<string> Growing => IsLongEnough && Periods(3) is [_, var middle, var last]
-        ? [.. Resources.Where(r => last.Average(r.ValueOf) > middle.Average(r.ValueOf) * AllowedGrowth).Select(r => r.Name)]
-        : [];
+    public IReadOnlyList<string> Growing =>
+        IsLongEnough && Periods(3) is [_, var middle, var last]
+            ?
+            [
+                .. Resources
+                    .Where(r => last.Average(r.ValueOf) > middle.Average(r.ValueOf) * AllowedGrowth)
+                    .Select(r => r.Name),
+            ]
+            : [];
 
     /// <summary>Returns the samples in periods of equal length, each with the time of its end. Empty periods are left out.</summary>
     public List<IGrouping<TimeSpan, ResourceSample>> Periods(int count) =>

@@ -24,7 +24,11 @@ public static class ServiceGaps
     }
 
     /// <returns>For each moment, the time until the next success. <paramref name="ended"/> counts as a success.</returns>
-    public static IReadOnlyList<ServiceGap> After(IEnumerable<long> moments, IReadOnlyCollection<long> successes, long ended)
+    public static IReadOnlyList<ServiceGap> After(
+        IEnumerable<long> moments,
+        IReadOnlyCollection<long> successes,
+        long ended
+    )
     {
         var sorted = successes.Append(ended).Order().ToArray();
         return [.. moments.Where(m => m < ended).Select(m => new ServiceGap(m, sorted.First(s => s > m)))];

@@ -8,17 +8,23 @@ namespace TiKvActors.Stress.Check;
 internal static class SocketOwners
 {
     private const string Table = "/proc/net/tcp";
-    private const int LocalAddress = 1, RemoteAddress = 2, Inode = 9;
+    private const int LocalAddress = 1,
+        RemoteAddress = 2,
+        Inode = 9;
 
     /// <summary>Why the owners of connections can't be found; null if they can.</summary>
     public static string? Problem =>
-        File.Exists(Table) ? null : $"partitions are skipped: they need {Table} (Linux) to find the process that opened a connection";
+        File.Exists(Table)
+            ? null
+            : $"partitions are skipped: they need {Table} (Linux) to find the process that opened a connection";
 
     /// <returns>Null if it was none of the processes, or if the connection is already closed.</returns>
     public static int? Find(Socket accepted, IEnumerable<int> processes)
     {
-        if (accepted is not { RemoteEndPoint: IPEndPoint from, LocalEndPoint: IPEndPoint to }
-            || InodeOf(from.Port, to.Port) is not { } inode)
+        if (
+            accepted is not { RemoteEndPoint: IPEndPoint from, LocalEndPoint: IPEndPoint to }
+            || InodeOf(from.Port, to.Port) is not { } inode
+        )
             return null;
         var socket = $"socket:[{inode}]";
         foreach (var process in processes)
@@ -50,7 +56,8 @@ internal static class SocketOwners
     {
         try
         {
-            return Directory.EnumerateFiles(string.Create(CultureInfo.InvariantCulture, $"/proc/{process}/fd"))
+            return Directory
+                .EnumerateFiles(string.Create(CultureInfo.InvariantCulture, $"/proc/{process}/fd"))
                 .Any(file => TargetOf(file) == socket);
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)

@@ -23,15 +23,24 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
         await using var tikv = await CheckLoad.ConnectAsync(load.Endpoints, load.Client);
         var client = tikv.Transactions;
         connected();
-        await Task.WhenAll(Enumerable.Range(1, load.Clients)
-            .Select(number => Task.Run(() => WorkerOf(client, number).RunAsync(stop), CancellationToken.None)));
+        await Task.WhenAll(
+            Enumerable
+                .Range(1, load.Clients)
+                .Select(number => Task.Run(() => WorkerOf(client, number).RunAsync(stop), CancellationToken.None))
+        );
         await CheckLoad.TolerateAsync(() => WorkerOf(client, 0).AuditAsync(TimeSpan.Zero));
     }
 
     private Worker WorkerOf(ITransactionClient client, int number) =>
         new(client, new CallRecorder(history, number), load.RandomOf(number), load.Keys, load.PrefixOf(number));
 
-    private sealed class Worker(ITransactionClient client, CallRecorder recorder, Random random, int keys, string valuePrefix)
+    private sealed class Worker(
+        ITransactionClient client,
+        CallRecorder recorder,
+        Random random,
+        int keys,
+        string valuePrefix
+    )
     {
         private int _lastValue;
 
@@ -39,12 +48,14 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
         {
             while (!stop.IsCancellationRequested)
             {
-                await CheckLoad.TolerateAsync(() => random.Next(8) switch
-                {
-                    0 => AuditAsync(TimeSpan.Zero),
-                    1 => AuditAsync(TimeSpan.FromMilliseconds(random.Next(1, 5_000))),
-                    _ => TransferAsync(),
-                });
+                await CheckLoad.TolerateAsync(() =>
+                    random.Next(8) switch
+                    {
+                        0 => AuditAsync(TimeSpan.Zero),
+                        1 => AuditAsync(TimeSpan.FromMilliseconds(random.Next(1, 5_000))),
+                        _ => TransferAsync(),
+                    }
+                );
                 await Task.Delay(random.Next(MaxPauseMilliseconds), CancellationToken.None);
             }
         }
@@ -63,20 +74,30 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
                 },
                 async () =>
                 {
-                    using var snapshot = age == TimeSpan.Zero ? await client.SnapshotAsync(replicas) : await client.StaleSnapshotAsync(age);
+                    using var snapshot =
+                        age == TimeSpan.Zero
+                            ? await client.SnapshotAsync(replicas)
+                            : await client.StaleSnapshotAsync(age);
                     return await snapshot.BatchGetAsync(all);
                 },
-                (json, values) => HistoryWriter.WriteTexts(json, "values", values));
+                (json, values) => HistoryWriter.WriteTexts(json, "values", values)
+            );
         }
 
         private async Task TransferAsync()
         {
-            var accounts = Enumerable.Range(0, 1 + random.Next(MaxAccounts)).Select(_ => random.Next(keys)).Distinct()
-                .Select(k => (TikvBytes)CheckLoad.Key(k)).ToArray();
+            var accounts = Enumerable
+                .Range(0, 1 + random.Next(MaxAccounts))
+                .Select(_ => random.Next(keys))
+                .Distinct()
+                .Select(k => (TikvBytes)CheckLoad.Key(k))
+                .ToArray();
             var isPessimistic = random.Next(2) == 0;
             var isLocked = isPessimistic || random.Next(3) == 0;
             var began = HistoryWriter.Now;
-            await using var transaction = await client.BeginAsync(new TransactionOptions { Pessimistic = isPessimistic });
+            await using var transaction = await client.BeginAsync(
+                new TransactionOptions { Pessimistic = isPessimistic }
+            );
             var found = isLocked ? await transaction.LockAsync(accounts) : await transaction.BatchGetAsync(accounts);
 
             var written = new byte[]?[accounts.Length];
@@ -84,7 +105,12 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
             var amount = changed == 1 ? 0 : random.Next(1, 10);
             for (var i = 0; i < changed; i++)
             {
-                var payment = i switch { 0 => -amount, 1 => amount, _ => 0 };
+                var payment = i switch
+                {
+                    0 => -amount,
+                    1 => amount,
+                    _ => 0,
+                };
                 written[i] = Accounts.ValueOf(Accounts.BalanceOf(found[i]) + payment, NewId());
                 await transaction.PutAsync(accounts[i], written[i]!);
             }

@@ -18,29 +18,46 @@ internal static class WatchChecker
     }
 
     /// <returns>The first difference; null if there is none.</returns>
-    public static string? FindProblem(IReadOnlyList<WatchUpdate> updates, WatchOptions options, IReadOnlyList<HistoryOperation> history)
+    public static string? FindProblem(
+        IReadOnlyList<WatchUpdate> updates,
+        WatchOptions options,
+        IReadOnlyList<HistoryOperation> history
+    )
     {
         var writers = new Dictionary<string, HistoryOperation>();
-        foreach (var write in history.Where(operation => operation.IsWrite && operation.Outcome != HistoryOutcome.Failed))
+        foreach (
+            var write in history.Where(operation => operation.IsWrite && operation.Outcome != HistoryOutcome.Failed)
+        )
         {
             foreach (var value in (options.Raw ? write.Values : write.Written).OfType<string>())
                 writers[value] = write;
         }
 
-        var seen = updates.SelectMany(u => u.Changes).Where(c => c.Kind == ChangeKind.Put).Select(c => $"{c.Value}").ToHashSet();
+        var seen = updates
+            .SelectMany(u => u.Changes)
+            .Where(c => c.Kind == ChangeKind.Put)
+            .Select(c => $"{c.Value}")
+            .ToHashSet();
         if (seen.FirstOrDefault(value => !writers.ContainsKey(value)) is { } foreign)
             return $"the watch saw {foreign}, which no client has written";
         // A raw watch may miss values before a reset.
         if (options.Raw)
             return null;
-        var missed = writers.Where(w => !seen.Contains(w.Key))
-            .FirstOrDefault(w => w.Value.Outcome == HistoryOutcome.Ok || w.Value.Written.OfType<string>().Any(seen.Contains));
+        var missed = writers
+            .Where(w => !seen.Contains(w.Key))
+            .FirstOrDefault(w =>
+                w.Value.Outcome == HistoryOutcome.Ok || w.Value.Written.OfType<string>().Any(seen.Contains)
+            );
         return missed.Key is null
             ? FindDisorder(updates, options.Ordered, writers)
             : $"the watch missed {missed.Key} of {missed.Value.Name}";
     }
 
-    private static string? FindDisorder(IReadOnlyList<WatchUpdate> updates, bool isOrdered, Dictionary<string, HistoryOperation> writers)
+    private static string? FindDisorder(
+        IReadOnlyList<WatchUpdate> updates,
+        bool isOrdered,
+        Dictionary<string, HistoryOperation> writers
+    )
     {
         var (copy, mark, last) = (new Dictionary<TikvBytes, TikvBytes>(), 0ul, 0ul);
         foreach (var update in updates)
@@ -60,8 +77,12 @@ internal static class WatchChecker
 
             if (update.Kind == UpdateKind.Progress)
                 mark = update.Cursor!.Value.Timestamp;
-            if (isOrdered
-                && copy.Values.Sum(value => Accounts.BalanceOf(value.ToArray()) - Accounts.BalanceOf(null)) is not 0 and var surplus)
+            if (
+                isOrdered
+                && copy.Values.Sum(value => Accounts.BalanceOf(value.ToArray()) - Accounts.BalanceOf(null))
+                    is not 0
+                        and var surplus
+            )
                 return $"the total of the watch's copy is off by {surplus} at {update.Cursor}";
         }
 
@@ -75,7 +96,8 @@ internal static class WatchChecker
         else if (change.Kind == ChangeKind.Delete)
             copy.Remove(change.Key);
         else
-            copy.Keys.Where(key => RegionKeys.Contains(change.Key.Span, change.EndKey.Span, key.Span)).ToList()
+            copy.Keys.Where(key => RegionKeys.Contains(change.Key.Span, change.EndKey.Span, key.Span))
+                .ToList()
                 .ForEach(key => copy.Remove(key));
     }
 }

@@ -14,7 +14,9 @@ internal static class CampaignCommand
     {
         var minutes = Numbers.Option("--minutes", "Duration of the faults in minutes", 120, 1, 480);
         var seed = CheckCommand.Seed();
-        var command = new Command("campaign", """
+        var command = new Command(
+            "campaign",
+            """
             Check a cluster under faults for hours, with backups, and watch its use of resources
 
             Runs ./tkv bench check --workload txn with all kinds of faults, TLS and access control. Meanwhile it overwrites 16 MiB of raw
@@ -25,28 +27,39 @@ internal static class CampaignCommand
             hour or more, the use of memory, descriptors and disk space must also level off. 1: one of these is not true.
 
             Example: ./tkv bench campaign --minutes 120
-            """) { minutes, seed };
-        command.SetAction(async (parsed, cancellation) =>
+            """
+        )
         {
-            if (Gcc.Unavailable is { } why)
-                throw new CommandException(ExitCode.Failed, why);
-            var output = new Output(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, json: false);
-            var options = new CheckOptions
+            minutes,
+            seed,
+        };
+        command.SetAction(
+            async (parsed, cancellation) =>
             {
-                IsCampaign = true,
-                Duration = TimeSpan.FromMinutes(parsed.GetValue(minutes)),
-                Clients = 4,
-                Processes = 2,
-                Keys = 24,
-                Workload = KeyKind.Transactional,
-                Faults = Enum.GetValues<FaultKind>(),
-                Seed = parsed.GetValue(seed) ?? Random.Shared.Next(),
-                HistoryFile = null,
-            };
-            var passed = await CheckRun.RunAsync(options, output, cancellation);
-            output.Flush();
-            return passed ? ExitCode.Done : ExitCode.Failed;
-        });
+                if (Gcc.Unavailable is { } why)
+                    throw new CommandException(ExitCode.Failed, why);
+                var output = new Output(
+                    parsed.InvocationConfiguration.Output,
+                    parsed.InvocationConfiguration.Error,
+                    json: false
+                );
+                var options = new CheckOptions
+                {
+                    IsCampaign = true,
+                    Duration = TimeSpan.FromMinutes(parsed.GetValue(minutes)),
+                    Clients = 4,
+                    Processes = 2,
+                    Keys = 24,
+                    Workload = KeyKind.Transactional,
+                    Faults = Enum.GetValues<FaultKind>(),
+                    Seed = parsed.GetValue(seed) ?? Random.Shared.Next(),
+                    HistoryFile = null,
+                };
+                var passed = await CheckRun.RunAsync(options, output, cancellation);
+                output.Flush();
+                return passed ? ExitCode.Done : ExitCode.Failed;
+            }
+        );
         return command;
     }
 }

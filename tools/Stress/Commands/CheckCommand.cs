@@ -12,7 +12,13 @@ internal static class CheckCommand
     public static Command Create()
     {
         var seconds = Numbers.Option("--seconds", "Duration of the faults in seconds", 60, 1, 86_400);
-        var clients = Numbers.Option("--clients", "Number of concurrent clients, in all client processes together", 24, 1, 10_000);
+        var clients = Numbers.Option(
+            "--clients",
+            "Number of concurrent clients, in all client processes together",
+            24,
+            1,
+            10_000
+        );
         var processes = Numbers.Option("--processes", "Number of client processes", 3, 1, 64);
         var keys = Numbers.Option("--keys", "Number of distinct keys; fewer keys mean more conflicts", 60, 2, 9_999);
         var workload = Workload();
@@ -27,21 +33,25 @@ internal static class CheckCommand
         {
             if (Parse(result.GetValueOrDefault<string>()) is null)
                 result.AddError(
-                    $"--faults {result.GetValueOrDefault<string>()}: must be none, or some of {Names(Enum.GetValues<FaultKind>())}");
+                    $"--faults {result.GetValueOrDefault<string>()}: must be none, or some of {Names(Enum.GetValues<FaultKind>())}"
+                );
         });
         var history = new Option<FileInfo?>("--history")
         {
             Description = "File in which to save the recorded history (JSON lines, see docs/internals/testing.md)",
-            HelpName = "FILE"
+            HelpName = "FILE",
         };
         var checkOnly = new Option<FileInfo[]>("--check-only")
         {
-            Description = "Only check these recorded histories, without starting a cluster; all must come from one machine",
+            Description =
+                "Only check these recorded histories, without starting a cluster; all must come from one machine",
             HelpName = "FILE",
-            AllowMultipleArgumentsPerToken = true
+            AllowMultipleArgumentsPerToken = true,
         };
         var json = new Option<bool>("--json") { Description = "Print the result as one JSON document" };
-        var command = new Command("check", """
+        var command = new Command(
+            "check",
+            """
             Check that a cluster stays consistent and loses no data under faults
 
             Starts a cluster in a temporary directory, and client processes that read and write. Meanwhile it kills, pauses and stops
@@ -59,30 +69,49 @@ internal static class CheckCommand
             Example: ./tkv bench check --seconds 60 --faults kill,pause
             Example: ./tkv bench check --workload txn --keys 20
             Example: ./tkv bench check --check-only history.jsonl
-            """) { seconds, workload, clients, processes, keys, faults, seed, history, checkOnly, json };
+            """
+        )
+        {
+            seconds,
+            workload,
+            clients,
+            processes,
+            keys,
+            faults,
+            seed,
+            history,
+            checkOnly,
+            json,
+        };
         var sites = new SiteFlags();
         sites.AddTo(command);
-        command.SetAction(async (parsed, cancellation) =>
-        {
-            var output = new Output(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, parsed.GetValue(json));
-            if (parsed.GetValue(checkOnly) is { Length: > 0 } files)
-                return CheckOnly(files, output);
-            var options = new CheckOptions
+        command.SetAction(
+            async (parsed, cancellation) =>
             {
-                Duration = TimeSpan.FromSeconds(parsed.GetValue(seconds)),
-                Clients = parsed.GetValue(clients),
-                Processes = Math.Min(parsed.GetValue(processes), parsed.GetValue(clients)),
-                Keys = parsed.GetValue(keys),
-                Workload = KindOf(parsed.GetValue(workload)),
-                Faults = Parse(parsed.GetValue(faults))!,
-                Sites = sites.Read(parsed),
-                Seed = parsed.GetValue(seed) ?? Random.Shared.Next(),
-                HistoryFile = parsed.GetValue(history)?.FullName,
-            };
-            var passed = await CheckRun.RunAsync(options, output, cancellation);
-            output.Flush();
-            return passed ? ExitCode.Done : ExitCode.Failed;
-        });
+                var output = new Output(
+                    parsed.InvocationConfiguration.Output,
+                    parsed.InvocationConfiguration.Error,
+                    parsed.GetValue(json)
+                );
+                if (parsed.GetValue(checkOnly) is { Length: > 0 } files)
+                    return CheckOnly(files, output);
+                var options = new CheckOptions
+                {
+                    Duration = TimeSpan.FromSeconds(parsed.GetValue(seconds)),
+                    Clients = parsed.GetValue(clients),
+                    Processes = Math.Min(parsed.GetValue(processes), parsed.GetValue(clients)),
+                    Keys = parsed.GetValue(keys),
+                    Workload = KindOf(parsed.GetValue(workload)),
+                    Faults = Parse(parsed.GetValue(faults))!,
+                    Sites = sites.Read(parsed),
+                    Seed = parsed.GetValue(seed) ?? Random.Shared.Next(),
+                    HistoryFile = parsed.GetValue(history)?.FullName,
+                };
+                var passed = await CheckRun.RunAsync(options, output, cancellation);
+                output.Flush();
+                return passed ? ExitCode.Done : ExitCode.Failed;
+            }
+        );
         return command;
     }
 
@@ -99,39 +128,63 @@ internal static class CheckCommand
         var seed = new Option<int>("--seed") { Required = true };
         var history = new Option<string>("--history") { Required = true };
         var workload = Workload();
-        var command = new Command(
-            "check-client",
-            "Run a client process of 'tkv bench check' (internal)") { endpoint, routes, name, site, clients, keys, seed, history,
-            workload, certificates };
-        command.Hidden = true;
-        command.SetAction(async (parsed, cancellation) =>
+        var command = new Command("check-client", "Run a client process of 'tkv bench check' (internal)")
         {
-            using var writer = new HistoryWriter(parsed.GetRequiredValue(history), parsed.GetRequiredValue(name));
-            var ways = parsed.GetValue(routes)!.Split(',', StringSplitOptions.RemoveEmptyEntries).Select(r => r.Split('='))
-                .ToDictionary(r => r[0], r => r[1]);
-            var load = new LoadOptions(
-                parsed.GetRequiredValue(endpoint), ways, parsed.GetRequiredValue(name), parsed.GetRequiredValue(clients),
-                parsed.GetRequiredValue(keys), parsed.GetRequiredValue(seed), parsed.GetValue(site),
-                parsed.GetValue(certificates) is { } folder ? CampaignSecurity.TenantTls(folder) : null);
-            Func<Action, CancellationToken, Task> run = KindOf(parsed.GetValue(workload)) == KeyKind.Transactional
-                ? new TransactionLoad(load, writer).RunAsync : new CheckLoad(load, writer).RunAsync;
-            using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-            var running = run(() => Console.Out.WriteLine(ClientProcesses.Connected), stop.Token);
-            // Standard input is closed when the parent process wants this one to stop, and also when the parent has ended.
-            var told = Task.Run(Console.In.ReadToEnd, CancellationToken.None);
-            if (await Task.WhenAny(running, told) == told)
-                await stop.CancelAsync();
-            await running;
-            return ExitCode.Done;
-        });
+            endpoint,
+            routes,
+            name,
+            site,
+            clients,
+            keys,
+            seed,
+            history,
+            workload,
+            certificates,
+        };
+        command.Hidden = true;
+        command.SetAction(
+            async (parsed, cancellation) =>
+            {
+                using var writer = new HistoryWriter(parsed.GetRequiredValue(history), parsed.GetRequiredValue(name));
+                var ways = parsed
+                    .GetValue(routes)!
+                    .Split(',', StringSplitOptions.RemoveEmptyEntries)
+                    .Select(r => r.Split('='))
+                    .ToDictionary(r => r[0], r => r[1]);
+                var load = new LoadOptions(
+                    parsed.GetRequiredValue(endpoint),
+                    ways,
+                    parsed.GetRequiredValue(name),
+                    parsed.GetRequiredValue(clients),
+                    parsed.GetRequiredValue(keys),
+                    parsed.GetRequiredValue(seed),
+                    parsed.GetValue(site),
+                    parsed.GetValue(certificates) is { } folder ? CampaignSecurity.TenantTls(folder) : null
+                );
+                Func<Action, CancellationToken, Task> run =
+                    KindOf(parsed.GetValue(workload)) == KeyKind.Transactional
+                        ? new TransactionLoad(load, writer).RunAsync
+                        : new CheckLoad(load, writer).RunAsync;
+                using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+                var running = run(() => Console.Out.WriteLine(ClientProcesses.Connected), stop.Token);
+                // Standard input is closed when the parent process wants this one to stop, and also when the parent has ended.
+                var told = Task.Run(Console.In.ReadToEnd, CancellationToken.None);
+                if (await Task.WhenAny(running, told) == told)
+                    await stop.CancelAsync();
+                await running;
+                return ExitCode.Done;
+            }
+        );
         return command;
     }
 
-    public static Option<int?> Seed() => new("--seed")
-    {
-        Description = "Seed of the load and of the fault schedule, to repeat a run that printed it (default: random)",
-        HelpName = "N",
-    };
+    public static Option<int?> Seed() =>
+        new("--seed")
+        {
+            Description =
+                "Seed of the load and of the fault schedule, to repeat a run that printed it (default: random)",
+            HelpName = "N",
+        };
 
     private static KeyKind KindOf(string? workload) =>
         workload == CheckOptions.NameOf(KeyKind.Transactional) ? KeyKind.Transactional : KeyKind.Raw;
@@ -140,7 +193,8 @@ internal static class CheckCommand
     {
         var workload = new Option<string>("--workload")
         {
-            Description = "Operations of the clients: raw (calls of every kind), or txn (transactions that move money between keys)",
+            Description =
+                "Operations of the clients: raw (calls of every kind), or txn (transactions that move money between keys)",
             HelpName = "raw|txn",
             DefaultValueFactory = _ => CheckOptions.NameOf(KeyKind.Raw),
         };

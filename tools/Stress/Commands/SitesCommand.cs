@@ -12,21 +12,36 @@ internal static class SitesCommand
     {
         var parts = new Argument<SitesPart[]>("PART") { Description = "What to measure (default: all but jitter)" };
         var minutes = Numbers.Option("--minutes", "Duration of the part jitter", 30, 1, 1440);
-        var command = new Command("sites", """
+        var command = new Command(
+            "sites",
+            """
             Measure latencies and failovers of a cluster over three sites
 
             Starts 2 + 2 + 1 nodes in a temporary directory. The round trip between sites a and b is 30 ms, and that to c 80 ms. With
             the part jitter they vary by 20 ms either way. Exit status 1: a write was lost, or the jitter disturbed the cluster.
 
             Example: ./tkv bench sites latency failover
-            """) { parts, minutes };
-        command.SetAction(async (parsed, cancellation) =>
+            """
+        )
         {
-            var output = new Output(parsed.InvocationConfiguration.Output, parsed.InvocationConfiguration.Error, json: false);
-            var chosen = parsed.GetValue(parts) is [_, ..] given ? given : [.. Enum.GetValues<SitesPart>().Except([SitesPart.Jitter])];
-            await SitesRun.RunAsync(chosen, TimeSpan.FromMinutes(parsed.GetValue(minutes)), output, cancellation);
-            return ExitCode.Done;
-        });
+            parts,
+            minutes,
+        };
+        command.SetAction(
+            async (parsed, cancellation) =>
+            {
+                var output = new Output(
+                    parsed.InvocationConfiguration.Output,
+                    parsed.InvocationConfiguration.Error,
+                    json: false
+                );
+                var chosen = parsed.GetValue(parts) is [_, ..] given
+                    ? given
+                    : [.. Enum.GetValues<SitesPart>().Except([SitesPart.Jitter])];
+                await SitesRun.RunAsync(chosen, TimeSpan.FromMinutes(parsed.GetValue(minutes)), output, cancellation);
+                return ExitCode.Done;
+            }
+        );
         return command;
     }
 }

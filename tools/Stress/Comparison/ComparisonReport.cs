@@ -11,70 +11,101 @@ internal sealed class ComparisonReport(string etcdVersion, IReadOnlyList<Row> ro
     {
         output.Table(
             ["work", "ours /s", "etcd /s", "ratio", "range", "p99 ms", "etcd's", "CPU us", "etcd's"],
-            rows.Select(r => new[]
-            {
-                r.Work.Title + (r.Work.IsAgainstEtcd ? "" : " *"),
-                Text($"{r.Ours.PerSecond:N0}"), Text($"{r.Other.PerSecond:N0}"),
-                Text($"{r.Ratio:0.00}"), Text($"{r.Ratios.Min():0.00}-{r.Ratios.Max():0.00}"),
-                Text($"{r.Ours.P99.TotalMilliseconds:0.0}"), Text($"{r.Other.P99.TotalMilliseconds:0.0}"),
-                Text($"{r.Ours.Cpu.TotalMicroseconds:N0}"), Text($"{r.Other.Cpu.TotalMicroseconds:N0}"),
-            }));
-        output.Line(Text($"Medians, with etcd {etcdVersion} on {Environment.ProcessorCount} cores. CPU: in the servers, per operation."));
+            rows.Select(r =>
+                new[]
+                {
+                    r.Work.Title + (r.Work.IsAgainstEtcd ? "" : " *"),
+                    Text($"{r.Ours.PerSecond:N0}"),
+                    Text($"{r.Other.PerSecond:N0}"),
+                    Text($"{r.Ratio:0.00}"),
+                    Text($"{r.Ratios.Min():0.00}-{r.Ratios.Max():0.00}"),
+                    Text($"{r.Ours.P99.TotalMilliseconds:0.0}"),
+                    Text($"{r.Other.P99.TotalMilliseconds:0.0}"),
+                    Text($"{r.Ours.Cpu.TotalMicroseconds:N0}"),
+                    Text($"{r.Other.Cpu.TotalMicroseconds:N0}"),
+                }
+            )
+        );
+        output.Line(
+            Text(
+                $"Medians, with etcd {etcdVersion} on {Environment.ProcessorCount} cores. CPU: in the servers, per operation."
+            )
+        );
         if (rows.Any(r => !r.Work.IsAgainstEtcd))
             output.Line(Text($"* Compared with {Work.FewKeys:N0} of the same keys, instead of etcd."));
     }
 
-    public void PrintJson(Output output) => output.JsonLine(json =>
-    {
-        json.WriteStartObject();
-        json.WriteString("etcdVersion", etcdVersion);
-        json.WriteNumber("cores", Environment.ProcessorCount);
-        json.WriteStartArray("rows");
-        foreach (var row in rows)
+    public void PrintJson(Output output) =>
+        output.JsonLine(json =>
         {
             json.WriteStartObject();
-            json.WriteString("id", row.Work.Id);
-            json.WriteString("work", row.Work.Title);
-            Write(json, "ours", row.Ours);
-            Write(json, row.Work.IsAgainstEtcd ? "etcd" : "fewKeys", row.Other);
-            json.WriteNumber("ratio", Math.Round(row.Ratio, 3));
-            json.WriteStartArray("ratios");
-            foreach (var ratio in row.Ratios)
-                json.WriteNumberValue(Math.Round(ratio, 3));
+            json.WriteString("etcdVersion", etcdVersion);
+            json.WriteNumber("cores", Environment.ProcessorCount);
+            json.WriteStartArray("rows");
+            foreach (var row in rows)
+            {
+                json.WriteStartObject();
+                json.WriteString("id", row.Work.Id);
+                json.WriteString("work", row.Work.Title);
+                Write(json, "ours", row.Ours);
+                Write(json, row.Work.IsAgainstEtcd ? "etcd" : "fewKeys", row.Other);
+                json.WriteNumber("ratio", Math.Round(row.Ratio, 3));
+                json.WriteStartArray("ratios");
+                foreach (var ratio in row.Ratios)
+                    json.WriteNumberValue(Math.Round(ratio, 3));
+                json.WriteEndArray();
+                json.WriteEndObject();
+            }
+
             json.WriteEndArray();
             json.WriteEndObject();
-        }
-
-        json.WriteEndArray();
-        json.WriteEndObject();
-    });
+        });
 
     /// <summary>Returns an SVG image with a bar for each ratio to etcd.</summary>
     public string Chart()
     {
-        const int left = 350, longest = 380, top = 44, step = 28;
+        const int left = 350,
+            longest = 380,
+            top = 44,
+            step = 28;
         var bars = rows.Where(r => r.Work.IsAgainstEtcd).OrderByDescending(r => r.Ratio).ToList();
         var (unit, bottom) = (longest / bars.Select(r => r.Ratio).Append(1).Max(), top + (step * bars.Count));
-        var svg = new StringBuilder().AppendLine(Text($"""
-            <svg xmlns="http://www.w3.org/2000/svg" width="800" height="{bottom + 28}" font-family="sans-serif" font-size="13">
-            <rect width="100%" height="100%" fill="white"/>
-            <text x="{left}" y="26" font-weight="bold">Throughput as a multiple of etcd {etcdVersion}</text>
-            """));
+        var svg = new StringBuilder().AppendLine(
+            Text(
+                $"""
+                <svg xmlns="http://www.w3.org/2000/svg" width="800" height="{bottom
+                    + 28}" font-family="sans-serif" font-size="13">
+                <rect width="100%" height="100%" fill="white"/>
+                <text x="{left}" y="26" font-weight="bold">Throughput as a multiple of etcd {etcdVersion}</text>
+                """
+            )
+        );
         foreach (var (i, row) in bars.Index())
         {
             var y = top + (step * i);
-            svg.AppendLine(Text($"""
-                <text x="{left - 10}" y="{y + 15}" text-anchor="end">{row.Work.Title}</text>
-                <rect x="{left}" y="{y}" width="{row.Ratio * unit:0}" height="20" fill="{(row.Ratio < 1 ? "#e69f00" : "#56b4e9")}"/>
-                <text x="{left + (Math.Max(1, row.Ratio) * unit) + 8:0}" y="{y + 15}">{row.Ratio:0.00}</text>
-                """));
+            svg.AppendLine(
+                Text(
+                    $"""
+                    <text x="{left - 10}" y="{y + 15}" text-anchor="end">{row.Work.Title}</text>
+                    <rect x="{left}" y="{y}" width="{row.Ratio * unit:0}" height="20" fill="{(
+                        row.Ratio < 1 ? "#e69f00" : "#56b4e9"
+                    )}"/>
+                    <text x="{left + (Math.Max(1, row.Ratio) * unit) + 8:0}" y="{y + 15}">{row.Ratio:0.00}</text>
+                    """
+                )
+            );
         }
 
-        return svg.AppendLine(Text($"""
-            <path d="M{left + unit:0} {top - 6}V{bottom}" stroke="black" stroke-dasharray="3"/>
-            <text x="{left + unit:0}" y="{bottom + 16}" text-anchor="middle">etcd</text>
-            </svg>
-            """)).ToString();
+        return svg.AppendLine(
+                Text(
+                    $"""
+                    <path d="M{left + unit:0} {top - 6}V{bottom}" stroke="black" stroke-dasharray="3"/>
+                    <text x="{left + unit:0}" y="{bottom + 16}" text-anchor="middle">etcd</text>
+                    </svg>
+                    """
+                )
+            )
+            .ToString();
     }
 
     private static void Write(Utf8JsonWriter json, string name, Turn turn)

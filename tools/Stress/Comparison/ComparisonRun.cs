@@ -24,7 +24,10 @@ internal sealed class ComparisonRun(string etcdProgram, int rounds, TimeSpan tur
         try
         {
             await using var etcd = new EtcdContender(etcdProgram, Path.Combine(directory.FullName, "etcd"));
-            await using var ours = await OwnContender.StartAsync(Path.Combine(directory.FullName, "ours"), cancellation);
+            await using var ours = await OwnContender.StartAsync(
+                Path.Combine(directory.FullName, "ours"),
+                cancellation
+            );
             foreach (var work in works)
                 done(await CompareAsync(work, ours, etcd, cancellation));
         }
@@ -67,13 +70,21 @@ internal sealed class ComparisonRun(string etcdProgram, int rounds, TimeSpan tur
         }
     }
 
-    private static async Task<Turn> LoadAsync(IContender contender, Work work, TimeSpan time, CancellationToken cancellation)
+    private static async Task<Turn> LoadAsync(
+        IContender contender,
+        Work work,
+        TimeSpan time,
+        CancellationToken cancellation
+    )
     {
         var operation = await contender.OperationOfAsync(work.Request, cancellation);
         var before = CpuOf(contender);
         var result = await LoadGenerator.RunAsync(work.Load(time), LoadGenerator.Only(operation), null, cancellation);
         if (result.Errors.Any())
-            throw new CommandException(ExitCode.Failed, $"{work.Title}: operations failed with {result.Errors.First().Key}");
+            throw new CommandException(
+                ExitCode.Failed,
+                $"{work.Title}: operations failed with {result.Errors.First().Key}"
+            );
         return new Turn(result.PerSecond, result.Latencies.Percentile(0.99), (CpuOf(contender) - before) / result.Done);
     }
 
@@ -81,7 +92,7 @@ internal sealed class ComparisonRun(string etcdProgram, int rounds, TimeSpan tur
     private static async Task WaitForRestAsync(IContender contender, CancellationToken cancellation)
     {
         var interval = TimeSpan.FromSeconds(2);
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < TimeSpan.FromMinutes(3);)
+        for (var watch = Stopwatch.StartNew(); watch.Elapsed < TimeSpan.FromMinutes(3); )
         {
             var before = CpuOf(contender);
             await Task.Delay(interval, cancellation);

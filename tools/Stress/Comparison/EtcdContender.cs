@@ -31,9 +31,16 @@ internal sealed class EtcdContender : IContender, IWatchable
         {
             var (clients, peers) = (urls[i], urls[Members + i]);
             var process = Start(
-                program, $"--name=m{i}", $"--data-dir={Path.Combine(directory, $"m{i}")}", $"--initial-cluster={cluster}",
-                $"--listen-client-urls={clients}", $"--advertise-client-urls={clients}", $"--listen-peer-urls={peers}",
-                $"--initial-advertise-peer-urls={peers}", $"--quota-backend-bytes={8L << 30}");
+                program,
+                $"--name=m{i}",
+                $"--data-dir={Path.Combine(directory, $"m{i}")}",
+                $"--initial-cluster={cluster}",
+                $"--listen-client-urls={clients}",
+                $"--advertise-client-urls={clients}",
+                $"--listen-peer-urls={peers}",
+                $"--initial-advertise-peer-urls={peers}",
+                $"--quota-backend-bytes={8L << 30}"
+            );
             process.ErrorDataReceived += (_, line) => _lastMessage = line.Data ?? _lastMessage;
             process.BeginErrorReadLine();
             process.BeginOutputReadLine();
@@ -48,7 +55,9 @@ internal sealed class EtcdContender : IContender, IWatchable
     {
         const string prefix = "etcd Version: ";
         using var process = Start(program, "--version");
-        return await process.StandardOutput.ReadLineAsync(cancellation) is { } line && line.StartsWith(prefix, StringComparison.Ordinal)
+        return
+            await process.StandardOutput.ReadLineAsync(cancellation) is { } line
+            && line.StartsWith(prefix, StringComparison.Ordinal)
             ? line[prefix.Length..]
             : throw new CommandException(ExitCode.BadUsage, $"'{program}' is not the server of etcd");
     }
@@ -57,7 +66,11 @@ internal sealed class EtcdContender : IContender, IWatchable
     {
         var leader = new KV.KVClient(await FindLeaderAsync(cancellation));
         var value = new byte[work.ValueBytes];
-        foreach (var numbers in Enumerable.Range(0, work.Request == Request.Get ? work.Keys : 0).Chunk(MaxOperationsInTransaction))
+        foreach (
+            var numbers in Enumerable
+                .Range(0, work.Request == Request.Get ? work.Keys : 0)
+                .Chunk(MaxOperationsInTransaction)
+        )
             await leader.TxnAsync(PutAll(numbers.Select(LoadGenerator.Key), value), cancellationToken: cancellation);
     }
 
@@ -67,18 +80,28 @@ internal sealed class EtcdContender : IContender, IWatchable
         return request switch
         {
             Request.Put => (key, value, c) => leader.PutAsync(Put(key, value), cancellationToken: c).ResponseAsync,
-            Request.Get => (key, _, c) => leader.RangeAsync(new() { Key = ByteString.CopyFrom(key) }, cancellationToken: c).ResponseAsync,
-            _ => (key, value, c) => leader.TxnAsync(PutAll([key, [(byte)'x', .. key]], value), cancellationToken: c).ResponseAsync,
+            Request.Get => (key, _, c) =>
+                leader.RangeAsync(new() { Key = ByteString.CopyFrom(key) }, cancellationToken: c).ResponseAsync,
+            _ => (key, value, c) =>
+                leader.TxnAsync(PutAll([key, [(byte)'x', .. key]], value), cancellationToken: c).ResponseAsync,
         };
     }
 
-    public Task<LoadGenerator.Operation> WriterAsync(CancellationToken cancellation) => OperationOfAsync(Request.Put, cancellation);
+    public Task<LoadGenerator.Operation> WriterAsync(CancellationToken cancellation) =>
+        OperationOfAsync(Request.Put, cancellation);
 
     /// <summary>Shares one stream, as etcd's client does. Its watches are always ordered.</summary>
     public async Task WatchAsync(
-        IReadOnlyList<WatchRange> ranges, bool isOrdered, Action begun, Action<ReadOnlyMemory<byte>> seen, CancellationToken cancellation)
+        IReadOnlyList<WatchRange> ranges,
+        bool isOrdered,
+        Action begun,
+        Action<ReadOnlyMemory<byte>> seen,
+        CancellationToken cancellation
+    )
     {
-        using var call = new Watch.WatchClient(await FindLeaderAsync(cancellation)).Watch(cancellationToken: cancellation);
+        using var call = new Watch.WatchClient(await FindLeaderAsync(cancellation)).Watch(
+            cancellationToken: cancellation
+        );
         var reading = ReadAsync();
         foreach (var (start, end) in ranges)
         {
@@ -114,14 +137,19 @@ internal sealed class EtcdContender : IContender, IWatchable
         _http.Dispose();
     }
 
-    private static PutRequest Put(byte[] key, byte[] value) => new() { Key = ByteString.CopyFrom(key), Value = ByteString.CopyFrom(value) };
+    private static PutRequest Put(byte[] key, byte[] value) =>
+        new() { Key = ByteString.CopyFrom(key), Value = ByteString.CopyFrom(value) };
 
     private static TxnRequest PutAll(IEnumerable<byte[]> keys, byte[] value) =>
         new() { Success = { keys.Select(key => new RequestOp { RequestPut = Put(key, value) }) } };
 
     private async Task<GrpcChannel> FindLeaderAsync(CancellationToken cancellation)
     {
-        for (var watch = Stopwatch.StartNew(); watch.Elapsed < _electionPatience && !_members.Exists(m => m.Process.HasExited);)
+        for (
+            var watch = Stopwatch.StartNew();
+            watch.Elapsed < _electionPatience && !_members.Exists(m => m.Process.HasExited);
+
+        )
         {
             foreach (var (_, url, channel) in _members)
             {
@@ -132,15 +160,20 @@ internal sealed class EtcdContender : IContender, IWatchable
             await Task.Delay(TimeSpan.FromMilliseconds(100), cancellation);
         }
 
-        throw new CommandException(ExitCode.Failed, $"etcd has lost a member, or has no leader. Its last message: {_lastMessage}");
+        throw new CommandException(
+            ExitCode.Failed,
+            $"etcd has lost a member, or has no leader. Its last message: {_lastMessage}"
+        );
     }
 
     private async Task<bool> LeadsAsync(string url, CancellationToken cancellation)
     {
         try
         {
-            return (await _http.GetStringAsync(url + "/metrics", cancellation))
-                .Contains("\netcd_server_is_leader 1", StringComparison.Ordinal);
+            return (await _http.GetStringAsync(url + "/metrics", cancellation)).Contains(
+                "\netcd_server_is_leader 1",
+                StringComparison.Ordinal
+            );
         }
         catch (HttpRequestException)
         {
@@ -153,12 +186,16 @@ internal sealed class EtcdContender : IContender, IWatchable
     {
         try
         {
-            return Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
+            return Process.Start(
+                new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true }
+            )!;
         }
         catch (Exception e) when (e is Win32Exception or InvalidOperationException)
         {
             throw new CommandException(
-                ExitCode.BadUsage, $"'{program}' cannot be started: install etcd (Debian: etcd-server), or name it with --etcd");
+                ExitCode.BadUsage,
+                $"'{program}' cannot be started: install etcd (Debian: etcd-server), or name it with --etcd"
+            );
         }
     }
 

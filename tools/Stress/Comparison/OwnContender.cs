@@ -25,7 +25,10 @@ internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : 
         var cluster = await ProcessCluster.StartAsync(options, _ => { }, cancellation);
         try
         {
-            return new OwnContender(cluster, await cluster.ConnectAsync(new() { CallTimeout = TimeSpan.FromMinutes(2) }, cancellation));
+            return new OwnContender(
+                cluster,
+                await cluster.ConnectAsync(new() { CallTimeout = TimeSpan.FromMinutes(2) }, cancellation)
+            );
         }
         catch
         {
@@ -36,7 +39,9 @@ internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : 
 
     public async Task PrepareAsync(Work work, CancellationToken cancellation)
     {
-        var borders = Enumerable.Range(1, work.Regions - 1).Select(i => (TikvBytes)LoadGenerator.Key(work.Keys / work.Regions * i));
+        var borders = Enumerable
+            .Range(1, work.Regions - 1)
+            .Select(i => (TikvBytes)LoadGenerator.Key(work.Keys / work.Regions * i));
         if (work.Regions > 1)
             await client.Admin.SplitRegionsAsync([.. borders], KeyKind.Raw, cancellation);
         if (work.Request == Request.Transaction)
@@ -46,30 +51,46 @@ internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : 
     }
 
     public Task<LoadGenerator.Operation> OperationOfAsync(Request request, CancellationToken cancellation) =>
-        Task.FromResult<LoadGenerator.Operation>(request switch
-        {
-            Request.Put => (key, value, c) => client.Raw.PutAsync(key, value, null, c),
-            Request.Get => (key, _, c) => client.Raw.GetAsync(key, c),
-            _ => new TxnLoad(client.Transactions, writes: 2, pessimistic: false, increments: false, apart: true).RunAsync,
-        });
+        Task.FromResult<LoadGenerator.Operation>(
+            request switch
+            {
+                Request.Put => (key, value, c) => client.Raw.PutAsync(key, value, null, c),
+                Request.Get => (key, _, c) => client.Raw.GetAsync(key, c),
+                _ => new TxnLoad(
+                    client.Transactions,
+                    writes: 2,
+                    pessimistic: false,
+                    increments: false,
+                    apart: true
+                ).RunAsync,
+            }
+        );
 
-    public Task<LoadGenerator.Operation> WriterAsync(CancellationToken cancellation) => Task.FromResult<LoadGenerator.Operation>(
-        (key, value, c) => client.Transactions.RunAsync(transaction => transaction.PutAsync(key, value, c), null, c));
+    public Task<LoadGenerator.Operation> WriterAsync(CancellationToken cancellation) =>
+        Task.FromResult<LoadGenerator.Operation>(
+            (key, value, c) => client.Transactions.RunAsync(transaction => transaction.PutAsync(key, value, c), null, c)
+        );
 
     public Task WatchAsync(
-        IReadOnlyList<WatchRange> ranges, bool isOrdered, Action begun, Action<ReadOnlyMemory<byte>> seen,
-        CancellationToken cancellation) =>
-        Task.WhenAll(ranges.Select(async range =>
-        {
-            var marks = 0;
-            await foreach (var update in client.WatchAsync(range, new() { Ordered = isOrdered }, cancellation))
+        IReadOnlyList<WatchRange> ranges,
+        bool isOrdered,
+        Action begun,
+        Action<ReadOnlyMemory<byte>> seen,
+        CancellationToken cancellation
+    ) =>
+        Task.WhenAll(
+            ranges.Select(async range =>
             {
-                if (update.Kind == UpdateKind.Progress && marks++ == 0)
-                    begun();
-                foreach (var change in update.Changes)
-                    seen(change.Value.Memory);
-            }
-        }));
+                var marks = 0;
+                await foreach (var update in client.WatchAsync(range, new() { Ordered = isOrdered }, cancellation))
+                {
+                    if (update.Kind == UpdateKind.Progress && marks++ == 0)
+                        begun();
+                    foreach (var change in update.Changes)
+                        seen(change.Value.Memory);
+                }
+            })
+        );
 
     public async ValueTask DisposeAsync()
     {

@@ -16,7 +16,12 @@ internal interface IWatchable : IAsyncDisposable
     /// <param name="begun">Called once for each range.</param>
     /// <param name="seen">Gets each new value, on any thread.</param>
     Task WatchAsync(
-        IReadOnlyList<WatchRange> ranges, bool isOrdered, Action begun, Action<ReadOnlyMemory<byte>> seen, CancellationToken cancellation);
+        IReadOnlyList<WatchRange> ranges,
+        bool isOrdered,
+        Action begun,
+        Action<ReadOnlyMemory<byte>> seen,
+        CancellationToken cancellation
+    );
 }
 
 /// <summary>Measures how soon watchers see writes, and what they cost the writers. All figures are medians of the rounds.</summary>
@@ -33,11 +38,19 @@ internal sealed class WatchRun(IWatchable cluster, int rounds, TimeSpan turn, Ca
         await MeasureAsync(all, isOrdered: false, rate: null, warmup);
         var shares = new List<(double Alone, double Watched)>();
         while (shares.Count < rounds)
-            shares.Add(((await MeasureAsync([], false, null, turn)).PerSecond, (await MeasureAsync(all, false, null, turn)).PerSecond));
+            shares.Add(
+                (
+                    (await MeasureAsync([], false, null, turn)).PerSecond,
+                    (await MeasureAsync(all, false, null, turn)).PerSecond
+                )
+            );
         return
         [
             ("writes of 64 clients, no watcher", FormattableString.Invariant($"{Median(shares, s => s.Alone):N0} /s")),
-            ("one watcher of all keys costs them", FormattableString.Invariant($"{Median(shares, s => 1 - (s.Watched / s.Alone)):P0}")),
+            (
+                "one watcher of all keys costs them",
+                FormattableString.Invariant($"{Median(shares, s => 1 - (s.Watched / s.Alone)):P0}")
+            ),
             ($"delay at {SteadyRate} writes/s: median, p99", await DelayAsync(all, isOrdered: false)),
             ("the same, ordered", await DelayAsync(all, isOrdered: true)),
             ("the same, 10,000 watchers of one key each", await DelayAsync(each, isOrdered: false)),
@@ -56,13 +69,21 @@ internal sealed class WatchRun(IWatchable cluster, int rounds, TimeSpan turn, Ca
 
     /// <returns>The writes in a second, and the times from the beginning of each write until a watcher had it.</returns>
     private async Task<(double PerSecond, LatencyHistogram Delays)> MeasureAsync(
-        WatchRange[] ranges, bool isOrdered, int? rate, TimeSpan time)
+        WatchRange[] ranges,
+        bool isOrdered,
+        int? rate,
+        TimeSpan time
+    )
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         var (delays, begun, write) = (new LatencyHistogram(), 0, await cluster.WriterAsync(cancellation));
         var watching = cluster.WatchAsync(
-            ranges, isOrdered, () => Interlocked.Increment(ref begun),
-            value => delays.Record(Stopwatch.GetElapsedTime(BinaryPrimitives.ReadInt64LittleEndian(value.Span))), stop.Token);
+            ranges,
+            isOrdered,
+            () => Interlocked.Increment(ref begun),
+            value => delays.Record(Stopwatch.GetElapsedTime(BinaryPrimitives.ReadInt64LittleEndian(value.Span))),
+            stop.Token
+        );
         try
         {
             await WaitAsync(() => begun == ranges.Length, "begun");
@@ -94,7 +115,11 @@ internal sealed class WatchRun(IWatchable cluster, int rounds, TimeSpan turn, Ca
 
         async Task WaitAsync(Func<bool> condition, string what)
         {
-            for (var waited = Stopwatch.StartNew(); !condition(); await await Task.WhenAny(watching, Task.Delay(20, cancellation)))
+            for (
+                var waited = Stopwatch.StartNew();
+                !condition();
+                await await Task.WhenAny(watching, Task.Delay(20, cancellation))
+            )
             {
                 if (waited.Elapsed > TimeSpan.FromMinutes(1))
                     throw new CommandException(ExitCode.Failed, $"the watchers have not {what} within a minute");
@@ -102,5 +127,6 @@ internal sealed class WatchRun(IWatchable cluster, int rounds, TimeSpan turn, Ca
         }
     }
 
-    private static double Median<T>(List<T> items, Func<T, double> figure) => items.Select(figure).Order().ElementAt(items.Count / 2);
+    private static double Median<T>(List<T> items, Func<T, double> figure) =>
+        items.Select(figure).Order().ElementAt(items.Count / 2);
 }

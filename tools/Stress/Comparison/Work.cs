@@ -46,5 +46,13 @@ internal sealed record Work(string Id, string Title, Request Request, int Client
     public bool IsAgainstEtcd => Keys == FewKeys;
 
     public LoadOptions Load(TimeSpan duration) =>
-        new() { Workload = Title, Clients = Clients, Keys = Keys, ValueBytes = ValueBytes, Warmup = TimeSpan.Zero, Duration = duration };
+        new()
+        {
+            Workload = Title,
+            Clients = Clients,
+            Keys = Keys,
+            ValueBytes = ValueBytes,
+            Warmup = TimeSpan.Zero,
+            Duration = duration,
+        };
 }

@@ -9,16 +9,18 @@ namespace TiKvActors.Stress.Disks;
 /// </summary>
 internal sealed class FaultFs : IDisposable
 {
-    private static readonly Lazy<(string Library, string Tool)> _programs = new(() => (
-        Gcc.Compile("faultfs.c", "faultfs.so", "-shared", "-fPIC"), Gcc.Compile("faultfs.c", "faultfs-tool", "-DFAULTFS_TOOL")));
+    private static readonly Lazy<(string Library, string Tool)> _programs = new(() =>
+        (
+            Gcc.Compile("faultfs.c", "faultfs.so", "-shared", "-fPIC"),
+            Gcc.Compile("faultfs.c", "faultfs-tool", "-DFAULTFS_TOOL")
+        )
+    );
 
     private readonly DirectoryInfo _folder;
 
     /// <summary>Creates a temporary <see cref="Root"/>.</summary>
     public FaultFs()
-        : this(Directory.CreateTempSubdirectory("tkv-faults-"), root: null)
-    {
-    }
+        : this(Directory.CreateTempSubdirectory("tkv-faults-"), root: null) { }
 
     /// <param name="folder">For the layer's own files, on the file system of the root. <see cref="Dispose"/> deletes it.</param>
     /// <param name="root">Null for a directory in the folder.</param>
@@ -34,12 +36,13 @@ internal sealed class FaultFs : IDisposable
 
     private string State => Path.Combine(_folder.FullName, "state");
 
-    public IReadOnlyDictionary<string, string> Environment => new Dictionary<string, string>
-    {
-        ["LD_PRELOAD"] = _programs.Value.Library,
-        ["FAULTFS_ROOT"] = Root,
-        ["FAULTFS_STATE"] = State,
-    };
+    public IReadOnlyDictionary<string, string> Environment =>
+        new Dictionary<string, string>
+        {
+            ["LD_PRELOAD"] = _programs.Value.Library,
+            ["FAULTFS_ROOT"] = Root,
+            ["FAULTFS_STATE"] = State,
+        };
 
     /// <summary>
     /// The operations that the layer made fail, wait or lie, such as "eio write store-1/raft/000012.log". Contains only the first few
@@ -70,14 +73,25 @@ internal sealed class FaultFs : IDisposable
     /// </param>
     /// <returns>One line for each file that lost data.</returns>
     public string LosePower(bool keepNames, string tails, ulong seed) =>
-        Gcc.Run(_programs.Value.Tool, Root, State, keepNames ? "kept" : "lost", tails, seed.ToString(CultureInfo.InvariantCulture));
+        Gcc.Run(
+            _programs.Value.Tool,
+            Root,
+            State,
+            keepNames ? "kept" : "lost",
+            tails,
+            seed.ToString(CultureInfo.InvariantCulture)
+        );
 
     /// <summary>Counts the open descriptors of a process, without the two that the layer keeps for each file that it tracks.</summary>
     public int CountDescriptors(int processId)
     {
-        var targets = Directory.GetFileSystemEntries($"/proc/{processId}/fd").Select(link => new FileInfo(link).LinkTarget).ToList();
+        var targets = Directory
+            .GetFileSystemEntries($"/proc/{processId}/fd")
+            .Select(link => new FileInfo(link).LinkTarget)
+            .ToList();
         var images = Path.Combine(State, "img");
-        return targets.Count - 2 * targets.Count(target => target?.StartsWith(images, StringComparison.Ordinal) == true);
+        return targets.Count
+            - 2 * targets.Count(target => target?.StartsWith(images, StringComparison.Ordinal) == true);
     }
 
     public void Dispose() => _folder.Delete(recursive: true);

@@ -7,9 +7,10 @@ namespace TiKvActors.Stress.Disks;
 internal static class Gcc
 {
     /// <summary>Why tests can't preload libraries on this machine; null if they can.</summary>
-    public static string? Unavailable { get; } = !OperatingSystem.IsLinux()
-        ? "libraries are preloaded for tests on Linux only"
-        : HasGcc() ? null : "the libraries that are preloaded for tests need gcc: apt-get install gcc libc6-dev";
+    public static string? Unavailable { get; } =
+        !OperatingSystem.IsLinux() ? "libraries are preloaded for tests on Linux only"
+        : HasGcc() ? null
+        : "the libraries that are preloaded for tests need gcc: apt-get install gcc libc6-dev";
 
     /// <param name="source">
     /// The name of a source file in the directory of the program. The output is written to the same directory.
@@ -30,17 +31,21 @@ internal static class Gcc
     /// <returns>What the program printed.</returns>
     public static string Run(string program, params string[] arguments)
     {
-        using var process =
-            Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
+        using var process = Process.Start(
+            new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true }
+        )!;
         var errors = new StringBuilder();
         process.ErrorDataReceived += (_, line) => errors.AppendLine(line.Data);
         process.BeginErrorReadLine();
         var output = process.StandardOutput.ReadToEnd();
         process.WaitForExit();
         return process.ExitCode == 0
-            ? output : throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {errors}{output}");
+            ? output
+            : throw new InvalidOperationException($"{program} {string.Join(' ', arguments)}: {errors}{output}");
     }
 
     private static bool HasGcc() =>
-        (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':').Any(folder => File.Exists(Path.Combine(folder, "gcc")));
+        (Environment.GetEnvironmentVariable("PATH") ?? "")
+            .Split(':')
+            .Any(folder => File.Exists(Path.Combine(folder, "gcc")));
 }

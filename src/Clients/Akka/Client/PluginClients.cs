@@ -23,7 +23,9 @@ internal sealed class PluginClients(ActorSystem system) : IExtension
         return Line("connection-string", connectionString) + Line("key-prefix", keyPrefix);
 
         static string Line(string name, string? text) =>
-            text is null ? "" : $"{name} = \"{JsonEncodedText.Encode(text, JavaScriptEncoder.UnsafeRelaxedJsonEscaping)}\"\n";
+            text is null
+                ? ""
+                : $"{name} = \"{JsonEncodedText.Encode(text, JavaScriptEncoder.UnsafeRelaxedJsonEscaping)}\"\n";
     }
 
     /// <param name="plugin">The plugin's section of the configuration.</param>
@@ -35,8 +37,10 @@ internal sealed class PluginClients(ActorSystem system) : IExtension
             return Open(connectionString);
         if (system.Settings.Setup.Get<TikvClientSetup>() is { HasValue: true } setup)
             return setup.Value.ClientOf(system);
-        return FindService<ITikvClient>() ?? throw new ConfigurationException(
-            "the plugin has no cluster: give it a connection string, or call AddTikvClient, AddTiKvActors or WithTikv");
+        return FindService<ITikvClient>()
+            ?? throw new ConfigurationException(
+                "the plugin has no cluster: give it a connection string, or call AddTikvClient, AddTiKvActors or WithTikv"
+            );
     }
 
     private TikvClient Open(string connectionString)
@@ -51,7 +55,8 @@ internal sealed class PluginClients(ActorSystem system) : IExtension
         }
     }
 
-    private T? FindService<T>() where T : class =>
+    private T? FindService<T>()
+        where T : class =>
         system.Settings.Setup.Get<DependencyResolverSetup>() is { HasValue: true } setup
             ? setup.Value.DependencyResolver.GetService<T>()
             : null;

@@ -11,7 +11,11 @@ public static class TikvClientStreams
     /// its stream. Back-pressure reaches the stores, which then send nothing more; it never slows writers.
     /// </summary>
     /// <exception cref="InvalidRequestException">The range is empty, or the options contradict each other.</exception>
-    public static Source<WatchUpdate, NotUsed> WatchSource(this ITikvClient client, WatchRange range, WatchOptions? options = null)
+    public static Source<WatchUpdate, NotUsed> WatchSource(
+        this ITikvClient client,
+        WatchRange range,
+        WatchOptions? options = null
+    )
     {
         ArgumentNullException.ThrowIfNull(client);
         var updates = client.WatchAsync(range, options);

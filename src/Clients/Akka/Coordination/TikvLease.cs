@@ -29,7 +29,10 @@ public sealed class TikvLease : Lease
     public TikvLease(LeaseSettings settings, ExtendedActorSystem system)
         : base(settings)
     {
-        var (config, clients) = (settings.LeaseConfig.WithFallback(DefaultConfiguration.GetConfig(ConfigPath)), PluginClients.Of(system));
+        var (config, clients) = (
+            settings.LeaseConfig.WithFallback(DefaultConfiguration.GetConfig(ConfigPath)),
+            PluginClients.Of(system)
+        );
         var options = new TikvLockOptions
         {
             KeyPrefix = config.GetString("key-prefix"),
@@ -60,32 +63,35 @@ public sealed class TikvLease : Lease
 
     /// <inheritdoc/>
     public override Task<bool> Acquire(Action<Exception>? leaseLostCallback) => InTurnAsync("acquire", async timeout =>
-    {
-        // The record of a lost acquisition may still be there.
-        if (_handle is { IsHeld: false } lost)
-            await lost.ReleaseAsync().WaitAsync(timeout).ConfigureAwait(false);
-        if (_handle is not { IsHeld: true } handle)
-            _handle = handle = await _lock.TryAcquireAsync(TimeSpan.Zero, timeout).ConfigureAwait(false);
-        if (_hasTerminated)
-            handle?.StopRenewing();
-        if (handle is not null && leaseLostCallback is not null)
         {
-            _onLoss.Unregister();
-            _onLoss = handle.HandleLostToken.Register(
-                () => leaseLostCallback(new LeaseException($"the lease \"{Settings.LeaseName}\" was not renewed in time")));
-        }
+            // The record of a lost acquisition may still be there.
+            if (_handle is { IsHeld: false } lost)
+                await lost.ReleaseAsync().WaitAsync(timeout).ConfigureAwait(false);
+            if (_handle is not { IsHeld: true } handle)
+                _handle = handle = await _lock.TryAcquireAsync(TimeSpan.Zero, timeout).ConfigureAwait(false);
+            if (_hasTerminated)
+                handle?.StopRenewing();
+            if (handle is not null && leaseLostCallback is not null)
+            {
+                _onLoss.Unregister();
+                _onLoss = handle.HandleLostToken.Register(() =>
+                    leaseLostCallback(new LeaseException($"the lease \"{Settings.LeaseName}\" was not renewed in time"))
+                );
+            }
 
-        return CheckLease();
-    });
+            return CheckLease();
+        });
 
     /// <inheritdoc/>
     public override Task<bool> Release() => InTurnAsync("release", async timeout =>
-    {
-        if (_handle is { } handle && !await handle.ReleaseAsync().WaitAsync(timeout).ConfigureAwait(false))
-            throw new LeaseException($"could not release the lease \"{Settings.LeaseName}\": it expires after heartbeat-timeout");
-        _handle = null;
-        return true;
-    });
+        {
+            if (_handle is { } handle && !await handle.ReleaseAsync().WaitAsync(timeout).ConfigureAwait(false))
+                throw new LeaseException(
+                    $"could not release the lease \"{Settings.LeaseName}\": it expires after heartbeat-timeout"
+                );
+            _handle = null;
+            return true;
+        });
 
     private async Task<bool> InTurnAsync(string verb, Func<CancellationToken, Task<bool>> operation)
     {
@@ -98,7 +104,10 @@ public sealed class TikvLease : Lease
         }
         catch (OperationCanceledException e)
         {
-            throw new LeaseTimeoutException($"could not {verb} the lease \"{Settings.LeaseName}\" within lease-operation-timeout", e);
+            throw new LeaseTimeoutException(
+                $"could not {verb} the lease \"{Settings.LeaseName}\" within lease-operation-timeout",
+                e
+            );
         }
         catch (TikvException e)
         {

@@ -40,7 +40,8 @@ public sealed class TikvLeaseOptions : LeaseOptionBase
         if (settings.Length > 0)
             builder.AddHocon($"{ConfigPath} {{\n{settings}}}", HoconAddMode.Prepend);
         // Creating a lease checks the settings, and calls no cluster.
-        builder.AddHocon(TikvLease.DefaultConfiguration, HoconAddMode.Append)
+        builder
+            .AddHocon(TikvLease.DefaultConfiguration, HoconAddMode.Append)
             .WithActors((system, _) => LeaseProvider.Get(system).GetLease("settings-check", ConfigPath, system.Name));
     }
 }

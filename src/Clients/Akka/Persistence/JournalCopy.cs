@@ -31,9 +31,15 @@ public sealed class JournalCopy
         var plugins = Akka.Persistence.Persistence.Instance.Apply(system);
         var journal = $"akka.persistence.journal.{options.TargetIdentifier}";
         if (options.Journal == journal || options.Journal.Contains(".snapshot-store.", StringComparison.Ordinal))
-            throw new ArgumentException($"Journal must be the source's journal, not {options.Journal}", nameof(options));
+            throw new ArgumentException(
+                $"Journal must be the source's journal, not {options.Journal}",
+                nameof(options)
+            );
         if (system.Settings.Config.GetConfig($"{options.Journal}.event-adapter-bindings") is { IsEmpty: false })
-            throw new ArgumentException($"the event adapters of {options.Journal} would change events: copy without them", nameof(options));
+            throw new ArgumentException(
+                $"the event adapters of {options.Journal} would change events: copy without them",
+                nameof(options)
+            );
         (_options, _system, _target) = (options, system, PluginStore.Of(system, journal));
         _sourceJournal = plugins.JournalFor(options.Journal);
         _sourceSnapshots = options.SnapshotStore is null ? null : plugins.SnapshotStoreFor(options.SnapshotStore);
@@ -48,22 +54,35 @@ public sealed class JournalCopy
     /// <exception cref="ArgumentException">The source is not another journal, or has event adapters.</exception>
     /// <exception cref="InvalidOperationException">An entity could not be copied. The message names it, and the cause.</exception>
     public static async Task<JournalCopyTotals> RunAsync(
-        ActorSystem system, JournalCopyOptions options, CancellationToken cancellationToken = default)
+        ActorSystem system,
+        JournalCopyOptions options,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(system);
         ArgumentNullException.ThrowIfNull(options);
         var copy = new JournalCopy(system, options);
         var (totals, gate) = (default(JournalCopyTotals), new Lock());
-        var parallel = new ParallelOptions { MaxDegreeOfParallelism = ParallelEntities, CancellationToken = cancellationToken };
-        await Parallel.ForEachAsync(options.PersistenceIds.Distinct(), parallel, async (id, token) =>
+        var parallel = new ParallelOptions
         {
-            var (events, hasSnapshot) = await copy.CopyEntityAsync(id, token).ConfigureAwait(false);
-            lock (gate)
+            MaxDegreeOfParallelism = ParallelEntities,
+            CancellationToken = cancellationToken,
+        };
+        await Parallel
+            .ForEachAsync(options.PersistenceIds.Distinct(), parallel, async (id, token) =>
             {
-                totals = new JournalCopyTotals(totals.Entities + 1, totals.Events + events, totals.Snapshots + (hasSnapshot ? 1 : 0));
-                options.Progress?.Report(totals);
-            }
-        }).ConfigureAwait(false);
+                var (events, hasSnapshot) = await copy.CopyEntityAsync(id, token).ConfigureAwait(false);
+                lock (gate)
+                {
+                    totals = new JournalCopyTotals(
+                        totals.Entities + 1,
+                        totals.Events + events,
+                        totals.Snapshots + (hasSnapshot ? 1 : 0)
+                    );
+                    options.Progress?.Report(totals);
+                }
+            })
+            .ConfigureAwait(false);
         return totals;
     }
 
@@ -74,8 +93,13 @@ public sealed class JournalCopy
             var (oldest, highest) = await ReplayAsync(id, 1, long.MaxValue, 1, cancellationToken).ConfigureAwait(false);
             var deletedTo = oldest is [var first] ? first.SequenceNr - 1 : highest;
             var copied = await _target.ReadHeadAsync(id, cancellationToken).ConfigureAwait(false);
-            if (copied > highest || !await IsUntouchedAsync(id, deletedTo, copied, cancellationToken).ConfigureAwait(false))
-                throw new InvalidOperationException("the target lacks events, or has changes not from the source: copy to a new KeyPrefix");
+            if (
+                copied > highest
+                || !await IsUntouchedAsync(id, deletedTo, copied, cancellationToken).ConfigureAwait(false)
+            )
+                throw new InvalidOperationException(
+                    "the target lacks events, or has changes not from the source: copy to a new KeyPrefix"
+                );
             await _target.Events.DeleteAsync(id, Math.Min(deletedTo, copied), cancellationToken).ConfigureAwait(false);
             var events = await CopyEventsAsync(id, copied, highest, cancellationToken).ConfigureAwait(false);
             return (events, await CopySnapshotAsync(id, cancellationToken).ConfigureAwait(false));
@@ -87,11 +111,20 @@ public sealed class JournalCopy
     }
 
     /// <summary>Checks what earlier runs have copied: no actor has written, nothing is lost, and the last event is equal.</summary>
-    private async Task<bool> IsUntouchedAsync(string id, long deletedTo, long copied, CancellationToken cancellationToken)
+    private async Task<bool> IsUntouchedAsync(
+        string id,
+        long deletedTo,
+        long copied,
+        CancellationToken cancellationToken
+    )
     {
         var next = deletedTo + 1;
         EventRow? last = null;
-        await foreach (var batch in _target.ReadEventsAsync(id, Math.Min(next, copied), copied, cancellationToken).ConfigureAwait(false))
+        await foreach (
+            var batch in _target
+                .ReadEventsAsync(id, Math.Min(next, copied), copied, cancellationToken)
+                .ConfigureAwait(false)
+        )
         {
             foreach (var (number, row) in batch)
             {
@@ -104,20 +137,27 @@ public sealed class JournalCopy
 
         if (await SourceHasAsync(next, copied).ConfigureAwait(false))
             return false;
-        if (last is null || await ReadAsync(id, next - 1, next - 1, cancellationToken).ConfigureAwait(false) is not [var original])
+        if (
+            last is null
+            || await ReadAsync(id, next - 1, next - 1, cancellationToken).ConfigureAwait(false) is not [var original]
+        )
             return true;
         // Either may differ for the same event: not all sources have timestamps, and not all serializers repeat their bytes.
         return original.Row.Timestamp == last.Timestamp || original.Row.Payload.Equals(last.Payload);
 
         async Task<bool> SourceHasAsync(long from, long to) =>
-            from <= to && (await ReplayAsync(id, from, to, 1, cancellationToken).ConfigureAwait(false)).Events.Count > 0;
+            from <= to
+            && (await ReplayAsync(id, from, to, 1, cancellationToken).ConfigureAwait(false)).Events.Count > 0;
     }
 
     /// <returns>The number of events.</returns>
     private async Task<long> CopyEventsAsync(string id, long copied, long highest, CancellationToken cancellationToken)
     {
         var count = 0L;
-        while (copied < highest && await ReadAsync(id, copied + 1, highest, cancellationToken).ConfigureAwait(false) is [_, ..] events)
+        while (
+            copied < highest
+            && await ReadAsync(id, copied + 1, highest, cancellationToken).ConfigureAwait(false) is [_, ..] events
+        )
         {
             foreach (var run in Runs.Of(events, stored => stored.Bytes))
             {
@@ -137,20 +177,42 @@ public sealed class JournalCopy
         var (events, _) = await ReplayAsync(id, from, to, EventsPerRead, cancellationToken).ConfigureAwait(false);
         if (events.Count == 0)
             return [];
-        var queried = await _options.ReadJournal.CurrentEventsByPersistenceId(id, events[0].SequenceNr, events[^1].SequenceNr)
-            .RunWith(Sink.Seq<EventEnvelope>(), _system).WaitAsync(_answerTimeout, cancellationToken).ConfigureAwait(false);
+        var queried = await _options
+            .ReadJournal.CurrentEventsByPersistenceId(id, events[0].SequenceNr, events[^1].SequenceNr)
+            .RunWith(Sink.Seq<EventEnvelope>(), _system)
+            .WaitAsync(_answerTimeout, cancellationToken)
+            .ConfigureAwait(false);
         var envelopes = queried.ToLookup(envelope => envelope.SequenceNr);
         return events.ConvertAll(stored =>
         {
-            var envelope = envelopes[stored.SequenceNr].LastOrDefault() ?? throw new InvalidOperationException(
-                $"ReadJournal lacks event {stored.SequenceNr}: if it lags, or the event was just deleted, run the copy again");
-            var tagged = new Tagged(stored.Payload, envelope.Tags.Concat(_options.GetTags?.Invoke(stored.Payload) ?? []));
+            var envelope = envelopes[stored.SequenceNr].LastOrDefault()
+                ?? throw new InvalidOperationException(
+                    $"ReadJournal lacks event {stored.SequenceNr}: if it lags, or the event was just deleted, run the copy again"
+                );
+            var tagged = new Tagged(
+                stored.Payload,
+                envelope.Tags.Concat(_options.GetTags?.Invoke(stored.Payload) ?? [])
+            );
             return _target.Codec.ToRow(
-                new Persistent(tagged, stored.SequenceNr, id, stored.Manifest, writerGuid: Writer, timestamp: envelope.Timestamp));
+                new Persistent(
+                    tagged,
+                    stored.SequenceNr,
+                    id,
+                    stored.Manifest,
+                    writerGuid: Writer,
+                    timestamp: envelope.Timestamp
+                )
+            );
         });
     }
 
-    private async Task<Replayed> ReplayAsync(string id, long from, long to, int max, CancellationToken cancellationToken)
+    private async Task<Replayed> ReplayAsync(
+        string id,
+        long from,
+        long to,
+        int max,
+        CancellationToken cancellationToken
+    )
     {
         var result = new TaskCompletionSource<Replayed>(TaskCreationOptions.RunContinuationsAsynchronously);
         var collector = _system.ActorOf(Props.Create(() => new Collector(result)));
@@ -172,7 +234,8 @@ public sealed class JournalCopy
         if (_sourceSnapshots is null)
             return false;
         var all = SnapshotSelectionCriteria.Latest;
-        var loaded = (LoadSnapshotResult)await AskAsync(_sourceSnapshots, new LoadSnapshot(id, all, long.MaxValue)).ConfigureAwait(false);
+        var loaded = (LoadSnapshotResult)
+            await AskAsync(_sourceSnapshots, new LoadSnapshot(id, all, long.MaxValue)).ConfigureAwait(false);
         await AskAsync(_targetSnapshots, new DeleteSnapshots(id, all)).ConfigureAwait(false);
         if (loaded.Snapshot is { } found)
             await AskAsync(_targetSnapshots, new SaveSnapshot(found.Metadata, found.Snapshot)).ConfigureAwait(false);

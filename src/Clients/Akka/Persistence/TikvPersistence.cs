@@ -23,18 +23,27 @@ public static class TikvPersistence
     /// <param name="journalBuilder">Adds event adapters.</param>
     /// <returns><paramref name="builder"/>.</returns>
     public static AkkaConfigurationBuilder WithTikvPersistence(
-        this AkkaConfigurationBuilder builder, string? connectionString = null,
-        Action<AkkaPersistenceJournalBuilder>? journalBuilder = null) =>
+        this AkkaConfigurationBuilder builder,
+        string? connectionString = null,
+        Action<AkkaPersistenceJournalBuilder>? journalBuilder = null
+    ) =>
         builder.WithTikvPersistence(new TikvPersistenceOptions { ConnectionString = connectionString }, journalBuilder);
 
     /// <inheritdoc cref="WithTikvPersistence(AkkaConfigurationBuilder, string, Action{AkkaPersistenceJournalBuilder})"/>
     public static AkkaConfigurationBuilder WithTikvPersistence(
-        this AkkaConfigurationBuilder builder, TikvPersistenceOptions options, Action<AkkaPersistenceJournalBuilder>? journalBuilder = null)
+        this AkkaConfigurationBuilder builder,
+        TikvPersistenceOptions options,
+        Action<AkkaPersistenceJournalBuilder>? journalBuilder = null
+    )
     {
         ArgumentNullException.ThrowIfNull(builder);
         ArgumentNullException.ThrowIfNull(options);
         if (options.RefreshInterval <= TimeSpan.Zero)
-            throw new ArgumentOutOfRangeException(nameof(options), options.RefreshInterval, "RefreshInterval must be positive");
+            throw new ArgumentOutOfRangeException(
+                nameof(options),
+                options.RefreshInterval,
+                "RefreshInterval must be positive"
+            );
         var (journal, queries) = (new Journal(options), $"akka.persistence.query.journal.{options.Identifier}");
         builder.WithJournal(journal, plugin =>
         {
@@ -45,7 +54,8 @@ public static class TikvPersistence
         if (options.RefreshInterval is { } interval)
             builder.AddHocon($"{queries}.refresh-interval = {interval.ToHocon()}", HoconAddMode.Prepend);
         // Creating the read journal checks the settings, and calls no cluster.
-        return builder.AddHocon($"{queries}.write-plugin = {journal.PluginId}", HoconAddMode.Prepend)
+        return builder
+            .AddHocon($"{queries}.write-plugin = {journal.PluginId}", HoconAddMode.Prepend)
             .AddHocon(DefaultConfiguration.GetConfig(TikvReadJournal.Identifier).MoveTo(queries), HoconAddMode.Append)
             .WithActors((system, _) => system.ReadJournalFor<TikvReadJournal>(queries));
     }
@@ -54,18 +64,23 @@ public static class TikvPersistence
     {
         public override string Identifier { get; set; } = options.Identifier;
 
-        protected override Config InternalDefaultConfig => DefaultConfiguration.GetConfig("akka.persistence.journal.tikv");
+        protected override Config InternalDefaultConfig =>
+            DefaultConfiguration.GetConfig("akka.persistence.journal.tikv");
 
-        protected override StringBuilder Build(StringBuilder sb) => base.Build(sb
-            .Append(PluginClients.ToHocon(options.ConnectionString, options.KeyPrefix))
-            .Append(options.AllEvents is { } isOn ? $"all-events = {isOn.ToHocon()}\n" : ""));
+        protected override StringBuilder Build(StringBuilder sb) =>
+            base.Build(
+                sb.Append(PluginClients.ToHocon(options.ConnectionString, options.KeyPrefix))
+                    .Append(options.AllEvents is { } isOn ? $"all-events = {isOn.ToHocon()}\n" : "")
+            );
     }
 
-    private sealed class Snapshots(TikvPersistenceOptions options) : Akka.Persistence.Hosting.SnapshotOptions(options.IsDefaultPlugin)
+    private sealed class Snapshots(TikvPersistenceOptions options)
+        : Akka.Persistence.Hosting.SnapshotOptions(options.IsDefaultPlugin)
     {
         public override string Identifier { get; set; } = options.Identifier;
 
-        protected override Config InternalDefaultConfig => DefaultConfiguration.GetConfig("akka.persistence.snapshot-store.tikv");
+        protected override Config InternalDefaultConfig =>
+            DefaultConfiguration.GetConfig("akka.persistence.snapshot-store.tikv");
 
         protected override StringBuilder Build(StringBuilder sb) =>
             base.Build(sb.Append(PluginClients.ToHocon(options.ConnectionString, options.KeyPrefix)));

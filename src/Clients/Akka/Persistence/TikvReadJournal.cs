@@ -14,8 +14,14 @@ namespace TiKvActors.Persistence;
 /// while the cluster is unavailable, and leave out deleted events. An envelope's timestamp is in ticks of UTC. Thread-safe.
 /// </summary>
 public sealed class TikvReadJournal
-    : IPersistenceIdsQuery, ICurrentPersistenceIdsQuery, IEventsByPersistenceIdQuery, ICurrentEventsByPersistenceIdQuery,
-        IEventsByTagQuery, ICurrentEventsByTagQuery, IAllEventsQuery, ICurrentAllEventsQuery
+    : IPersistenceIdsQuery,
+        ICurrentPersistenceIdsQuery,
+        IEventsByPersistenceIdQuery,
+        ICurrentEventsByPersistenceIdQuery,
+        IEventsByTagQuery,
+        ICurrentEventsByTagQuery,
+        IAllEventsQuery,
+        ICurrentAllEventsQuery
 {
     /// <summary>The plugin's id for <c>ReadJournalFor</c>. Its last part is <see cref="TikvPersistenceOptions.Identifier"/>.</summary>
     public const string Identifier = "akka.persistence.query.journal.tikv";
@@ -31,12 +37,19 @@ public sealed class TikvReadJournal
             throw new ConfigurationException("the read journal's refresh-interval must be at least 1ms");
         var store = PluginStore.Of(system, journal);
         var adapters = Akka.Persistence.Persistence.Instance.Apply(system).AdaptersFor(journal);
-        (_live, _current, _listsAllEvents) = (new(store, adapters, interval), new(store, adapters, null), store.ListsAllEvents);
+        (_live, _current, _listsAllEvents) = (
+            new(store, adapters, interval),
+            new(store, adapters, null),
+            store.ListsAllEvents
+        );
     }
 
-    private IndexName AllEventsIndex => _listsAllEvents
-        ? IndexName.AllEvents
-        : throw new InvalidOperationException("the journal doesn't list all events, because its option AllEvents (all-events) is off");
+    private IndexName AllEventsIndex =>
+        _listsAllEvents
+            ? IndexName.AllEvents
+            : throw new InvalidOperationException(
+                "the journal doesn't list all events, because its option AllEvents (all-events) is off"
+            );
 
     /// <summary>Returns each persistence id that has ever written, once, and then waits for new ones.</summary>
     public Source<string, NotUsed> PersistenceIds() => ToSource(_live.PersistenceIds);
@@ -45,12 +58,18 @@ public sealed class TikvReadJournal
     public Source<string, NotUsed> CurrentPersistenceIds() => ToSource(_current.PersistenceIds);
 
     /// <summary>Returns an entity's events in a range that includes both ends, and waits for those that are not written yet.</summary>
-    public Source<EventEnvelope, NotUsed> EventsByPersistenceId(string persistenceId, long fromSequenceNr, long toSequenceNr) =>
-        ToSource(() => _live.EventsOfEntityAsync(persistenceId, fromSequenceNr, toSequenceNr));
+    public Source<EventEnvelope, NotUsed> EventsByPersistenceId(
+        string persistenceId,
+        long fromSequenceNr,
+        long toSequenceNr
+    ) => ToSource(() => _live.EventsOfEntityAsync(persistenceId, fromSequenceNr, toSequenceNr));
 
     /// <summary>Returns an entity's events in a range that includes both ends.</summary>
-    public Source<EventEnvelope, NotUsed> CurrentEventsByPersistenceId(string persistenceId, long fromSequenceNr, long toSequenceNr) =>
-        ToSource(() => _current.EventsOfEntityAsync(persistenceId, fromSequenceNr, toSequenceNr));
+    public Source<EventEnvelope, NotUsed> CurrentEventsByPersistenceId(
+        string persistenceId,
+        long fromSequenceNr,
+        long toSequenceNr
+    ) => ToSource(() => _current.EventsOfEntityAsync(persistenceId, fromSequenceNr, toSequenceNr));
 
     /// <summary>
     /// Returns the events with a tag, and then waits for new ones. It skips none. All readers see the same order, in which an event comes
@@ -60,7 +79,8 @@ public sealed class TikvReadJournal
     /// The offset of the last event that the caller has from this query, <see cref="NoOffset"/>, or <see cref="FromEnd"/>. The stream
     /// fails with an <see cref="InvalidDataException"/> if the journal was set back to before that event.
     /// </param>
-    public Source<EventEnvelope, NotUsed> EventsByTag(string tag, Offset? offset = null) => Events(_live, IndexName.OfTag(tag), offset);
+    public Source<EventEnvelope, NotUsed> EventsByTag(string tag, Offset? offset = null) =>
+        Events(_live, IndexName.OfTag(tag), offset);
 
     /// <summary>Returns the events with a tag, in the order of <see cref="EventsByTag"/>.</summary>
     /// <inheritdoc cref="EventsByTag"/>
@@ -74,7 +94,8 @@ public sealed class TikvReadJournal
 
     /// <summary>Returns all events as if they had a common tag.</summary>
     /// <inheritdoc cref="AllEvents"/>
-    public Source<EventEnvelope, NotUsed> CurrentAllEvents(Offset? offset = null) => Events(_current, AllEventsIndex, offset);
+    public Source<EventEnvelope, NotUsed> CurrentAllEvents(Offset? offset = null) =>
+        Events(_current, AllEventsIndex, offset);
 
     private static Source<EventEnvelope, NotUsed> Events(JournalQueries queries, IndexName index, Offset? offset) =>
         ToSource(() => queries.EventsOfIndexAsync(index, offset));

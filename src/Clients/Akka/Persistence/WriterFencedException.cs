@@ -7,13 +7,15 @@ namespace TiKvActors.Persistence;
 public sealed class WriterFencedException : Exception
 {
     private WriterFencedException(string id, string reason)
-        : base($"a write of \"{id}\" was refused, because {reason}: this actor must recover again")
-    {
-    }
+        : base($"a write of \"{id}\" was refused, because {reason}: this actor must recover again") { }
 
-    internal static WriterFencedException ByEvents(string id, long known, long highest) => new(id, highest > known
-        ? $"another actor with this persistence id has reached event {highest}, and this one only event {known}"
-        : $"the journal was set back from event {known} to event {highest}");
+    internal static WriterFencedException ByEvents(string id, long known, long highest) =>
+        new(
+            id,
+            highest > known
+                ? $"another actor with this persistence id has reached event {highest}, and this one only event {known}"
+                : $"the journal was set back from event {known} to event {highest}"
+        );
 
     internal static WriterFencedException BySnapshots(string id) =>
         new(id, "another actor with this persistence id has changed the snapshots or deleted events");

@@ -35,22 +35,37 @@ internal sealed class BulkClient
     public APIVersion ApiVersion => Connection.Keys.ApiVersion;
 
     /// <summary>Connects, and runs a job on the thread pool. So no job ever returns to its caller's synchronization context.</summary>
-    public static Task<T> RunAsync<T>(TikvClient client, Func<BulkClient, Task<T>> job, CancellationToken cancellation) =>
-        Task.Run(async () =>
-        {
-            var cluster = new BulkClient(client);
-            await client.Cluster.LearnKeyKindAsync(cluster.Start("connecting", cancellation));
-            return await job(cluster);
-        }, cancellation);
+    public static Task<T> RunAsync<T>(
+        TikvClient client,
+        Func<BulkClient, Task<T>> job,
+        CancellationToken cancellation
+    ) =>
+        Task.Run(
+            async () =>
+            {
+                var cluster = new BulkClient(client);
+                await client.Cluster.LearnKeyKindAsync(cluster.Start("connecting", cancellation));
+                return await job(cluster);
+            },
+            cancellation
+        );
 
-    public Call Start(string what, CancellationToken cancellation) => new(
-        new Operation(what), CallKind.Read, Patience * Connection.Environment.Options.CallTimeout, Connection.Environment, cancellation);
+    public Call Start(string what, CancellationToken cancellation) =>
+        new(
+            new Operation(what),
+            CallKind.Read,
+            Patience * Connection.Environment.Options.CallTimeout,
+            Connection.Environment,
+            cancellation
+        );
 
-    public RegionRouter RouterOf(RowRange range) => range.Kind == KeyKind.Raw ? Connection.Router : Connection.TxnRouter;
+    public RegionRouter RouterOf(RowRange range) =>
+        range.Kind == KeyKind.Raw ? Connection.Router : Connection.TxnRouter;
 
-    public KeySpace KeysOf(KeyKind kind, uint keyspace = 0) => kind == KeyKind.Raw
-        ? new RawKeySpace(ApiVersion, new KeyspaceId(keyspace))
-        : new TxnKeySpace(ApiVersion, new KeyspaceId(keyspace));
+    public KeySpace KeysOf(KeyKind kind, uint keyspace = 0) =>
+        kind == KeyKind.Raw
+            ? new RawKeySpace(ApiVersion, new KeyspaceId(keyspace))
+            : new TxnKeySpace(ApiVersion, new KeyspaceId(keyspace));
 
     public Task<ulong> TimestampAsync(CancellationToken cancellation) =>
         Connection.Timestamps.GetAsync(1, Start("getting a timestamp", cancellation));
@@ -62,8 +77,11 @@ internal sealed class BulkClient
     public async Task<Timeline> MarkAsync(CancellationToken cancellation) =>
         (await Connection.Timeline.GetAsync(Start("marking the timeline", cancellation), marks: true)).Timeline;
 
-    public IAsyncEnumerable<WatchUpdate> WatchAsync(WatchedKeys keys, WatchOptions options, CancellationToken cancellation) =>
-        new Watcher(Connection, _client.Transactions, () => keys, options).RunAsync(cancellation);
+    public IAsyncEnumerable<WatchUpdate> WatchAsync(
+        WatchedKeys keys,
+        WatchOptions options,
+        CancellationToken cancellation
+    ) => new Watcher(Connection, _client.Transactions, () => keys, options).RunAsync(cancellation);
 
     public Task<T> AskPdAsync<T>(string what, Func<IPdRequest> build, CancellationToken cancellation)
         where T : class, IPdResponse => Connection.Pd.AskAsync<T>(Start(what, cancellation), build);
@@ -72,7 +90,11 @@ internal sealed class BulkClient
     public async Task<List<RegionStatus>> ListRegionsAsync(RowRange range, CancellationToken cancellation)
     {
         var (keys, regions) = (KeysOf(range.Kind), new List<RegionStatus>());
-        var request = new ListRegionsRequest { StartKey = keys.ToRegionKey(range.Start), EndKey = keys.ToRegionKey(range.End) };
+        var request = new ListRegionsRequest
+        {
+            StartKey = keys.ToRegionKey(range.Start),
+            EndKey = keys.ToRegionKey(range.End),
+        };
         while (true)
         {
             var page = await AskPdAsync<ListRegionsResponse>("listing the regions", request.Clone, cancellation);
@@ -85,14 +107,19 @@ internal sealed class BulkClient
 
     /// <summary>Divides ranges at the borders of regions, as far as the client knows them.</summary>
     public async IAsyncEnumerable<RowRange> DivideAsync(
-        IEnumerable<RowRange> ranges, [EnumeratorCancellation] CancellationToken cancellation = default)
+        IEnumerable<RowRange> ranges,
+        [EnumeratorCancellation] CancellationToken cancellation = default
+    )
     {
         foreach (var range in ranges)
         {
-            for (var rest = range; rest is not null;)
+            for (var rest = range; rest is not null; )
             {
                 var region = await RouterOf(range).LocateAsync(Start("finding a region", cancellation), rest.Start);
-                yield return rest with { End = KeyRanges.MinEnd(rest.End, region.End) };
+                yield return rest with
+                {
+                    End = KeyRanges.MinEnd(rest.End, region.End),
+                };
                 rest = rest.After(region.End);
             }
         }
@@ -102,21 +129,35 @@ internal sealed class BulkClient
     /// <param name="build">Creates the request for the part of a range that is in one region.</param>
     /// <param name="isExclusive">If true, a region that has other keys, too, is split first.</param>
     public Task SendToRegionsAsync(
-        string what, IEnumerable<RowRange> ranges, Func<RowRange, IRegionRequest> build, bool isExclusive,
-        CancellationToken cancellation) =>
-        Concurrently.ForEachAsync(DivideAsync(ranges, cancellation), RegionsAtATime, async (range, token) =>
-        {
-            var (router, call) = (RouterOf(range), Start(what, token));
-            for (var rest = range; rest is not null;)
+        string what,
+        IEnumerable<RowRange> ranges,
+        Func<RowRange, IRegionRequest> build,
+        bool isExclusive,
+        CancellationToken cancellation
+    ) =>
+        Concurrently.ForEachAsync(
+            DivideAsync(ranges, cancellation),
+            RegionsAtATime,
+            async (range, token) =>
             {
-                var region = await router.LocateAsync(call, rest.Start);
-                var part = rest with { End = KeyRanges.MinEnd(rest.End, region.End) };
-                if (isExclusive && (part.Start != region.Start || part.End != region.End))
-                    await TrySplitAsync(call, range, region, new[] { part.Start, part.End }.Except([region.Start, region.End]));
-                else if (await router.TryAsync<IRegionResponse>(call, region, () => build(part)) is not null)
-                    (rest, call) = (rest.After(part.End), Start(what, token));
-            }
-        }, cancellation);
+                var (router, call) = (RouterOf(range), Start(what, token));
+                for (var rest = range; rest is not null; )
+                {
+                    var region = await router.LocateAsync(call, rest.Start);
+                    var part = rest with { End = KeyRanges.MinEnd(rest.End, region.End) };
+                    if (isExclusive && (part.Start != region.Start || part.End != region.End))
+                        await TrySplitAsync(
+                            call,
+                            range,
+                            region,
+                            new[] { part.Start, part.End }.Except([region.Start, region.End])
+                        );
+                    else if (await router.TryAsync<IRegionResponse>(call, region, () => build(part)) is not null)
+                        (rest, call) = (rest.After(part.End), Start(what, token));
+                }
+            },
+            cancellation
+        );
 
     /// <summary>Makes a region begin at each of some request keys of a range.</summary>
     public async Task SplitAsync(RowRange range, IEnumerable<ByteString> keys, CancellationToken cancellation)
@@ -124,45 +165,71 @@ internal sealed class BulkClient
         var shares = new RegionShares(RouterOf(range), Connection.Environment);
         foreach (var group in RegionShares.GroupSplitKeys(keys))
         {
-            await shares.RunAsync(Start("splitting regions", cancellation), ShareItem.Of(group), async (call, region, share) =>
-                await TrySplitAsync(call, range, region, share.Select(item => item.RequestKey)) ? [] : share);
+            await shares.RunAsync(
+                Start("splitting regions", cancellation),
+                ShareItem.Of(group),
+                async (call, region, share) =>
+                    await TrySplitAsync(call, range, region, share.Select(item => item.RequestKey)) ? [] : share
+            );
         }
     }
 
     /// <summary>Passes on, in pages, the locks of a range whose transactions began at or before a timestamp.</summary>
     /// <param name="take">Is called for several regions at a time, and never without a lock.</param>
     public Task ScanLocksAsync(
-        RowRange range, ulong timestamp, Func<IReadOnlyList<LockInfo>, CancellationToken, Task> take, CancellationToken cancellation) =>
-        Concurrently.ForEachAsync(DivideAsync([range], cancellation), RegionsAtATime, async (part, token) =>
-        {
-            var call = Start("looking for locks", token);
-            for (var rest = part; rest is not null;)
+        RowRange range,
+        ulong timestamp,
+        Func<IReadOnlyList<LockInfo>, CancellationToken, Task> take,
+        CancellationToken cancellation
+    ) =>
+        Concurrently.ForEachAsync(
+            DivideAsync([range], cancellation),
+            RegionsAtATime,
+            async (part, token) =>
             {
-                var region = await Connection.TxnRouter.LocateAsync(call, rest.Start);
-                var request = new ScanLockRequest { MaxVersion = timestamp, Limit = LocksPerPage, AllKeyspaces = true };
-                (request.StartKey, request.EndKey) = (rest.Start, KeyRanges.MinEnd(rest.End, region.End));
-                if (await Connection.TxnRouter.TryAsync<ScanLockResponse>(call, region, request.Clone) is not { } page)
-                    continue;
-                if (page.Error is not null)
-                    throw KeyErrors.ToException(page.Error, call, Connection.Keys);
-                if (page.Locks.Count > 0)
-                    await take(page.Locks, token);
-                // The next page begins with the last lock again, because the key after it may be too long for a request.
-                rest = rest.After(page.Locks.Count == LocksPerPage ? page.Locks[^1].Key : request.EndKey);
-                call = Start("looking for locks", token);
-            }
-        }, cancellation);
+                var call = Start("looking for locks", token);
+                for (var rest = part; rest is not null; )
+                {
+                    var region = await Connection.TxnRouter.LocateAsync(call, rest.Start);
+                    var request = new ScanLockRequest
+                    {
+                        MaxVersion = timestamp,
+                        Limit = LocksPerPage,
+                        AllKeyspaces = true,
+                    };
+                    (request.StartKey, request.EndKey) = (rest.Start, KeyRanges.MinEnd(rest.End, region.End));
+                    if (
+                        await Connection.TxnRouter.TryAsync<ScanLockResponse>(call, region, request.Clone)
+                        is not { } page
+                    )
+                        continue;
+                    if (page.Error is not null)
+                        throw KeyErrors.ToException(page.Error, call, Connection.Keys);
+                    if (page.Locks.Count > 0)
+                        await take(page.Locks, token);
+                    // The next page begins with the last lock again, because the key after it may be too long for a request.
+                    rest = rest.After(page.Locks.Count == LocksPerPage ? page.Locks[^1].Key : request.EndKey);
+                    call = Start("looking for locks", token);
+                }
+            },
+            cancellation
+        );
 
     /// <summary>Removes the locks that <see cref="ScanLocksAsync"/> finds, if their transactions have ended.</summary>
     /// <returns>A lock of a transaction that is still running; null if no lock is left.</returns>
     public async Task<LockInfo?> ClearLocksAsync(RowRange range, ulong timestamp, CancellationToken cancellation)
     {
         LockInfo? held = null;
-        await ScanLocksAsync(range, timestamp, async (locks, token) =>
-        {
-            if (await Locks.ClearAsync(Start("resolving locks", token), locks) is { } running)
-                held = running;
-        }, cancellation);
+        await ScanLocksAsync(
+            range,
+            timestamp,
+            async (locks, token) =>
+            {
+                if (await Locks.ClearAsync(Start("resolving locks", token), locks) is { } running)
+                    held = running;
+            },
+            cancellation
+        );
         return held;
     }
 
@@ -170,7 +237,10 @@ internal sealed class BulkClient
     {
         // In API mode v2 both kinds of keys are encoded alike, and only a transactional split accepts the bounds of keyspaces.
         var isRaw = range.Kind == KeyKind.Raw && ApiVersion != APIVersion.V2;
-        return await RouterOf(range).TryAsync<SplitRegionResponse>(
-            call, region, () => new SplitRegionRequest { SplitKeys = { keys }, IsRawKv = isRaw }) is not null;
+        return await RouterOf(range)
+            .TryAsync<SplitRegionResponse>(call, region, () =>
+                new SplitRegionRequest { SplitKeys = { keys }, IsRawKv = isRaw }
+            )
+            is not null;
     }
 }

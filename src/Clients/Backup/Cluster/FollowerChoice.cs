@@ -18,8 +18,11 @@ internal sealed class FollowerChoice(Func<double> random) : IReplicaChoice
 
     public Peer Choose(CachedRegion region, Context context, StoreTable stores)
     {
-        var usable = region.Region.Peers
-            .Where(p => _failures < MaxFailures && p.Role != PeerRole.Learner && !stores.IsSilent(p.StoreId)).ToList();
+        var usable = region
+            .Region.Peers.Where(p =>
+                _failures < MaxFailures && p.Role != PeerRole.Learner && !stores.IsSilent(p.StoreId)
+            )
+            .ToList();
         var chosen = usable.Find(p => p.StoreId == _storeId)
             ?? usable.Where(p => p.Id != region.Target.Id).MinBy(_ => random())
             ?? region.Target;

@@ -10,13 +10,20 @@ namespace TiKvActors.Backup.Cluster;
 /// <summary>Reads the rows of a range page by page, and resolves the locks in its way. Not thread-safe.</summary>
 /// <param name="template">The fields that all requests have in common.</param>
 /// <param name="isForBackup">If true, reads from followers, and reads the raw pages of each region from one snapshot.</param>
-internal sealed class RowReader(BulkClient cluster, RowRange range, ExportRowsRequest template, bool isForBackup = false)
+internal sealed class RowReader(
+    BulkClient cluster,
+    RowRange range,
+    ExportRowsRequest template,
+    bool isForBackup = false
+)
 {
     /// <summary>Raw keys that expire within this time are not compared, because a store may drop them before it is asked.</summary>
     private static readonly TimeSpan _expiryMargin = TimeSpan.FromMinutes(2);
 
     private readonly PassedLocks _passed = new();
-    private readonly FollowerChoice? _followers = isForBackup ? new FollowerChoice(cluster.Connection.Environment.NextRandom) : null;
+    private readonly FollowerChoice? _followers = isForBackup
+        ? new FollowerChoice(cluster.Connection.Environment.NextRandom)
+        : null;
     private ulong _snapshotId;
     private bool _continues;
 
@@ -26,20 +33,30 @@ internal sealed class RowReader(BulkClient cluster, RowRange range, ExportRowsRe
     /// <summary>Sums packed rows, and the rows that the cluster has in their range, both without those that expire soon.</summary>
     /// <param name="importId">The import that has closed the range; 0 if it is open.</param>
     public static async Task<(RowSum Expected, RowSum Found)> CompareAsync(
-        BulkClient cluster, RowRange range, ReadOnlyMemory<byte> rows, ulong importId, CancellationToken cancellation)
+        BulkClient cluster,
+        RowRange range,
+        ReadOnlyMemory<byte> rows,
+        ulong importId,
+        CancellationToken cancellation
+    )
     {
         var now = await cluster.TimestampAsync(cancellation);
-        var aliveAt = range.Kind == KeyKind.Raw
-            ? ((await cluster.ClockAsync(cancellation)).Time + _expiryMargin).ToUnixTimeMilliseconds()
-            : 0;
-        var reader = new RowReader(cluster, range, new ExportRowsRequest
-        {
-            Version = now,
-            AliveAt = aliveAt,
-            ImportId = importId,
-            ChecksumOnly = true,
-            PageBytes = uint.MaxValue,
-        });
+        var aliveAt =
+            range.Kind == KeyKind.Raw
+                ? ((await cluster.ClockAsync(cancellation)).Time + _expiryMargin).ToUnixTimeMilliseconds()
+                : 0;
+        var reader = new RowReader(
+            cluster,
+            range,
+            new ExportRowsRequest
+            {
+                Version = now,
+                AliveAt = aliveAt,
+                ImportId = importId,
+                ChecksumOnly = true,
+                PageBytes = uint.MaxValue,
+            }
+        );
         var found = default(RowSum);
         while (reader.Rest is not null)
             found += RowSum.Of(await reader.ReadAsync(cancellation));
@@ -72,7 +89,12 @@ internal sealed class RowReader(BulkClient cluster, RowRange range, ExportRowsRe
     {
         try
         {
-            return await router.SendAsync<ExportRowsResponse>(call, rest.Start, () => NewRequest(router, rest), _followers);
+            return await router.SendAsync<ExportRowsResponse>(
+                call,
+                rest.Start,
+                () => NewRequest(router, rest),
+                _followers
+            );
         }
         catch (ServerErrorException e) when (call.ClosedBy is { } closedBy)
         {

@@ -15,7 +15,15 @@ internal sealed class VersionHold(BulkClient cluster, string id, ulong timestamp
         {
             await cluster.AskPdAsync<SetGCBarrierResponse>(
                 "holding garbage collection back",
-                () => new SetGCBarrierRequest { BarrierId = id, BarrierTs = timestamp, TtlSeconds = (long)ttl.TotalSeconds }, cancellation);
+                () =>
+                    new SetGCBarrierRequest
+                    {
+                        BarrierId = id,
+                        BarrierTs = timestamp,
+                        TtlSeconds = (long)ttl.TotalSeconds,
+                    },
+                cancellation
+            );
             return true;
         }
         catch (ServerErrorException)
@@ -34,6 +42,10 @@ internal sealed class VersionHold(BulkClient cluster, string id, ulong timestamp
         await DeleteAsync(cancellation);
     }
 
-    public Task DeleteAsync(CancellationToken cancellation) => cluster.AskPdAsync<DeleteGCBarrierResponse>(
-        "releasing garbage collection", () => new DeleteGCBarrierRequest { BarrierId = id }, cancellation);
+    public Task DeleteAsync(CancellationToken cancellation) =>
+        cluster.AskPdAsync<DeleteGCBarrierResponse>(
+            "releasing garbage collection",
+            () => new DeleteGCBarrierRequest { BarrierId = id },
+            cancellation
+        );
 }

@@ -65,21 +65,35 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         if (!manifest.IsComplete)
             throw new BackupException($"backup {this} is unfinished: it is still running, or was interrupted");
         var content = ContentOf(manifest);
-        return content.Sections.Any(s => s.Gaps().Any()) || !content.AllFiles().All(file => DataFileName().IsMatch(file.Name))
+        return
+            content.Sections.Any(s => s.Gaps().Any())
+            || !content.AllFiles().All(file => DataFileName().IsMatch(file.Name))
             ? throw Damaged(ManifestFile, "its files don't cover its ranges")
             : (manifest, content);
     }
 
     /// <summary>Also refuses a plain backup if there is a key: it could be a forgery in the place of the encrypted one.</summary>
-    public Content ContentOf(Manifest manifest) => key is not null && !manifest.IsEncrypted
-        ? throw new BackupException($"backup {this} is not encrypted, but an encryption key was given")
-        : manifest.Content ?? throw new BackupException($"backup {this} is encrypted: its encryption key must be given");
+    public Content ContentOf(Manifest manifest) =>
+        key is not null && !manifest.IsEncrypted
+            ? throw new BackupException($"backup {this} is not encrypted, but an encryption key was given")
+            : manifest.Content
+                ?? throw new BackupException($"backup {this} is encrypted: its encryption key must be given");
 
     public Task WriteProgressAsync(Summary summary, Content content, CancellationToken cancellation) =>
-        WriteListAsync(PathOf(ProgressFile), ManifestCodec.Encode(summary, content, key), content.AllFiles(), cancellation);
+        WriteListAsync(
+            PathOf(ProgressFile),
+            ManifestCodec.Encode(summary, content, key),
+            content.AllFiles(),
+            cancellation
+        );
 
     /// <summary>Replaces a file that lists data files.</summary>
-    public async Task WriteListAsync(string path, byte[] bytes, IEnumerable<DataFile> listed, CancellationToken cancellation)
+    public async Task WriteListAsync(
+        string path,
+        byte[] bytes,
+        IEnumerable<DataFile> listed,
+        CancellationToken cancellation
+    )
     {
         var added = listed.Select(file => file.Name).Where(_unlisted.ContainsKey).ToList();
         added.ForEach(file => _unlisted.TryRemove(file, out _));
@@ -99,13 +113,18 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     public async Task DeleteUnlistedAsync()
     {
         // The time limit is for each file, so that only a storage that doesn't answer ends the work.
-        var deleting = Concurrently.ForEachAsync(_unlisted.Keys.ToAsyncEnumerable(), 4 * Parallelism, async (file, stop) =>
-        {
-            using var timeout = CancellationTokenSource.CreateLinkedTokenSource(stop);
-            timeout.CancelAfter(_cleanupTimeout);
-            await storage.DeleteAsync(PathOf(file), timeout.Token);
-            _unlisted.TryRemove(file, out _);
-        }, CancellationToken.None);
+        var deleting = Concurrently.ForEachAsync(
+            _unlisted.Keys.ToAsyncEnumerable(),
+            4 * Parallelism,
+            async (file, stop) =>
+            {
+                using var timeout = CancellationTokenSource.CreateLinkedTokenSource(stop);
+                timeout.CancelAfter(_cleanupTimeout);
+                await storage.DeleteAsync(PathOf(file), timeout.Token);
+                _unlisted.TryRemove(file, out _);
+            },
+            CancellationToken.None
+        );
         // The job reports its own failure. The files that stay go when the backup is complete, or when the log expires.
         await deleting.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
@@ -131,8 +150,10 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
     /// <summary>Deletes the data files that this object has written, unless a manifest or a progress may refer to them.</summary>
     public async Task DeleteStrayFilesAsync(CancellationToken cancellation)
     {
-        if (await storage.ReadAsync(PathOf(ProgressFile), cancellation) is not null
-            || await storage.ReadAsync(PathOf(ManifestFile), cancellation) is not null)
+        if (
+            await storage.ReadAsync(PathOf(ProgressFile), cancellation) is not null
+            || await storage.ReadAsync(PathOf(ManifestFile), cancellation) is not null
+        )
             return;
         foreach (var file in (await storage.ListFilesAsync(Name, cancellation)).Keys.Intersect(_written))
             await storage.DeleteAsync(PathOf(file), cancellation);
@@ -149,8 +170,10 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         // If two jobs write the same backup, only one may delete the files that it doesn't know. The manifest that exists may
         // also be this one, from an attempt whose answer was lost.
         var bytes = ManifestCodec.Encode(summary, content, key);
-        if (!await storage.WriteAsync(PathOf(ManifestFile), bytes, overwrite: false, cancellation)
-            && !(await storage.ReadAsync(PathOf(ManifestFile), cancellation)).AsSpan().SequenceEqual(bytes))
+        if (
+            !await storage.WriteAsync(PathOf(ManifestFile), bytes, overwrite: false, cancellation)
+            && !(await storage.ReadAsync(PathOf(ManifestFile), cancellation)).AsSpan().SequenceEqual(bytes)
+        )
             throw new BackupException($"another program has completed backup {this} meanwhile");
         await DeleteExceptAsync([ManifestFile, .. content.AllFiles().Select(file => file.Name)], cancellation);
     }
@@ -186,7 +209,12 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         return WriteRowsAsync(file, rows, sum, cancellation);
     }
 
-    public async Task<DataFile> WriteRowsAsync(string file, ReadOnlyMemory<byte> rows, RowSum sum, CancellationToken cancellation)
+    public async Task<DataFile> WriteRowsAsync(
+        string file,
+        ReadOnlyMemory<byte> rows,
+        RowSum sum,
+        CancellationToken cancellation
+    )
     {
         // Compression moves to the thread pool, because the caller may run on a socket's I/O thread.
         await Task.Yield();
@@ -214,10 +242,14 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         try
         {
             var compressed = key?.Decrypt(stored, associated: Encoding.ASCII.GetBytes(file.Name)) ?? stored;
-            var buffer = GC.AllocateUninitializedArray<byte>((int)Math.Min(Decompressor.GetDecompressedSize(compressed), MaxFileBytes));
+            var buffer = GC.AllocateUninitializedArray<byte>(
+                (int)Math.Min(Decompressor.GetDecompressedSize(compressed), MaxFileBytes)
+            );
             using var decompressor = new Decompressor();
             var rows = buffer.AsMemory(0, decompressor.Unwrap(compressed.AsSpan(), buffer.AsSpan()));
-            return RowSum.Of(rows.Span) == file.Rows ? rows : throw Damaged(file.Name, "its rows are not those that were read");
+            return RowSum.Of(rows.Span) == file.Rows
+                ? rows
+                : throw Damaged(file.Name, "its rows are not those that were read");
         }
         catch (Exception e) when (e is CryptographicException or ZstdException or InvalidDataException)
         {
@@ -225,26 +257,40 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         }
     }
 
-    public Task VerifyAsync(IReadOnlyList<DataFile> files, IProgress<TransferProgress>? progress, CancellationToken cancellation)
+    public Task VerifyAsync(
+        IReadOnlyList<DataFile> files,
+        IProgress<TransferProgress>? progress,
+        CancellationToken cancellation
+    )
     {
         var meter = new TransferMeter(progress, "check files", files.Sum(file => file.Rows.Bytes));
-        return Concurrently.ForEachAsync(files.ToAsyncEnumerable(), Parallelism, async (file, token) =>
-        {
-            await ReadRowsAsync(file, token);
-            meter.Add(file.Rows.Keys, file.Rows.Bytes);
-        }, cancellation);
+        return Concurrently.ForEachAsync(
+            files.ToAsyncEnumerable(),
+            Parallelism,
+            async (file, token) =>
+            {
+                await ReadRowsAsync(file, token);
+                meter.Add(file.Rows.Keys, file.Rows.Bytes);
+            },
+            cancellation
+        );
     }
 
     private async Task DeleteExceptAsync(HashSet<string> kept, CancellationToken cancellation) =>
         await DeleteAsync((await storage.ListFilesAsync(Name, cancellation)).Keys.Except(kept), cancellation);
 
-    private Task DeleteAsync(IEnumerable<string> files, CancellationToken cancellation) => Concurrently.ForEachAsync(
-        files.Where(file => OwnFileName().IsMatch(file)).ToAsyncEnumerable(), 4 * Parallelism,
-        (file, token) => storage.DeleteAsync(PathOf(file), token), cancellation);
+    private Task DeleteAsync(IEnumerable<string> files, CancellationToken cancellation) =>
+        Concurrently.ForEachAsync(
+            files.Where(file => OwnFileName().IsMatch(file)).ToAsyncEnumerable(),
+            4 * Parallelism,
+            (file, token) => storage.DeleteAsync(PathOf(file), token),
+            cancellation
+        );
 
     private string PathOf(string file) => $"{Name}/{file}";
 
-    private BackupUnreadableException Damaged(string file, string why) => new($"{storage.Describe(PathOf(file))} is damaged: {why}");
+    private BackupUnreadableException Damaged(string file, string why) =>
+        new($"{storage.Describe(PathOf(file))} is damaged: {why}");
 
     [GeneratedRegex(@"\A[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}\z")]
     private static partial Regex BackupName();

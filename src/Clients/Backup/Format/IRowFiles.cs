@@ -11,5 +11,9 @@ internal interface IRowFiles
 
     /// <summary>Reads files, and so checks them.</summary>
     /// <inheritdoc cref="ReadRowsAsync" path="/exception"/>
-    Task VerifyAsync(IReadOnlyList<DataFile> files, IProgress<TransferProgress>? progress, CancellationToken cancellation);
+    Task VerifyAsync(
+        IReadOnlyList<DataFile> files,
+        IProgress<TransferProgress>? progress,
+        CancellationToken cancellation
+    );
 }

@@ -43,7 +43,8 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     /// <summary>The file with a timestamp that the newest segment has reached. It reveals the loss of that segment.</summary>
     private string EndPath => $"{name}/end";
 
-    public static bool IsName(string name) => name.EndsWith(Suffix, StringComparison.Ordinal) && BackupFiles.IsName(name[..^Suffix.Length]);
+    public static bool IsName(string name) =>
+        name.EndsWith(Suffix, StringComparison.Ordinal) && BackupFiles.IsName(name[..^Suffix.Length]);
 
     /// <summary>Returns the name of a feed's log. A feed begins one with a higher number when its cluster was set back.</summary>
     public static string NameOf(FeedRecord feed, uint number) =>
@@ -59,13 +60,15 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     public static string NewDataFileName(ulong lastCommitTs) => NameAt(lastCommitTs) + ".rows";
 
     /// <summary>Returns the highest commit timestamp in a data file, or the beginning of a segment.</summary>
-    public static ulong TimestampOf(string file) => ulong.Parse(file.AsSpan(0, 16), NumberStyles.HexNumber, CultureInfo.InvariantCulture);
+    public static ulong TimestampOf(string file) =>
+        ulong.Parse(file.AsSpan(0, 16), NumberStyles.HexNumber, CultureInfo.InvariantCulture);
 
     public override string ToString() => storage.Describe(name);
 
     public bool Owns(BackupInfo backup) => Owns(name, backup);
 
-    public static bool Owns(string log, BackupInfo backup) => backup.Name.StartsWith(BackupPrefixOf(log), StringComparison.Ordinal);
+    public static bool Owns(string log, BackupInfo backup) =>
+        backup.Name.StartsWith(BackupPrefixOf(log), StringComparison.Ordinal);
 
     public static string DescribeLoss(string log, ulong after) =>
         $"log {log} lacks changes after timestamp {after}: a segment is missing. Put it back, or restore a time that the log still has";
@@ -85,36 +88,65 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
 
     public Task WriteSegmentAsync(string file, Summary summary, Content content, CancellationToken cancellation) =>
         Rows.WriteListAsync(
-            $"{name}/{file}", ManifestCodec.Encode(summary, content, key, ManifestCodec.LogType), content.LogFiles ?? [], cancellation);
+            $"{name}/{file}",
+            ManifestCodec.Encode(summary, content, key, ManifestCodec.LogType),
+            content.LogFiles ?? [],
+            cancellation
+        );
 
     /// <returns>The segments in the order of their beginnings, and why others can't be read.</returns>
-    public async Task<(List<LogSegment> Segments, List<string> Problems)> ReadSegmentsAsync(CancellationToken cancellation)
+    public async Task<(List<LogSegment> Segments, List<string> Problems)> ReadSegmentsAsync(
+        CancellationToken cancellation
+    )
     {
         var (segments, problems) = (new ConcurrentBag<LogSegment>(), new ConcurrentBag<string>());
         var end = await storage.ReadAsync(EndPath, cancellation);
         // One listing can miss a file that is being replaced.
-        var files = (await ListAsync(name, cancellation)).Union(await ListAsync(name, cancellation))
+        var files = (await ListAsync(name, cancellation))
+            .Union(await ListAsync(name, cancellation))
             .Where(f => f.EndsWith(".json", StringComparison.Ordinal));
-        await Concurrently.ForEachAsync(files.ToAsyncEnumerable(), Parallelism, async (file, token) =>
-        {
-            var path = $"{name}/{file}";
-            try
+        await Concurrently.ForEachAsync(
+            files.ToAsyncEnumerable(),
+            Parallelism,
+            async (file, token) =>
             {
-                if (await storage.ReadAsync(path, token) is { } bytes)
-                    segments.Add(new LogSegment(file, ManifestCodec.Decode(bytes, storage.Describe(path), key, ManifestCodec.LogType)));
-            }
-            catch (BackupUnreadableException e)
-            {
-                problems.Add(e.Message);
-            }
-        }, cancellation);
-        var own = segments.OrderBy(s => (s.From, s.To)).GroupBy(s => (s.Manifest.Summary.ClusterId, s.Manifest.Summary.Scope))
-            .MaxBy(same => same.Count())?.ToList() ?? [];
+                var path = $"{name}/{file}";
+                try
+                {
+                    if (await storage.ReadAsync(path, token) is { } bytes)
+                        segments.Add(
+                            new LogSegment(
+                                file,
+                                ManifestCodec.Decode(bytes, storage.Describe(path), key, ManifestCodec.LogType)
+                            )
+                        );
+                }
+                catch (BackupUnreadableException e)
+                {
+                    problems.Add(e.Message);
+                }
+            },
+            cancellation
+        );
+        var own = segments
+            .OrderBy(s => (s.From, s.To))
+            .GroupBy(s => (s.Manifest.Summary.ClusterId, s.Manifest.Summary.Scope))
+            .MaxBy(same => same.Count())
+            ?.ToList()
+            ?? [];
         foreach (var foreign in segments.Except(own))
-            problems.Add($"{storage.Describe($"{name}/{foreign.File}")} is of another cluster or keyspace than the rest of its log");
+            problems.Add(
+                $"{storage.Describe($"{name}/{foreign.File}")} is of another cluster or keyspace than the rest of its log"
+            );
         // Logs of earlier builds have neither marks nor that file. A new log may have got it since the first read.
-        if (end is null && own.Exists(s => s.Manifest.Summary.Mark is not null) && await storage.ReadAsync(EndPath, cancellation) is null)
-            problems.Add($"{storage.Describe(EndPath)} is missing, so the last segments of the log may be missing, too");
+        if (
+            end is null
+            && own.Exists(s => s.Manifest.Summary.Mark is not null)
+            && await storage.ReadAsync(EndPath, cancellation) is null
+        )
+            problems.Add(
+                $"{storage.Describe(EndPath)} is missing, so the last segments of the log may be missing, too"
+            );
         if (problems.IsEmpty && end is not null && CheckEnd(end, own) is { } problem)
             problems.Add(problem);
         return (own, [.. problems.Order(StringComparer.Ordinal)]);
@@ -122,26 +154,42 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
 
     /// <summary>Returns the data files of segments that have changes after a timestamp.</summary>
     public List<DataFile> DataFilesOf(IEnumerable<LogSegment> segments, ulong after) =>
-    [
-        .. segments.SelectMany(segment => Rows.ContentOf(segment.Manifest).LogFiles ?? []).DistinctBy(file => file.Name)
-            .Where(file => OwnFileName().IsMatch(file.Name)
-                ? TimestampOf(file.Name) > after
-                : throw new BackupUnreadableException($"log {this} is damaged: it names a file of another kind")),
-    ];
+        [
+            .. segments
+                .SelectMany(segment => Rows.ContentOf(segment.Manifest).LogFiles ?? [])
+                .DistinctBy(file => file.Name)
+                .Where(file =>
+                    OwnFileName().IsMatch(file.Name)
+                        ? TimestampOf(file.Name) > after
+                        : throw new BackupUnreadableException($"log {this} is damaged: it names a file of another kind")
+                ),
+        ];
 
     /// <summary>
     /// Lets each segment begin after the last change in its data files that are missing or have another size. Without the key, the files
     /// of an encrypted log are unknown.
     /// </summary>
-    public async Task<List<LogSegment>> WithoutLossesAsync(IEnumerable<LogSegment> segments, CancellationToken cancellation)
+    public async Task<List<LogSegment>> WithoutLossesAsync(
+        IEnumerable<LogSegment> segments,
+        CancellationToken cancellation
+    )
     {
         var sizes = await storage.ListFilesAsync(Rows.Name, cancellation);
-        return [.. segments.Select(segment => segment.Manifest.Content is null ? segment : Shorten(segment)).OrderBy(s => (s.From, s.To))];
+        return
+        [
+            .. segments
+                .Select(segment => segment.Manifest.Content is null ? segment : Shorten(segment))
+                .OrderBy(s => (s.From, s.To)),
+        ];
 
         LogSegment Shorten(LogSegment segment)
         {
-            var lost = DataFilesOf([segment], segment.From).Where(file => sizes.GetValueOrDefault(file.Name) != file.StoredBytes);
-            return segment with { From = Math.Min(segment.To, lost.Select(file => TimestampOf(file.Name)).Append(segment.From).Max()) };
+            var lost = DataFilesOf([segment], segment.From)
+                .Where(file => sizes.GetValueOrDefault(file.Name) != file.StoredBytes);
+            return segment with
+            {
+                From = Math.Min(segment.To, lost.Select(file => TimestampOf(file.Name)).Append(segment.From).Max()),
+            };
         }
     }
 
@@ -150,8 +198,16 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     {
         var first = segments.Where(s => s.To >= timestamp).Select(s => s.From).Append(timestamp).Min();
         // Segments are chosen by the timestamps in their file names, so that unreadable ones are deleted, too.
-        await DeleteAsync(name, (await ListAsync(name, cancellation)).Where(file => TimestampOf(file) < first), cancellation);
-        await DeleteAsync(Rows.Name, (await ListAsync(Rows.Name, cancellation)).Where(file => TimestampOf(file) <= first), cancellation);
+        await DeleteAsync(
+            name,
+            (await ListAsync(name, cancellation)).Where(file => TimestampOf(file) < first),
+            cancellation
+        );
+        await DeleteAsync(
+            Rows.Name,
+            (await ListAsync(Rows.Name, cancellation)).Where(file => TimestampOf(file) <= first),
+            cancellation
+        );
     }
 
     /// <returns>False if there is no such log.</returns>
@@ -173,7 +229,10 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     /// <returns>Null if the segments reach the end.</returns>
     private string? CheckEnd(byte[] file, List<LogSegment> segments)
     {
-        if (file.Length != 16 || !ulong.TryParse(file, NumberStyles.HexNumber, CultureInfo.InvariantCulture, out var end))
+        if (
+            file.Length != 16
+            || !ulong.TryParse(file, NumberStyles.HexNumber, CultureInfo.InvariantCulture, out var end)
+        )
             return $"{storage.Describe(EndPath)} is damaged";
         if (segments.Count == 0)
             return end == 0 ? null : $"all segments of log {name} are missing";
@@ -184,8 +243,13 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     private async Task<List<string>> ListAsync(string folder, CancellationToken cancellation) =>
         [.. (await storage.ListFilesAsync(folder, cancellation)).Keys.Where(file => OwnFileName().IsMatch(file))];
 
-    private Task DeleteAsync(string folder, IEnumerable<string> files, CancellationToken cancellation) => Concurrently.ForEachAsync(
-        files.ToAsyncEnumerable(), Parallelism, (file, token) => storage.DeleteAsync($"{folder}/{file}", token), cancellation);
+    private Task DeleteAsync(string folder, IEnumerable<string> files, CancellationToken cancellation) =>
+        Concurrently.ForEachAsync(
+            files.ToAsyncEnumerable(),
+            Parallelism,
+            (file, token) => storage.DeleteAsync($"{folder}/{file}", token),
+            cancellation
+        );
 
     [GeneratedRegex(@"\A[0-9a-f]{32}\.(rows|json)(\.[0-9a-f]{32}\.tmp)?\z")]
     private static partial Regex OwnFileName();

@@ -10,7 +10,9 @@ namespace TiKvActors.Backup.Format;
 /// </summary>
 internal readonly ref struct LogRow(PackedRow row)
 {
-    public const byte Put = (byte)'P', Delete = (byte)'D', DeleteRange = (byte)'R';
+    public const byte Put = (byte)'P',
+        Delete = (byte)'D',
+        DeleteRange = (byte)'R';
 
     public ReadOnlySpan<byte> Key { get; } = row.Key;
 
@@ -23,7 +25,17 @@ internal readonly ref struct LogRow(PackedRow row)
 
     public static void Write(ArrayBufferWriter<byte> rows, KeyChange change)
     {
-        var kind = change.Kind switch { ChangeKind.Put => Put, ChangeKind.Delete => Delete, _ => DeleteRange };
-        PackedRow.Write(rows, change.Key.Span, [kind, .. change.Value.Span, .. change.EndKey.Span], (long)change.CommitTimestamp);
+        var kind = change.Kind switch
+        {
+            ChangeKind.Put => Put,
+            ChangeKind.Delete => Delete,
+            _ => DeleteRange,
+        };
+        PackedRow.Write(
+            rows,
+            change.Key.Span,
+            [kind, .. change.Value.Span, .. change.EndKey.Span],
+            (long)change.CommitTimestamp
+        );
     }
 }

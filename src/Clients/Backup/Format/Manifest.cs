@@ -14,8 +14,15 @@ namespace TiKvActors.Backup.Format;
 /// <param name="Timestamp">The timestamp at which transactional keys are read.</param>
 /// <param name="EndTimestamp">A timestamp from after the last read; 0 while the backup is unfinished.</param>
 internal sealed record Summary(
-    ulong ClusterId, TikvApiVersion ApiMode, string Scope, ulong Timestamp, ulong EndTimestamp = 0, long Keys = 0, long Bytes = 0,
-    long StoredBytes = 0)
+    ulong ClusterId,
+    TikvApiVersion ApiMode,
+    string Scope,
+    ulong Timestamp,
+    ulong EndTimestamp = 0,
+    long Keys = 0,
+    long Bytes = 0,
+    long StoredBytes = 0
+)
 {
     /// <summary>Set in a segment with which a feed has begun anew: its checkpoint before the gap, or 0 if it had none.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
@@ -42,8 +49,11 @@ internal sealed record Summary(
 
 /// <summary>The part of a manifest that is encrypted if the backup is.</summary>
 internal sealed record Content(
-    IReadOnlyList<SavedKeyspace> Keyspaces, IReadOnlyDictionary<string, string> Settings, IReadOnlyList<PlacementRule> PlacementRules,
-    IReadOnlyList<Section> Sections)
+    IReadOnlyList<SavedKeyspace> Keyspaces,
+    IReadOnlyDictionary<string, string> Settings,
+    IReadOnlyList<PlacementRule> PlacementRules,
+    IReadOnlyList<Section> Sections
+)
 {
     public IReadOnlyList<RuleGroup> RuleGroups { get; init; } = [];
 
@@ -54,7 +64,8 @@ internal sealed record Content(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<DataFile>? LogFiles { get; init; }
 
-    public IEnumerable<DataFile> AllFiles() => Sections.SelectMany(section => section.Parts).Select(part => part.File).OfType<DataFile>();
+    public IEnumerable<DataFile> AllFiles() =>
+        Sections.SelectMany(section => section.Parts).Select(part => part.File).OfType<DataFile>();
 }
 
 internal sealed record SavedKeyspace(uint Id, string Name, KeyspaceState State);
@@ -73,7 +84,10 @@ internal sealed record Section(RowRange Range, IReadOnlyList<Part> Parts)
         foreach (var part in Parts)
         {
             if (rest is not null && KeyRanges.Compare(rest.Start, part.Start) < 0)
-                yield return rest with { End = part.Start };
+                yield return rest with
+                {
+                    End = part.Start,
+                };
             rest = rest?.After(part.End);
         }
 
@@ -95,25 +109,26 @@ internal sealed record Manifest(Summary Summary, Content? Content, bool IsEncryp
 {
     public bool IsComplete => Summary.EndTimestamp != 0;
 
-    public BackupInfo ToInfo(string name) => new()
-    {
-        Name = name,
-        State = IsComplete ? BackupState.Complete : BackupState.Unfinished,
-        ClusterId = Summary.ClusterId,
-        ApiVersion = Summary.ApiMode,
-        Scope = Summary.Scope,
-        Timestamp = Summary.Timestamp,
-        PendingImports = Summary.PendingImports,
-        OmittedImports = Summary.OmittedImports,
-        Mark = Summary.Mark,
-        Timeline = Summary.Timeline,
-        LeadMillis = Summary.LeadMillis,
-        Keys = Summary.Keys,
-        Bytes = Summary.Bytes,
-        StoredBytes = Summary.StoredBytes,
-        IsEncrypted = IsEncrypted,
-        Sections = Content?.Sections.Select(section => section.Range.ToSection(section.Sum())).ToList(),
-        Settings = Content?.Settings ?? new Dictionary<string, string>(),
-        PlacementRules = Content?.PlacementRules.Select(rule => rule.Name).ToList() ?? [],
-    };
+    public BackupInfo ToInfo(string name) =>
+        new()
+        {
+            Name = name,
+            State = IsComplete ? BackupState.Complete : BackupState.Unfinished,
+            ClusterId = Summary.ClusterId,
+            ApiVersion = Summary.ApiMode,
+            Scope = Summary.Scope,
+            Timestamp = Summary.Timestamp,
+            PendingImports = Summary.PendingImports,
+            OmittedImports = Summary.OmittedImports,
+            Mark = Summary.Mark,
+            Timeline = Summary.Timeline,
+            LeadMillis = Summary.LeadMillis,
+            Keys = Summary.Keys,
+            Bytes = Summary.Bytes,
+            StoredBytes = Summary.StoredBytes,
+            IsEncrypted = IsEncrypted,
+            Sections = Content?.Sections.Select(section => section.Range.ToSection(section.Sum())).ToList(),
+            Settings = Content?.Settings ?? new Dictionary<string, string>(),
+            PlacementRules = Content?.PlacementRules.Select(rule => rule.Name).ToList() ?? [],
+        };
 }

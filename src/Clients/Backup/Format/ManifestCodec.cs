@@ -25,15 +25,25 @@ internal static class ManifestCodec
         {
             new JsonStringEnumConverter(JsonNamingPolicy.CamelCase, allowIntegerValues: false),
             // Many JSON tools would round numbers of 64 bits.
-            new AsText<ulong>(n => n.ToString(CultureInfo.InvariantCulture), text => ulong.Parse(text, CultureInfo.InvariantCulture)),
-            new AsText<ByteString>(bytes => Convert.ToHexStringLower(bytes.Span), text => ByteString.CopyFrom(Convert.FromHexString(text))),
+            new AsText<ulong>(
+                n => n.ToString(CultureInfo.InvariantCulture),
+                text => ulong.Parse(text, CultureInfo.InvariantCulture)
+            ),
+            new AsText<ByteString>(
+                bytes => Convert.ToHexStringLower(bytes.Span),
+                text => ByteString.CopyFrom(Convert.FromHexString(text))
+            ),
             new AsText<PlacementRule>(JsonFormatter.Default.Format, PlacementRule.Parser.ParseJson),
             new AsText<RuleGroup>(JsonFormatter.Default.Format, RuleGroup.Parser.ParseJson),
-            new AsText<Timeline>(t => t.ToByteString().ToBase64(), text => Timeline.Parser.ParseFrom(ByteString.FromBase64(text))),
+            new AsText<Timeline>(
+                t => t.ToByteString().ToBase64(),
+                text => Timeline.Parser.ParseFrom(ByteString.FromBase64(text))
+            ),
         },
     };
 
-    public static bool AreEqual(Content a, Content b) => JsonSerializer.Serialize(a, _json) == JsonSerializer.Serialize(b, _json);
+    public static bool AreEqual(Content a, Content b) =>
+        JsonSerializer.Serialize(a, _json) == JsonSerializer.Serialize(b, _json);
 
     public static byte[] Encode(Summary summary, Content content, BackupKey? key, string type = FullType)
     {
@@ -73,10 +83,20 @@ internal static class ManifestCodec
         {
             throw new BackupException($"wrong encryption key: {name} was encrypted with another one", e);
         }
-        catch (Exception e) when (
-            e is JsonException or KeyNotFoundException or InvalidOperationException or FormatException or OverflowException or IOException)
+        catch (Exception e)
+            when (e
+                    is JsonException
+                        or KeyNotFoundException
+                        or InvalidOperationException
+                        or FormatException
+                        or OverflowException
+                        or IOException
+            )
         {
-            throw new BackupUnreadableException($"{name} is damaged: it is cut short, or is not the manifest of a backup", e);
+            throw new BackupUnreadableException(
+                $"{name} is damaged: it is cut short, or is not the manifest of a backup",
+                e
+            );
         }
     }
 
@@ -89,7 +109,8 @@ internal static class ManifestCodec
         {
             throw new BackupUnreadableException(
                 $"{name} describes a {type} backup of format version {version}, but this program reads only {expectedType} backups "
-                    + $"of version {Version}: use a newer program");
+                    + $"of version {Version}: use a newer program"
+            );
         }
 
         var content = root.GetProperty("content");
@@ -104,7 +125,8 @@ internal static class ManifestCodec
         return new Manifest(summary, decrypted is null ? null : Parse<Content>(decrypted), IsEncrypted: true);
     }
 
-    private static T Parse<T>(ReadOnlySpan<byte> json) => JsonSerializer.Deserialize<T>(json, _json) ?? throw new JsonException("null");
+    private static T Parse<T>(ReadOnlySpan<byte> json) =>
+        JsonSerializer.Deserialize<T>(json, _json) ?? throw new JsonException("null");
 
     private static string HashOf(ReadOnlySpan<byte> summary, ReadOnlySpan<byte> content) =>
         Convert.ToHexStringLower(SHA256.HashData([.. summary, .. content]));
@@ -114,6 +136,7 @@ internal static class ManifestCodec
         public override T Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
             parse(reader.GetString() ?? throw new JsonException("null"));
 
-        public override void Write(Utf8JsonWriter writer, T value, JsonSerializerOptions options) => writer.WriteStringValue(format(value));
+        public override void Write(Utf8JsonWriter writer, T value, JsonSerializerOptions options) =>
+            writer.WriteStringValue(format(value));
     }
 }

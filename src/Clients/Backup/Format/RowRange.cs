@@ -12,13 +12,25 @@ namespace TiKvActors.Backup.Format;
 /// <param name="Prefix">The prefix of the keyspace, which packed rows leave out.</param>
 /// <param name="ColumnFamily">Empty, except for raw keys that clients of API mode v1 have put into another family.</param>
 internal sealed record RowRange(
-    KeyKind Kind, string? Keyspace, ByteString Prefix, ByteString Start, ByteString End, string ColumnFamily = "")
+    KeyKind Kind,
+    string? Keyspace,
+    ByteString Prefix,
+    ByteString Start,
+    ByteString End,
+    string ColumnFamily = ""
+)
 {
-    public static RowRange Of(KeySpace keys, string? keyspace, TikvBytes start = default, TikvBytes end = default) => new(
-        keys is RawKeySpace ? KeyKind.Raw : KeyKind.Transactional, keyspace, keys.ToRequestStart([]), keys.ToRequestStart(start.Span),
-        keys.ToRequestEnd(end.Span));
+    public static RowRange Of(KeySpace keys, string? keyspace, TikvBytes start = default, TikvBytes end = default) =>
+        new(
+            keys is RawKeySpace ? KeyKind.Raw : KeyKind.Transactional,
+            keyspace,
+            keys.ToRequestStart([]),
+            keys.ToRequestStart(start.Span),
+            keys.ToRequestEnd(end.Span)
+        );
 
-    public static RowRange Of(ImportRange range) => new(range.Kind, null, ByteString.Empty, range.StartKey, range.EndKey);
+    public static RowRange Of(ImportRange range) =>
+        new(range.Kind, null, ByteString.Empty, range.StartKey, range.EndKey);
 
     /// <summary>Checks the bounds that a caller has given. They become borders of regions, so they must leave room for a prefix.</summary>
     /// <exception cref="InvalidRequestException">The range is empty or inverted, or a bound is too long.</exception>
@@ -28,40 +40,69 @@ internal sealed record RowRange(
         if (Math.Max(start.Length, end.Length) > maxBoundBytes)
             throw new InvalidRequestException($"a bound of the range has more than {maxBoundBytes} bytes");
         if (!end.IsEmpty && start.Span.SequenceCompareTo(end.Span) >= 0)
-            throw new InvalidRequestException($"the range from {KeyText.Brief(start.Span)} up to {KeyText.Brief(end.Span)} has no keys");
+            throw new InvalidRequestException(
+                $"the range from {KeyText.Brief(start.Span)} up to {KeyText.Brief(end.Span)} has no keys"
+            );
     }
 
     public bool IsOf(KeyKinds kinds) => kinds.HasFlag(Kind == KeyKind.Raw ? KeyKinds.Raw : KeyKinds.Transactional);
 
     /// <summary>Returns the range in each column family that clients can write. Only raw keys without a keyspace have several.</summary>
     public RowRange[] InAllFamilies() =>
-        Kind == KeyKind.Raw && Prefix.IsEmpty ? [this, this with { ColumnFamily = "lock" }, this with { ColumnFamily = "write" }] : [this];
+        Kind == KeyKind.Raw && Prefix.IsEmpty
+            ? [this, this with { ColumnFamily = "lock" }, this with { ColumnFamily = "write" }]
+            : [this];
 
     public bool Overlaps(RowRange other) => KeyRanges.Overlaps(Start, End, other.Start, other.End);
 
     /// <summary>Returns the parts that are in other ranges, which don't overlap each other, in key order.</summary>
-    public IEnumerable<RowRange> Within(IEnumerable<RowRange> others) => others.Where(Overlaps)
-        .Select(other => this with { Start = KeyRanges.MaxStart(Start, other.Start), End = KeyRanges.MinEnd(End, other.End) })
-        .OrderBy(part => part.Start, ByteStringOrder.Instance);
+    public IEnumerable<RowRange> Within(IEnumerable<RowRange> others) =>
+        others
+            .Where(Overlaps)
+            .Select(other =>
+                this with
+                {
+                    Start = KeyRanges.MaxStart(Start, other.Start),
+                    End = KeyRanges.MinEnd(End, other.End),
+                }
+            )
+            .OrderBy(part => part.Start, ByteStringOrder.Instance);
 
     /// <summary>Returns the parts that <see cref="Within"/> leaves.</summary>
     public IEnumerable<RowRange> Outside(IEnumerable<RowRange> others) =>
         new Section(this, [.. Within(others).Select(part => new Part(part.Start, part.End, null))]).Gaps();
 
     /// <summary>Returns what is left after a first part with this end; null if nothing is.</summary>
-    public RowRange? After(ByteString end) => RegionKeys.CompareEnds(end.Span, End.Span) >= 0 ? null : this with { Start = end };
+    public RowRange? After(ByteString end) =>
+        RegionKeys.CompareEnds(end.Span, End.Span) >= 0 ? null : this with { Start = end };
 
-    public ByteString RequestKeyOf(ReadOnlySpan<byte> key) => UnsafeByteOperations.UnsafeWrap((byte[])[.. Prefix.Span, .. key]);
+    public ByteString RequestKeyOf(ReadOnlySpan<byte> key) =>
+        UnsafeByteOperations.UnsafeWrap((byte[])[.. Prefix.Span, .. key]);
 
     /// <summary>Returns a key or bound without the prefix. The end of the keyspace becomes empty.</summary>
-    public TikvBytes UserKeyOf(ByteString key) => key.Span.StartsWith(Prefix.Span) ? key.Memory[Prefix.Length..] : default;
+    public TikvBytes UserKeyOf(ByteString key) =>
+        key.Span.StartsWith(Prefix.Span) ? key.Memory[Prefix.Length..] : default;
 
-    public RowSpace ToSpace() => new() { Kind = Kind, Prefix = Prefix, Cf = ColumnFamily };
+    public RowSpace ToSpace() =>
+        new()
+        {
+            Kind = Kind,
+            Prefix = Prefix,
+            Cf = ColumnFamily,
+        };
 
-    public BackupSection ToSection(RowSum sum) => new(
-        Keyspace, Kind == KeyKind.Raw ? KeyKinds.Raw : KeyKinds.Transactional, UserKeyOf(Start), UserKeyOf(End), sum.Keys, sum.Bytes,
-        sum.Checksum);
+    public BackupSection ToSection(RowSum sum) =>
+        new(
+            Keyspace,
+            Kind == KeyKind.Raw ? KeyKinds.Raw : KeyKinds.Transactional,
+            UserKeyOf(Start),
+            UserKeyOf(End),
+            sum.Keys,
+            sum.Bytes,
+            sum.Checksum
+        );
 
     public override string ToString() =>
-        (Kind == KeyKind.Raw ? "raw keys" : "transactional keys") + (Keyspace is null ? "" : $" of keyspace {Keyspace}");
+        (Kind == KeyKind.Raw ? "raw keys" : "transactional keys")
+        + (Keyspace is null ? "" : $" of keyspace {Keyspace}");
 }

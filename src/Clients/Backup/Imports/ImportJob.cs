@@ -25,7 +25,11 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     /// <summary>Checks that the ranges are empty, or are those of an interrupted import from the same source.</summary>
     /// <returns>That import; null if the ranges are empty.</returns>
     /// <exception cref="BackupException">A range has keys, or another import has closed it.</exception>
-    public async Task<Import?> CheckTargetAsync(string source, IReadOnlyList<RowRange> ranges, CancellationToken cancellation)
+    public async Task<Import?> CheckTargetAsync(
+        string source,
+        IReadOnlyList<RowRange> ranges,
+        CancellationToken cancellation
+    )
     {
         while (await _records.FindOverlappingAsync(ranges, cancellation) is { } import)
         {
@@ -62,20 +66,35 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                 if (import.DonePieces == 0)
                     await new RegionSpreader(cluster, options.OnNotice).RunAsync(plan, cancellation);
                 await FillAsync(import, plan, cancellation);
-                import = await AdvanceAsync(new AdvanceImportRequest { Id = import.Id, State = ImportState.Committed }, cancellation);
+                import = await AdvanceAsync(
+                    new AdvanceImportRequest { Id = import.Id, State = ImportState.Committed },
+                    cancellation
+                );
             }
 
             await _records.FinishAsync(import, cancellation);
         }
-        catch (Exception e) when (e is TikvException and not (TargetNotEmptyException or JobEndedException) or OperationCanceledException)
+        catch (Exception e)
+            when (e
+                    is TikvException
+                        and not (TargetNotEmptyException or JobEndedException)
+                        or OperationCanceledException
+            )
         {
-            if (e is ServerErrorException && import.State != ImportState.Committed
-                && !(await _records.ListAsync(cancellation)).Any(known => known.Id == import.Id && known.State == import.State))
+            if (
+                e is ServerErrorException
+                && import.State != ImportState.Committed
+                && !(await _records.ListAsync(cancellation)).Any(known =>
+                    known.Id == import.Id && known.State == import.State
+                )
+            )
                 throw EndedElsewhere(import.Id);
-            options.OnNotice?.Invoke(import.State == ImportState.Committed
-                ? "all keys are written and verified, and the cluster opens them to clients by itself"
-                : $"import {import.Id} is unfinished, and its keys are closed to clients. "
-                    + $"Run it again to resume it, or undo it by ImportApi.AbortAsync({import.Id})");
+            options.OnNotice?.Invoke(
+                import.State == ImportState.Committed
+                    ? "all keys are written and verified, and the cluster opens them to clients by itself"
+                    : $"import {import.Id} is unfinished, and its keys are closed to clients. "
+                        + $"Run it again to resume it, or undo it by ImportApi.AbortAsync({import.Id})"
+            );
             throw;
         }
     }
@@ -86,12 +105,17 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         var keepalive = new AdvanceImportRequest { Id = import.Id, State = ImportState.Closing };
         try
         {
-            await Concurrently.KeepAliveAsync(async stop =>
-            {
-                await _records.CloseAsync(import, stop);
-                // A client may have written since the first check.
-                writing.HadNoHistory = await CheckEmptyAsync(plan.Ranges, import.Id, stop);
-            }, _keepaliveInterval, () => AdvanceAsync(keepalive, cancellation), cancellation);
+            await Concurrently.KeepAliveAsync(
+                async stop =>
+                {
+                    await _records.CloseAsync(import, stop);
+                    // A client may have written since the first check.
+                    writing.HadNoHistory = await CheckEmptyAsync(plan.Ranges, import.Id, stop);
+                },
+                _keepaliveInterval,
+                () => AdvanceAsync(keepalive, cancellation),
+                cancellation
+            );
         }
         catch (TikvException e) when (e is TargetNotEmptyException or ServerErrorException)
         {
@@ -106,7 +130,11 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
 
     /// <param name="importId">The import that has closed the ranges; 0 if they are open, so that locks can still be resolved.</param>
     /// <returns>False if a closed range has old versions of deleted keys.</returns>
-    private async Task<bool> CheckEmptyAsync(IReadOnlyList<RowRange> ranges, ulong importId, CancellationToken cancellation)
+    private async Task<bool> CheckEmptyAsync(
+        IReadOnlyList<RowRange> ranges,
+        ulong importId,
+        CancellationToken cancellation
+    )
     {
         var hasHistory = false;
         foreach (var range in ranges)
@@ -114,7 +142,16 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             if (range.Kind == KeyKind.Transactional)
                 await CheckLocksAsync(range, isClosed: importId != 0, cancellation);
             var now = await cluster.TimestampAsync(cancellation);
-            var reader = new RowReader(cluster, range, new ExportRowsRequest { Version = now, ImportId = importId, PageBytes = 1 });
+            var reader = new RowReader(
+                cluster,
+                range,
+                new ExportRowsRequest
+                {
+                    Version = now,
+                    ImportId = importId,
+                    PageBytes = 1,
+                }
+            );
             while (reader.Rest is not null)
             {
                 var page = await reader.ReadAsync(cancellation);
@@ -136,16 +173,28 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     /// </summary>
     private async Task CheckLocksAsync(RowRange range, bool isClosed, CancellationToken cancellation)
     {
-        var keyspace = range with { Start = range.Prefix, End = ByteString.CopyFrom(KeyRanges.EndOfPrefix(range.Prefix.Span)) };
-        await cluster.ScanLocksAsync(keyspace, await cluster.TimestampAsync(cancellation), async (page, token) =>
+        var keyspace = range with
         {
-            if (page.Where(l => IsInside(l.Key) || IsInside(l.PrimaryLock)).ToList() is not [var first, ..] locks)
-                return;
-            if ((isClosed ? first : await cluster.Locks.ClearAsync(cluster.Start("resolving locks", token), locks)) is not { } held)
-                return;
-            var key = range.UserKeyOf(IsInside(held.Key) ? held.Key : held.PrimaryLock);
-            throw NotEmpty(range, $"a transaction has locked {KeyText.Brief(key.Span)}");
-        }, cancellation);
+            Start = range.Prefix,
+            End = ByteString.CopyFrom(KeyRanges.EndOfPrefix(range.Prefix.Span)),
+        };
+        await cluster.ScanLocksAsync(
+            keyspace,
+            await cluster.TimestampAsync(cancellation),
+            async (page, token) =>
+            {
+                if (page.Where(l => IsInside(l.Key) || IsInside(l.PrimaryLock)).ToList() is not [var first, ..] locks)
+                    return;
+                if (
+                    (isClosed ? first : await cluster.Locks.ClearAsync(cluster.Start("resolving locks", token), locks))
+                    is not { } held
+                )
+                    return;
+                var key = range.UserKeyOf(IsInside(held.Key) ? held.Key : held.PrimaryLock);
+                throw NotEmpty(range, $"a transaction has locked {KeyText.Brief(key.Span)}");
+            },
+            cancellation
+        );
 
         bool IsInside(ByteString key) => RegionKeys.Contains(range.Start.Span, range.End.Span, key.Span);
     }
@@ -154,16 +203,22 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         new($"the target is not empty: among the {range}, {found}");
 
     private Task CheckCommittedAsync(Import import, ImportPlan plan, CancellationToken cancellation) =>
-        Concurrently.ForEachAsync(plan.Pieces.ToAsyncEnumerable(), BackupFiles.Parallelism, async (read, token) =>
-        {
-            var piece = await read(token);
-            if (!await IsStoredAsync(piece, importId: 0, token))
+        Concurrently.ForEachAsync(
+            plan.Pieces.ToAsyncEnumerable(),
+            BackupFiles.Parallelism,
+            async (read, token) =>
             {
-                throw new JobEndedException(
-                    $"an earlier run has committed import {import.Id}, but the {piece.Range} differ from its rows now. "
-                        + "Unless clients or TTLs explain that, delete these keys and import them again");
-            }
-        }, cancellation);
+                var piece = await read(token);
+                if (!await IsStoredAsync(piece, importId: 0, token))
+                {
+                    throw new JobEndedException(
+                        $"an earlier run has committed import {import.Id}, but the {piece.Range} differ from its rows now. "
+                            + "Unless clients or TTLs explain that, delete these keys and import them again"
+                    );
+                }
+            },
+            cancellation
+        );
 
     /// <summary>Writes all pieces. If a store is removed meanwhile, as by an unsafe recovery, checks them again.</summary>
     private async Task FillAsync(Import import, ImportPlan plan, CancellationToken cancellation)
@@ -174,7 +229,10 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             await WriteAllAsync(import, plan, cancellation);
             if (stores.IsSubsetOf(await ListStoresAsync()))
                 return;
-            import = await AdvanceAsync(new AdvanceImportRequest { Id = import.Id, State = ImportState.Writing }, cancellation);
+            import = await AdvanceAsync(
+                new AdvanceImportRequest { Id = import.Id, State = ImportState.Writing },
+                cancellation
+            );
         }
 
         async Task<HashSet<(ulong, StoreState)>> ListStoresAsync() =>
@@ -190,36 +248,46 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     private async Task WriteAllAsync(Import import, ImportPlan plan, CancellationToken cancellation)
     {
         var meter = new TransferMeter(options.Progress, "write", (long)import.TotalBytes, options.BytesPerSecond ?? 0);
-        var done = new AdvanceImportRequest { Id = import.Id, State = ImportState.Writing, CommitTs = import.CommitTs };
+        var done = new AdvanceImportRequest
+        {
+            Id = import.Id,
+            State = ImportState.Writing,
+            CommitTs = import.CommitTs,
+        };
         // The sizes of the pieces that are done while an earlier one is not.
         var ahead = new Dictionary<int, long>();
         var pieces = plan.Pieces.Index().ToAsyncEnumerable();
-        await Concurrently.ForEachAsync(pieces, BackupFiles.Parallelism, async (next, token) =>
-        {
-            var piece = await next.Item(token);
-            long bytes;
-            // The regions may have lost a piece since PD recorded it.
-            if ((ulong)next.Index < import.DonePieces && await IsStoredAsync(piece, import.Id, token))
+        await Concurrently.ForEachAsync(
+            pieces,
+            BackupFiles.Parallelism,
+            async (next, token) =>
             {
-                bytes = RowSum.Of(piece.Rows.Span).Bytes;
-                meter.Add(0, bytes);
-            }
-            else
-            {
-                bytes = await WriteAsync(import, piece, meter, token);
-            }
+                var piece = await next.Item(token);
+                long bytes;
+                // The regions may have lost a piece since PD recorded it.
+                if ((ulong)next.Index < import.DonePieces && await IsStoredAsync(piece, import.Id, token))
+                {
+                    bytes = RowSum.Of(piece.Rows.Span).Bytes;
+                    meter.Add(0, bytes);
+                }
+                else
+                {
+                    bytes = await WriteAsync(import, piece, meter, token);
+                }
 
-            AdvanceImportRequest progress;
-            lock (ahead)
-            {
-                ahead.Add(next.Index, bytes);
-                for (; ahead.Remove((int)done.DonePieces, out var size); done.DonePieces++)
-                    done.DoneBytes += (ulong)size;
-                progress = done.Clone();
-            }
+                AdvanceImportRequest progress;
+                lock (ahead)
+                {
+                    ahead.Add(next.Index, bytes);
+                    for (; ahead.Remove((int)done.DonePieces, out var size); done.DonePieces++)
+                        done.DoneBytes += (ulong)size;
+                    progress = done.Clone();
+                }
 
-            await AdvanceAsync(progress, token);
-        }, cancellation);
+                await AdvanceAsync(progress, token);
+            },
+            cancellation
+        );
     }
 
     /// <summary>Writes a piece, and checks that the cluster then has exactly its rows.</summary>
@@ -228,12 +296,18 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     {
         var (range, router, written) = (piece.Range, cluster.RouterOf(piece.Range), 0L);
         var call = cluster.Start($"writing {range}", cancellation);
-        for (var rest = piece.Rows; !rest.IsEmpty;)
+        for (var rest = piece.Rows; !rest.IsEmpty; )
         {
             var region = await router.LocateAsync(call, range.RequestKeyOf(new PackedRow(rest.Span).Key));
             var (length, keys, bytes) = MeasureBatch(rest.Span, range.UserKeyOf(region.End).Span, meter.BatchBytes);
             var rows = UnsafeByteOperations.UnsafeWrap(rest[..length]);
-            var request = new ImportRowsRequest { Space = range.ToSpace(), ImportId = import.Id, CommitTs = import.CommitTs, Rows = rows };
+            var request = new ImportRowsRequest
+            {
+                Space = range.ToSpace(),
+                ImportId = import.Id,
+                CommitTs = import.CommitTs,
+                Rows = rows,
+            };
             if (await router.TryAsync<ImportRowsResponse>(call, region, request.Clone) is null)
                 continue;
             await meter.AddAndPaceAsync(keys, bytes, cancellation);
@@ -241,18 +315,32 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         }
 
         var (expected, found) = await RowReader.CompareAsync(cluster, range, piece.Rows, import.Id, cancellation);
-        return expected == found ? written : throw new BackupException(
-            $"the {range} from {KeyText.Brief(range.UserKeyOf(range.Start).Span)} on differ from what was written: {found.Keys} keys "
-                + $"with checksum {found.Checksum:x16}, instead of {expected.Keys} with {expected.Checksum:x16}");
+        return expected == found
+            ? written
+            : throw new BackupException(
+                $"the {range} from {KeyText.Brief(range.UserKeyOf(range.Start).Span)} on differ from what was written: {found.Keys} keys "
+                    + $"with checksum {found.Checksum:x16}, instead of {expected.Keys} with {expected.Checksum:x16}"
+            );
     }
 
     /// <summary>Measures the first rows, at least one, that are below an end and fit into one request.</summary>
-    private static (int Length, int Keys, long Bytes) MeasureBatch(ReadOnlySpan<byte> rows, ReadOnlySpan<byte> end, int maxLength)
+    private static (int Length, int Keys, long Bytes) MeasureBatch(
+        ReadOnlySpan<byte> rows,
+        ReadOnlySpan<byte> end,
+        int maxLength
+    )
     {
         var (length, keys, bytes) = (0, 0, 0L);
         foreach (var row in PackedRow.All(rows))
         {
-            if (keys > 0 && (keys == MaxBatchRows || length + row.Bytes.Length > maxLength || !RegionKeys.Contains([], end, row.Key)))
+            if (
+                keys > 0
+                && (
+                    keys == MaxBatchRows
+                    || length + row.Bytes.Length > maxLength
+                    || !RegionKeys.Contains([], end, row.Key)
+                )
+            )
                 break;
             (length, keys, bytes) = (length + row.Bytes.Length, keys + 1, bytes + row.Key.Length + row.Value.Length);
         }
@@ -265,5 +353,6 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             ? import
             : throw EndedElsewhere(request.Id);
 
-    private static JobEndedException EndedElsewhere(ulong id) => new($"another program has aborted or finished import {id}");
+    private static JobEndedException EndedElsewhere(ulong id) =>
+        new($"another program has aborted or finished import {id}");
 }

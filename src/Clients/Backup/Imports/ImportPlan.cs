@@ -15,5 +15,9 @@ internal readonly record struct SizeSample(ByteString Key, long Keys, long Bytes
 /// <param name="Samples">Describe all rows, in any order.</param>
 /// <param name="Pieces">The pieces in a fixed order, each as a function that reads it.</param>
 internal sealed record ImportPlan(
-    string Description, string Source, IReadOnlyList<RowRange> Ranges, IReadOnlyList<SizeSample> Samples,
-    IEnumerable<Func<CancellationToken, Task<Piece>>> Pieces);
+    string Description,
+    string Source,
+    IReadOnlyList<RowRange> Ranges,
+    IReadOnlyList<SizeSample> Samples,
+    IEnumerable<Func<CancellationToken, Task<Piece>>> Pieces
+);

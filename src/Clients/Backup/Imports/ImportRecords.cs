@@ -9,7 +9,13 @@ namespace TiKvActors.Backup.Imports;
 internal sealed class ImportRecords(BulkClient cluster)
 {
     public async Task<IReadOnlyList<Import>> ListAsync(CancellationToken cancellation) =>
-        (await cluster.AskPdAsync<ListImportsResponse>("listing the imports", () => new ListImportsRequest(), cancellation)).Imports;
+        (
+            await cluster.AskPdAsync<ListImportsResponse>(
+                "listing the imports",
+                () => new ListImportsRequest(),
+                cancellation
+            )
+        ).Imports;
 
     public async Task<Import?> FindOverlappingAsync(IReadOnlyList<RowRange> ranges, CancellationToken cancellation) =>
         (await ListAsync(cancellation)).FirstOrDefault(import => Overlaps(import, ranges));
@@ -23,7 +29,10 @@ internal sealed class ImportRecords(BulkClient cluster)
             var imports = (await ListAsync(cancellation)).Where(matters).ToList();
             if (imports.Find(import => import.State != ImportState.Writing) is not { } changing)
                 return imports;
-            call.Failed(Problem.Other, $"import {changing.Id} ({changing.Description}) is closing or opening its regions");
+            call.Failed(
+                Problem.Other,
+                $"import {changing.Id} ({changing.Description}) is closing or opening its regions"
+            );
             await call.PauseAsync(BackoffKind.NotReady);
         }
     }
@@ -31,10 +40,13 @@ internal sealed class ImportRecords(BulkClient cluster)
     public static IEnumerable<RowRange> RangesOf(params IEnumerable<Import> imports) =>
         imports.SelectMany(import => import.Ranges).Select(RowRange.Of);
 
-    public static bool Overlaps(Import import, IReadOnlyList<RowRange> ranges) => RangesOf(import).Any(own => ranges.Any(own.Overlaps));
+    public static bool Overlaps(Import import, IReadOnlyList<RowRange> ranges) =>
+        RangesOf(import).Any(own => ranges.Any(own.Overlaps));
 
-    public static BackupException InTheWay(Import import) => new(
-        $"import {import.Id} ({import.Description}) has closed these keys: let it finish, or undo it by ImportApi.AbortAsync({import.Id})");
+    public static BackupException InTheWay(Import import) =>
+        new(
+            $"import {import.Id} ({import.Description}) has closed these keys: let it finish, or undo it by ImportApi.AbortAsync({import.Id})"
+        );
 
     public async Task<Import> BeginAsync(ImportPlan plan, CancellationToken cancellation)
     {
@@ -43,10 +55,24 @@ internal sealed class ImportRecords(BulkClient cluster)
             Id = await cluster.TimestampAsync(cancellation),
             Description = plan.Description,
             Source = plan.Source,
-            Ranges = { plan.Ranges.Select(r => new ImportRange { Kind = r.Kind, StartKey = r.Start, EndKey = r.End }).Distinct() },
+            Ranges =
+            {
+                plan
+                    .Ranges.Select(r => new ImportRange
+                    {
+                        Kind = r.Kind,
+                        StartKey = r.Start,
+                        EndKey = r.End,
+                    })
+                    .Distinct(),
+            },
             TotalBytes = (ulong)plan.Samples.Sum(sample => sample.Bytes),
         };
-        await cluster.AskPdAsync<ImportResponse>("beginning the import", () => new BeginImportRequest { Import = import }, cancellation);
+        await cluster.AskPdAsync<ImportResponse>(
+            "beginning the import",
+            () => new BeginImportRequest { Import = import },
+            cancellation
+        );
         return import;
     }
 
@@ -57,11 +83,13 @@ internal sealed class ImportRecords(BulkClient cluster)
     /// <summary>Aborts an import unless it is committed, and finishes it either way.</summary>
     /// <returns>The last record; null if there is no such import.</returns>
     public async Task<Import?> AbortAsync(ulong id, CancellationToken cancellation) =>
-        await AdvanceAsync(new AdvanceImportRequest { Id = id, State = ImportState.Aborted }, cancellation) is { } import
+        await AdvanceAsync(new AdvanceImportRequest { Id = id, State = ImportState.Aborted }, cancellation)
+            is { } import
             ? await FinishAsync(import, cancellation)
             : null;
 
-    public Task CloseAsync(Import import, CancellationToken cancellation) => FenceAsync(import, Fence.Types.Change.Close, cancellation);
+    public Task CloseAsync(Import import, CancellationToken cancellation) =>
+        FenceAsync(import, Fence.Types.Change.Close, cancellation);
 
     /// <summary>Opens the regions of an import that is committed or aborted, and removes its record, which it returns.</summary>
     public async Task<Import> FinishAsync(Import import, CancellationToken cancellation)
@@ -74,16 +102,29 @@ internal sealed class ImportRecords(BulkClient cluster)
             _ => throw new InvalidOperationException($"import {import.Id} is neither committed nor aborted"),
         };
         await FenceAsync(import, change, cancellation);
-        await cluster.AskPdAsync<ImportResponse>($"ending import {import.Id}", () => new EndImportRequest { Id = import.Id }, cancellation);
+        await cluster.AskPdAsync<ImportResponse>(
+            $"ending import {import.Id}",
+            () => new EndImportRequest { Id = import.Id },
+            cancellation
+        );
         return import;
     }
 
-    private Task FenceAsync(Import import, Fence.Types.Change change, CancellationToken cancellation) => cluster.SendToRegionsAsync(
-        change == Fence.Types.Change.Close ? "closing a region" : "opening a region", import.Ranges.Select(RowRange.Of),
-        range => new FenceRegionRequest
-        {
-            Kind = range.Kind,
-            Fence = new Fence { ImportId = import.Id, Change = change, HadNoHistory = import.HadNoHistory },
-        },
-        isExclusive: change == Fence.Types.Change.Close, cancellation);
+    private Task FenceAsync(Import import, Fence.Types.Change change, CancellationToken cancellation) =>
+        cluster.SendToRegionsAsync(
+            change == Fence.Types.Change.Close ? "closing a region" : "opening a region",
+            import.Ranges.Select(RowRange.Of),
+            range => new FenceRegionRequest
+            {
+                Kind = range.Kind,
+                Fence = new Fence
+                {
+                    ImportId = import.Id,
+                    Change = change,
+                    HadNoHistory = import.HadNoHistory,
+                },
+            },
+            isExclusive: change == Fence.Types.Change.Close,
+            cancellation
+        );
 }

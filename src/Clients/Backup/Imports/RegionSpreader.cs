@@ -58,7 +58,11 @@ internal sealed class RegionSpreader(BulkClient cluster, Action<string>? notice)
     {
         // PD can scatter a new region only after its leader has reported.
         var regions = await WaitAsync(
-            range, all => Math.Max(all.Count, splits) - all.Count(r => r.Leader is not null), "have no leader", cancellation);
+            range,
+            all => Math.Max(all.Count, splits) - all.Count(r => r.Leader is not null),
+            "have no leader",
+            cancellation
+        );
         foreach (var region in regions)
             await cluster.Admin.ScatterRegionAsync(region.Region.Id, cancellation);
         await WaitAsync(range, all => all.Count(r => r.Operator is not null), "are still moving", cancellation);
@@ -66,7 +70,11 @@ internal sealed class RegionSpreader(BulkClient cluster, Action<string>? notice)
 
     /// <summary>Waits until no region of a range has a problem, as long as their number keeps falling.</summary>
     private async Task<List<RegionStatus>> WaitAsync(
-        RowRange range, Func<List<RegionStatus>, int> count, string problem, CancellationToken cancellation)
+        RowRange range,
+        Func<List<RegionStatus>, int> count,
+        string problem,
+        CancellationToken cancellation
+    )
     {
         var (fewest, stalled) = (int.MaxValue, Stopwatch.StartNew());
         while (true)

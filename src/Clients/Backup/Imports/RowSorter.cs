@@ -57,7 +57,9 @@ internal sealed class RowSorter : IDisposable
             return Bounds ?? throw new InvalidOperationException("no row was added");
         var rows = _rows.WrittenMemory;
         var entries = CollectionsMarshal.AsSpan(_entries);
-        entries.Sort((a, b) => a.KeyIn(rows).SequenceCompareTo(b.KeyIn(rows)) is not 0 and var order ? order : a.Row - b.Row);
+        entries.Sort(
+            (a, b) => a.KeyIn(rows).SequenceCompareTo(b.KeyIn(rows)) is not 0 and var order ? order : a.Row - b.Row
+        );
         var (start, block, firstSample) = (_file.Position, new ArrayBufferWriter<byte>(), _samples.Count);
         for (var i = 0; i < entries.Length; i++)
         {
@@ -67,7 +69,11 @@ internal sealed class RowSorter : IDisposable
                 continue;
             if (_samples.Count == firstSample || _samples[^1].Bytes >= _runBytes / SamplesPerRun)
                 _samples.Add(new SizeSample(ByteString.CopyFrom(row.Key), 0, 0));
-            _samples[^1] = new SizeSample(_samples[^1].Key, _samples[^1].Keys + 1, _samples[^1].Bytes + row.Key.Length + row.Value.Length);
+            _samples[^1] = new SizeSample(
+                _samples[^1].Key,
+                _samples[^1].Keys + 1,
+                _samples[^1].Bytes + row.Key.Length + row.Value.Length
+            );
             block.Write(row.Bytes);
             if (isLast || block.WrittenCount >= BlockBytes)
                 WriteBlock(block);
@@ -75,8 +81,12 @@ internal sealed class RowSorter : IDisposable
 
         _runs.Add((start, _file.Position));
         var (first, last) = (entries[0].KeyIn(rows).ToArray(), entries[^1].KeyIn(rows).ToArray());
-        Bounds = Bounds is not { } known ? (first, last) : (
-            known.First.SequenceCompareTo(first) < 0 ? known.First : first, known.Last.SequenceCompareTo(last) > 0 ? known.Last : last);
+        Bounds = Bounds is not { } known
+            ? (first, last)
+            : (
+                known.First.SequenceCompareTo(first) < 0 ? known.First : first,
+                known.Last.SequenceCompareTo(last) > 0 ? known.Last : last
+            );
         _entries.Clear();
         _rows.ResetWrittenCount();
         return Bounds.Value;
@@ -86,7 +96,8 @@ internal sealed class RowSorter : IDisposable
     public IEnumerable<ReadOnlyMemory<byte>> Merge()
     {
         var runs = new PriorityQueue<Run, Run>(
-            _runs.Select(r => new Run(_file, r.Start, r.End)).Where(r => r.MoveNext()).Select(r => (r, r)));
+            _runs.Select(r => new Run(_file, r.Start, r.End)).Where(r => r.MoveNext()).Select(r => (r, r))
+        );
         while (runs.TryDequeue(out var newest, out _))
         {
             while (runs.TryPeek(out var older, out _) && older.Key.SequenceEqual(newest.Key))

@@ -21,8 +21,10 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     private readonly ConcurrentQueue<ArrayBufferWriter<byte>> _buffers = [];
 
     /// <summary>Versions that the backup needs were erased.</summary>
-    private sealed class ErasedException(RowRange range) : BackupException(
-        $"a range of {range} was deleted with all its versions (KvDeleteRange) after the backup began, so the backup was discarded");
+    private sealed class ErasedException(RowRange range)
+        : BackupException(
+            $"a range of {range} was deleted with all its versions (KvDeleteRange) after the backup began, so the backup was discarded"
+        );
 
     public async Task<BackupInfo> RunAsync(CancellationToken cancellation)
     {
@@ -34,7 +36,8 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         // A raw key is left out only if it has expired by the cluster's clock and by this machine's, whichever store reads it.
         var aliveAt = Math.Min(
             (await cluster.ClockAsync(cancellation)).Time.ToUnixTimeMilliseconds(),
-            cluster.Connection.Environment.Time.GetUtcNow().ToUnixTimeMilliseconds());
+            cluster.Connection.Environment.Time.GetUtcNow().ToUnixTimeMilliseconds()
+        );
         try
         {
             await (barrier?.HoldAsync(CopyAllAsync, cancellation) ?? CopyAllAsync(cancellation));
@@ -90,38 +93,58 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     private async Task LeaveOutImportsAsync(BackupProgress progress, CancellationToken cancellation)
     {
         var ranges = progress.Snapshot().Content.Sections.Select(section => section.Range).ToList();
-        var imports = await new ImportRecords(cluster).WaitUntilWritingAsync(i => ImportRecords.Overlaps(i, ranges), cancellation);
+        var imports = await new ImportRecords(cluster).WaitUntilWritingAsync(
+            i => ImportRecords.Overlaps(i, ranges),
+            cancellation
+        );
         // A backup of nothing would only make good ones expire.
         if (imports.Count > 0 && !ranges.Exists(range => range.Outside(ImportRecords.RangesOf(imports)).Any()))
             throw ImportRecords.InTheWay(imports[0]);
         foreach (var import in imports)
         {
             if (progress.LeaveOut(import))
-                options.OnNotice?.Invoke($"leaving out the keys of the unfinished import {import.Id} ({import.Description})");
+                options.OnNotice?.Invoke(
+                    $"leaving out the keys of the unfinished import {import.Id} ({import.Description})"
+                );
         }
     }
 
-    private Task CopyGapsAsync(BackupProgress progress, long aliveAt, TransferMeter meter, CancellationToken cancellation)
+    private Task CopyGapsAsync(
+        BackupProgress progress,
+        long aliveAt,
+        TransferMeter meter,
+        CancellationToken cancellation
+    )
     {
         var (summary, content) = progress.Snapshot();
-        var regions = content.Sections.ToAsyncEnumerable()
-            .SelectMany(section => cluster.DivideAsync(section.Gaps(), cancellation).Select(range => (Section: section, Range: range)));
-        return Concurrently.ForEachAsync(regions, BackupFiles.Parallelism, async (next, token) =>
-        {
-            var restarts = 0;
-            for (var rest = next.Range; rest is not null;)
+        var regions = content
+            .Sections.ToAsyncEnumerable()
+            .SelectMany(section =>
+                cluster.DivideAsync(section.Gaps(), cancellation).Select(range => (Section: section, Range: range))
+            );
+        return Concurrently.ForEachAsync(
+            regions,
+            BackupFiles.Parallelism,
+            async (next, token) =>
             {
-                if (await TryCopyRegionAsync(rest, summary.Timestamp, aliveAt, meter, token) is { } parts)
+                var restarts = 0;
+                for (var rest = next.Range; rest is not null; )
                 {
-                    await progress.AddAsync(next.Section, parts, cancellation);
-                    (rest, restarts) = (rest.After(parts[^1].End), 0);
+                    if (await TryCopyRegionAsync(rest, summary.Timestamp, aliveAt, meter, token) is { } parts)
+                    {
+                        await progress.AddAsync(next.Section, parts, cancellation);
+                        (rest, restarts) = (rest.After(parts[^1].End), 0);
+                    }
+                    else if (++restarts == MaxRestarts)
+                    {
+                        throw new BackupException(
+                            $"no store could keep a snapshot of a region of {rest} until it was read"
+                        );
+                    }
                 }
-                else if (++restarts == MaxRestarts)
-                {
-                    throw new BackupException($"no store could keep a snapshot of a region of {rest} until it was read");
-                }
-            }
-        }, cancellation);
+            },
+            cancellation
+        );
     }
 
     /// <summary>Returns the manifest of the unfinished backup if it can be resumed, or else a new one. Sets its barrier.</summary>
@@ -136,20 +159,30 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         if (found is not null)
         {
             var earlier = files.ContentOf(found);
-            if ((found.Summary.ClusterId, found.Summary.Scope) != (summary.ClusterId, summary.Scope)
-                || (BackupPlan.HasRange(options)
-                    && !earlier.Sections.Select(s => s.Range).SequenceEqual(content.Sections.Select(s => s.Range))))
-                throw new BackupException($"{files} is an unfinished backup of another cluster or other keys: choose another name");
+            if (
+                (found.Summary.ClusterId, found.Summary.Scope) != (summary.ClusterId, summary.Scope)
+                || (
+                    BackupPlan.HasRange(options)
+                    && !earlier.Sections.Select(s => s.Range).SequenceEqual(content.Sections.Select(s => s.Range))
+                )
+            )
+                throw new BackupException(
+                    $"{files} is an unfinished backup of another cluster or other keys: choose another name"
+                );
             var obstacle = timeline.WhyLost(found.Summary.Mark, found.Summary.Timestamp);
             obstacle ??= await FindObstacleAsync(found.Summary, earlier, cancellation);
-            options.OnNotice?.Invoke(obstacle is null ? $"resuming backup {files}" : $"beginning backup {files} again: {obstacle}");
+            options.OnNotice?.Invoke(
+                obstacle is null ? $"resuming backup {files}" : $"beginning backup {files} again: {obstacle}"
+            );
             if (obstacle is null)
                 return (found.Summary, earlier);
         }
 
         await files.WriteProgressAsync(summary, content, cancellation);
         if (!await TrySetBarrierAsync(summary, content, cancellation))
-            throw new BackupException("garbage collection passed the backup's timestamp before it could begin: raise tikv.gc.life-time");
+            throw new BackupException(
+                "garbage collection passed the backup's timestamp before it could begin: raise tikv.gc.life-time"
+            );
         if (found is not null)
             await files.DeleteRowsAsync(files.ContentOf(found), cancellation);
         return (summary, content);
@@ -164,8 +197,11 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         try
         {
             await Concurrently.KeepAliveAsync(
-                stop => files.VerifyAsync([.. content.AllFiles()], options.Progress, stop), VersionHold.RenewalInterval,
-                () => TrySetBarrierAsync(summary, content, cancellation), cancellation);
+                stop => files.VerifyAsync([.. content.AllFiles()], options.Progress, stop),
+                VersionHold.RenewalInterval,
+                () => TrySetBarrierAsync(summary, content, cancellation),
+                cancellation
+            );
             return null;
         }
         catch (BackupUnreadableException e)
@@ -178,9 +214,10 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         BarrierOf(summary, content) is not { } barrier || await barrier.TrySetAsync(cancellation);
 
     /// <returns>Null if the backup needs no old versions.</returns>
-    private VersionHold? BarrierOf(Summary summary, Content content) => content.Sections.Any(s => s.Range.Kind == KeyKind.Transactional)
-        ? new VersionHold(cluster, $"backup-{summary.Timestamp}", summary.Timestamp, _barrierTtl)
-        : null;
+    private VersionHold? BarrierOf(Summary summary, Content content) =>
+        content.Sections.Any(s => s.Range.Kind == KeyKind.Transactional)
+            ? new VersionHold(cluster, $"backup-{summary.Timestamp}", summary.Timestamp, _barrierTtl)
+            : null;
 
     private async Task<TransferMeter> CreateMeterAsync(Content content, CancellationToken cancellation)
     {
@@ -199,9 +236,19 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     /// <summary>Writes the rows from the beginning of a range to the end of its first region.</summary>
     /// <returns>Null if the store has lost its snapshot. The files that were written until then are deleted at the end.</returns>
     private async Task<List<Part>?> TryCopyRegionAsync(
-        RowRange range, ulong timestamp, long aliveAt, TransferMeter meter, CancellationToken cancellation)
+        RowRange range,
+        ulong timestamp,
+        long aliveAt,
+        TransferMeter meter,
+        CancellationToken cancellation
+    )
     {
-        var template = new ExportRowsRequest { Version = timestamp, AliveAt = aliveAt, PageBytes = (uint)meter.BatchBytes };
+        var template = new ExportRowsRequest
+        {
+            Version = timestamp,
+            AliveAt = aliveAt,
+            PageBytes = (uint)meter.BatchBytes,
+        };
         var reader = new RowReader(cluster, range, template, isForBackup: true);
         var rows = _buffers.TryDequeue(out var used) ? used : new ArrayBufferWriter<byte>();
         var (parts, ofFile, ofRegion) = (new List<Part>(), default(RowSum), default(RowSum));
@@ -222,12 +269,12 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             await meter.AddAndPaceAsync((long)page.RowCount, (long)page.RowBytes, cancellation);
             if (page.HasMore && rows.WrittenCount < BackupFiles.FileBytes)
                 continue;
-            var file = rows.WrittenCount == 0 ? null : await files.WriteRowsAsync(rows.WrittenMemory, ofFile, cancellation);
+            var file =
+                rows.WrittenCount == 0 ? null : await files.WriteRowsAsync(rows.WrittenMemory, ofFile, cancellation);
             parts.Add(new Part(parts.LastOrDefault()?.End ?? range.Start, page.EndKey, file));
             rows.ResetWrittenCount();
             ofFile = default;
-        }
-        while (page.HasMore);
+        } while (page.HasMore);
         _buffers.Enqueue(rows);
         return parts;
     }

@@ -16,7 +16,10 @@ internal static class BackupPlan
     /// <summary>Returns a manifest without any rows.</summary>
     /// <exception cref="InvalidRequestException">The options don't fit the cluster.</exception>
     public static async Task<(Summary Summary, Content Content)> CreateAsync(
-        BulkClient cluster, BackupOptions options, CancellationToken cancellation)
+        BulkClient cluster,
+        BackupOptions options,
+        CancellationToken cancellation
+    )
     {
         RowRange.Check(options.Start, options.End);
         // The timestamp comes first, so that all keyspaces and kinds of keys that exist at that time are found.
@@ -25,25 +28,32 @@ internal static class BackupPlan
         var hasKeyspaces = cluster.ApiVersion == APIVersion.V2;
         var only = options.Keyspace ?? (hasKeyspaces && HasRange(options) ? DefaultKeyspace : null);
         var keyspaces = (hasKeyspaces ? await cluster.Admin.ListKeyspacesAsync(cancellation) : [])
-            .Where(k => only is null || k.Name == only).Select(k => new SavedKeyspace(k.Id, k.Name, k.State)).ToList();
+            .Where(k => only is null || k.Name == only)
+            .Select(k => new SavedKeyspace(k.Id, k.Name, k.State))
+            .ToList();
         if (only is not null && keyspaces.Count == 0)
             throw new InvalidRequestException($"the cluster has no keyspace named {only}");
 
-        var ranges = !hasKeyspaces ? WithoutKeyspaces(cluster, options)
-            : keyspaces.SelectMany(k => RangesOf(cluster, k, options))
+        var ranges = !hasKeyspaces
+            ? WithoutKeyspaces(cluster, options)
+            : keyspaces
+                .SelectMany(k => RangesOf(cluster, k, options))
                 .Concat(only is null ? OutsideOfKeyspaces(cluster, keyspaces[^1]) : []);
         var settings = await cluster.Admin.GetSettingsAsync(cancellationToken: cancellation);
         var rules = await cluster.Admin.ListPlacementRulesAsync(cancellation);
         return (
             new Summary(cluster.Admin.ClusterId, (TikvApiVersion)cluster.ApiVersion, ScopeOf(only, options), timestamp),
             new Content(
-                keyspaces, settings.Where(s => s.Value != s.InitialValue).ToDictionary(s => s.Name, s => s.Value),
+                keyspaces,
+                settings.Where(s => s.Value != s.InitialValue).ToDictionary(s => s.Name, s => s.Value),
                 [.. rules.Select(rule => rule.Status.Rule).Where(rule => !rule.IsDefault)],
-                [.. ranges.Where(range => range.IsOf(options.Kinds)).Select(range => new Section(range, []))])
+                [.. ranges.Where(range => range.IsOf(options.Kinds)).Select(range => new Section(range, []))]
+            )
             {
                 RuleGroups = await cluster.Admin.ListRuleGroupsAsync(cancellation),
                 LacksDefaultRule = rules.All(rule => rule.Status.Rule.Name != Protocol.PlacementRule.DefaultId),
-            });
+            }
+        );
     }
 
     /// <summary>Returns whether a backup of one scope has all transactional keys of another scope, which is no range.</summary>
@@ -61,14 +71,18 @@ internal static class BackupPlan
             return false;
         if (!a.Scope.Contains(RangeScope, StringComparison.Ordinal))
             return true;
-        return a.Sections is [var first, ..] && b.Sections is [var second, ..] && first.Start == second.Start && first.End == second.End;
+        return a.Sections is [var first, ..]
+            && b.Sections is [var second, ..]
+            && first.Start == second.Start
+            && first.End == second.End;
     }
 
     public static bool HasRange(BackupOptions options) => !options.Start.IsEmpty || !options.End.IsEmpty;
 
     private static IEnumerable<RowRange> RangesOf(BulkClient cluster, SavedKeyspace keyspace, BackupOptions options) =>
-        new[] { KeyKind.Raw, KeyKind.Transactional }
-            .Select(kind => RowRange.Of(cluster.KeysOf(kind, keyspace.Id), keyspace.Name, options.Start, options.End));
+        new[] { KeyKind.Raw, KeyKind.Transactional }.Select(kind =>
+            RowRange.Of(cluster.KeysOf(kind, keyspace.Id), keyspace.Name, options.Start, options.End)
+        );
 
     private static RowRange[] WithoutKeyspaces(BulkClient cluster, BackupOptions options)
     {
@@ -88,9 +102,15 @@ internal static class BackupPlan
         RowRange[] ranges =
         [
             Outside(KeyKind.Transactional, "", "r"),
-            Outside(KeyKind.Raw, "r", "s") with { Start = cluster.KeysOf(KeyKind.Raw, last.Id).ToRequestEnd([]) },
+            Outside(KeyKind.Raw, "r", "s") with
+            {
+                Start = cluster.KeysOf(KeyKind.Raw, last.Id).ToRequestEnd([]),
+            },
             Outside(KeyKind.Transactional, "s", "x"),
-            Outside(KeyKind.Transactional, "x", "y") with { Start = cluster.KeysOf(KeyKind.Transactional, last.Id).ToRequestEnd([]) },
+            Outside(KeyKind.Transactional, "x", "y") with
+            {
+                Start = cluster.KeysOf(KeyKind.Transactional, last.Id).ToRequestEnd([]),
+            },
             Outside(KeyKind.Transactional, "y", ""),
         ];
         return ranges.Where(range => range.Start != range.End);
@@ -100,6 +120,12 @@ internal static class BackupPlan
     }
 
     private static string ScopeOf(string? keyspace, BackupOptions options) =>
-        options.Kinds switch { KeyKinds.Raw => "raw keys of ", KeyKinds.Transactional => "transactional keys of ", _ => "" }
-        + (HasRange(options) ? RangeScope : "") + (keyspace is null ? "the cluster" : $"keyspace {keyspace}");
+        options.Kinds switch
+        {
+            KeyKinds.Raw => "raw keys of ",
+            KeyKinds.Transactional => "transactional keys of ",
+            _ => "",
+        }
+        + (HasRange(options) ? RangeScope : "")
+        + (keyspace is null ? "the cluster" : $"keyspace {keyspace}");
 }

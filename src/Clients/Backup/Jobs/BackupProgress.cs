@@ -14,7 +14,10 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
     private const int PauseToSaveRatio = 20;
 
     private readonly Lock _gate = new();
-    private readonly Dictionary<RowRange, List<Part>> _parts = content.Sections.ToDictionary(s => s.Range, s => s.Parts.ToList());
+    private readonly Dictionary<RowRange, List<Part>> _parts = content.Sections.ToDictionary(
+        s => s.Range,
+        s => s.Parts.ToList()
+    );
     private readonly Stopwatch _watch = Stopwatch.StartNew();
     private readonly HashSet<ulong> _pendingImports = [.. summary.PendingImports];
     private readonly HashSet<ulong> _omittedImports = [.. summary.OmittedImports];
@@ -29,7 +32,10 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
         lock (_gate)
         {
             // A closed region serves reads from before its import.
-            foreach (var section in Snapshot().Content.Sections.Where(s => s.Range.Kind == KeyKind.Raw || import.Id <= summary.Timestamp))
+            foreach (
+                var section in Snapshot()
+                    .Content.Sections.Where(s => s.Range.Kind == KeyKind.Raw || import.Id <= summary.Timestamp)
+            )
             {
                 foreach (var closed in section.Gaps().SelectMany(gap => gap.Within(ImportRecords.RangesOf(import))))
                 {
@@ -79,13 +85,28 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
     {
         lock (_gate)
         {
-            var sections = content.Sections
-                .Select(s => s with { Parts = [.. _parts[s.Range].OrderBy(p => p.Start, ByteStringOrder.Instance)] });
+            var sections = content.Sections.Select(s =>
+                s with
+                {
+                    Parts = [.. _parts[s.Range].OrderBy(p => p.Start, ByteStringOrder.Instance)],
+                }
+            );
             var current = content with { Sections = [.. sections] };
             var all = current.AllFiles().ToList();
-            var (keys, bytes, stored) = (all.Sum(f => f.Rows.Keys), all.Sum(f => f.Rows.Bytes), all.Sum(f => f.StoredBytes));
+            var (keys, bytes, stored) = (
+                all.Sum(f => f.Rows.Keys),
+                all.Sum(f => f.Rows.Bytes),
+                all.Sum(f => f.StoredBytes)
+            );
             var sized = summary with { Keys = keys, Bytes = bytes, StoredBytes = stored };
-            return (sized with { PendingImports = [.. _pendingImports], OmittedImports = [.. _omittedImports] }, current);
+            return (
+                sized with
+                {
+                    PendingImports = [.. _pendingImports],
+                    OmittedImports = [.. _omittedImports],
+                },
+                current
+            );
         }
     }
 }

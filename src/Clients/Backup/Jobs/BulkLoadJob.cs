@@ -48,9 +48,13 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
         var range = EndRun(sorter, folder);
         // An abort deletes the rows of all column families, so all of them must be empty.
         var plan = new ImportPlan(
-            options.Description, $"{range.Kind} {Convert.ToHexStringLower(_source.GetCurrentHash())}", range.InAllFamilies(),
+            options.Description,
+            $"{range.Kind} {Convert.ToHexStringLower(_source.GetCurrentHash())}",
+            range.InAllFamilies(),
             [.. sorter.Samples.Select(sample => sample with { Key = range.RequestKeyOf(sample.Key.Span) })],
-            Divide(range, sorter.Merge()).Select<Piece, Func<CancellationToken, Task<Piece>>>(piece => _ => Task.FromResult(piece)));
+            Divide(range, sorter.Merge())
+                .Select<Piece, Func<CancellationToken, Task<Piece>>>(piece => _ => Task.FromResult(piece))
+        );
         await _import.RunAsync(plan, cancellation);
         return count;
     }
@@ -58,10 +62,14 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
     private void Add(RowSorter sorter, RawKeyValue row, DateTimeOffset now)
     {
         var seconds = row.Ttl is { } ttl ? (long?)Math.Ceiling(ttl.TotalSeconds) : null;
-        if ((RequestLimits.CheckEntry(row.Key.Span, row.Value.Length) ?? RequestLimits.CheckTtl(seconds)) is { } invalid)
+        if (
+            (RequestLimits.CheckEntry(row.Key.Span, row.Value.Length) ?? RequestLimits.CheckTtl(seconds)) is { } invalid
+        )
             throw new InvalidRequestException(invalid);
         if (seconds is not null && (options.Transactional || cluster.ApiVersion == APIVersion.V1))
-            throw new InvalidRequestException($"key {KeyText.Brief(row.Key.Span)} has a TTL, which needs raw keys of API mode v1ttl or v2");
+            throw new InvalidRequestException(
+                $"key {KeyText.Brief(row.Key.Span)} has a TTL, which needs raw keys of API mode v1ttl or v2"
+            );
         _source.Append(MemoryMarshal.AsBytes<long>([row.Key.Length, row.Value.Length, seconds ?? 0]));
         _source.Append(row.Key.Span);
         _source.Append(row.Value.Span);
@@ -73,7 +81,12 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
     {
         var (first, last) = Sorting(folder, sorter.EndRun);
         var end = last.Length < MaxBoundBytes ? [.. last, 0] : KeyRanges.EndOfPrefix(last.AsSpan(0, MaxBoundBytes));
-        return RowRange.Of(_keys, cluster.Connection.Environment.Options.Keyspace, first[..Math.Min(first.Length, MaxBoundBytes)], end);
+        return RowRange.Of(
+            _keys,
+            cluster.Connection.Environment.Options.Keyspace,
+            first[..Math.Min(first.Length, MaxBoundBytes)],
+            end
+        );
     }
 
     private static IEnumerable<Piece> Divide(RowRange range, IEnumerable<ReadOnlyMemory<byte>> sorted)
@@ -107,7 +120,10 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new BackupException($"cannot sort in {folder} ({e.Message}): choose another BulkLoadOptions.TemporaryFolder", e);
+            throw new BackupException(
+                $"cannot sort in {folder} ({e.Message}): choose another BulkLoadOptions.TemporaryFolder",
+                e
+            );
         }
     }
 }

@@ -25,7 +25,9 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         if (version >= startTs)
             throw new InvalidRequestException("the time of a flashback must be in the past");
         if ((await cluster.ClockAsync(cancellation)).Timeline.Skips(version))
-            throw new InvalidRequestException($"the cluster has not issued timestamp {version}: PD was down then, or {Timeline.SetBack}");
+            throw new InvalidRequestException(
+                $"the cluster has not issued timestamp {version}: PD was down then, or {Timeline.SetBack}"
+            );
         if (await new ImportRecords(cluster).FindOverlappingAsync([range], cancellation) is { } import)
             throw ImportRecords.InTheWay(import);
         await CheckSafePointAsync(cancellation);
@@ -42,21 +44,43 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         {
             await cluster.SendToRegionsAsync("closing a region", [range], Prepare, isExclusive: true, cancellation);
             commitTs = await cluster.TimestampAsync(cancellation);
-            await cluster.SendToRegionsAsync("flashback of a region", [range], Finish, isExclusive: false, cancellation);
+            await cluster.SendToRegionsAsync(
+                "flashback of a region",
+                [range],
+                Finish,
+                isExclusive: false,
+                cancellation
+            );
         }
         catch (TikvException e)
         {
-            throw new BackupException($"{e.Message}. The range may be closed until the flashback to {version} is repeated", e);
+            throw new BackupException(
+                $"{e.Message}. The range may be closed until the flashback to {version} is repeated",
+                e
+            );
         }
 
         await barrier.DeleteAsync(cancellation);
         return commitTs - 1;
 
         PrepareFlashbackToVersionRequest Prepare(RowRange part) =>
-            new() { StartKey = part.Start, EndKey = part.End, Version = version, StartTs = startTs };
+            new()
+            {
+                StartKey = part.Start,
+                EndKey = part.End,
+                Version = version,
+                StartTs = startTs,
+            };
 
         FlashbackToVersionRequest Finish(RowRange part) =>
-            new() { StartKey = part.Start, EndKey = part.End, Version = version, StartTs = startTs, CommitTs = commitTs };
+            new()
+            {
+                StartKey = part.Start,
+                EndKey = part.End,
+                Version = version,
+                StartTs = startTs,
+                CommitTs = commitTs,
+            };
     }
 
     private async Task CheckSafePointAsync(CancellationToken cancellation)
@@ -64,7 +88,9 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         var safePoint = (await cluster.Admin.GetGcStateAsync(cancellation)).TxnSafePoint;
         var time = (await cluster.ClockAsync(cancellation)).TimeOf(safePoint);
         if (version < safePoint)
-            throw new SnapshotTooOldException($"versions from before {time:u} are gone (tikv.gc.life-time): restore a backup instead");
+            throw new SnapshotTooOldException(
+                $"versions from before {time:u} are gone (tikv.gc.life-time): restore a backup instead"
+            );
     }
 
     /// <summary>Reads a row of each region, so that no region is closed if one of them lacks the old versions.</summary>
@@ -72,9 +98,20 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
     {
         await foreach (var part in cluster.DivideAsync([range], cancellation))
         {
-            var reader = new RowReader(cluster, part, new ExportRowsRequest { Version = version, PageBytes = 1, ChecksumOnly = true });
+            var reader = new RowReader(
+                cluster,
+                part,
+                new ExportRowsRequest
+                {
+                    Version = version,
+                    PageBytes = 1,
+                    ChecksumOnly = true,
+                }
+            );
             if ((await reader.ReadAsync(cancellation)).ErasedAt > version)
-                throw new SnapshotTooOldException("KvDeleteRange has erased versions here since that time: restore a backup instead");
+                throw new SnapshotTooOldException(
+                    "KvDeleteRange has erased versions here since that time: restore a backup instead"
+                );
         }
     }
 

@@ -30,30 +30,58 @@ internal sealed class RestoreJob
         (_cluster, _files, _options, _manifest, _content) = (cluster, files, options, manifest, content);
         if ((APIVersion)manifest.Summary.ApiMode != cluster.ApiVersion)
         {
-            var (saved, own) = ($"{manifest.Summary.ApiMode}".ToLowerInvariant(), $"{cluster.ApiVersion}".ToLowerInvariant());
+            var (saved, own) = (
+                $"{manifest.Summary.ApiMode}".ToLowerInvariant(),
+                $"{cluster.ApiVersion}".ToLowerInvariant()
+            );
             throw new BackupException(
                 $"backup {files} is of API mode {saved}, but this cluster has API mode {own}: "
-                    + $"use a cluster that was created with tikv.pd.api-version = {saved}");
+                    + $"use a cluster that was created with tikv.pd.api-version = {saved}"
+            );
         }
 
         // The ranges outside of keyspaces are nearly always empty, and then need not be empty in the target.
-        _sections = [.. content.Sections.Where(s => s.Range.IsOf(options.Kinds) && (options.Keyspace is { } only
-            ? s.Range.Keyspace == only
-            : s.Range.Keyspace is not null || content.Keyspaces.Count == 0 || s.Sum().Keys > 0))];
-        var names = content.Keyspaces.Count == 0 ? "no keyspaces"
-            : $"the keyspaces {string.Join(", ", content.Keyspaces.Select(k => k.Name))}";
+        _sections =
+        [
+            .. content.Sections.Where(s =>
+                s.Range.IsOf(options.Kinds)
+                && (
+                    options.Keyspace is { } only
+                        ? s.Range.Keyspace == only
+                        : s.Range.Keyspace is not null || content.Keyspaces.Count == 0 || s.Sum().Keys > 0
+                )
+            ),
+        ];
+        var names =
+            content.Keyspaces.Count == 0
+                ? "no keyspaces"
+                : $"the keyspaces {string.Join(", ", content.Keyspaces.Select(k => k.Name))}";
         if (_sections.Count == 0 && (options.Keyspace is not null || options.Kinds != KeyKinds.All))
-            throw new InvalidRequestException($"backup {files} has no such keys: it is of {manifest.Summary.Scope}, and has {names}");
-        if (options.IntoKeyspace is not null && _sections.Select(s => s.Range.Keyspace).Distinct().ToList() is not [not null])
-            throw new InvalidRequestException($"choose one keyspace by RestoreOptions.Keyspace: backup {files} has {names}");
+            throw new InvalidRequestException(
+                $"backup {files} has no such keys: it is of {manifest.Summary.Scope}, and has {names}"
+            );
+        if (
+            options.IntoKeyspace is not null
+            && _sections.Select(s => s.Range.Keyspace).Distinct().ToList() is not [not null]
+        )
+            throw new InvalidRequestException(
+                $"choose one keyspace by RestoreOptions.Keyspace: backup {files} has {names}"
+            );
     }
 
     public static async Task<RestoreJob> OpenAsync(
-        BulkClient cluster, IRowFiles files, Manifest manifest, RestoreOptions options, CancellationToken cancellation)
+        BulkClient cluster,
+        IRowFiles files,
+        Manifest manifest,
+        RestoreOptions options,
+        CancellationToken cancellation
+    )
     {
         var content = manifest.Content!;
         var job = new RestoreJob(cluster, files, options, manifest, content);
-        foreach (var keyspace in content.Keyspaces.Count == 0 ? [] : await cluster.Admin.ListKeyspacesAsync(cancellation))
+        foreach (
+            var keyspace in content.Keyspaces.Count == 0 ? [] : await cluster.Admin.ListKeyspacesAsync(cancellation)
+        )
             job._keyspaces.Add(keyspace.Name, keyspace.Id);
         return job;
     }
@@ -70,43 +98,85 @@ internal sealed class RestoreJob
 
         var job = new ImportJob(_cluster, _options);
         var parts = _sections
-            .SelectMany(s => s.Parts.Where(p => p.File is not null).Select(p => (Range: s.RangeOf(p), File: p.File!))).ToList();
-        var names = _sections.Select(s => $"{s.Range} {_options.IntoKeyspace}").Concat(parts.Select(part => part.File.Name));
+            .SelectMany(s => s.Parts.Where(p => p.File is not null).Select(p => (Range: s.RangeOf(p), File: p.File!)))
+            .ToList();
+        var names = _sections
+            .Select(s => $"{s.Range} {_options.IntoKeyspace}")
+            .Concat(parts.Select(part => part.File.Name));
         var source = Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(string.Join('\n', names))));
         var existing = _sections.Select(s => FindPlaceOf(s.Range)).OfType<RowRange>().ToList();
         var resumed = await job.CheckTargetAsync(source, existing, cancellation);
-        await _files.VerifyAsync([.. parts.Skip((int)(resumed?.DonePieces ?? 0)).Select(p => p.File)], _options.Progress, cancellation);
+        await _files.VerifyAsync(
+            [.. parts.Skip((int)(resumed?.DonePieces ?? 0)).Select(p => p.File)],
+            _options.Progress,
+            cancellation
+        );
 
         // Nothing has changed in the cluster up to here.
         await _cluster.AskPdAsync<RaiseTimestampsResponse>(
-            "raising the timestamps", () => new RaiseTimestampsRequest { Timestamp = _manifest.Summary.EndTimestamp }, cancellation);
+            "raising the timestamps",
+            () => new RaiseTimestampsRequest { Timestamp = _manifest.Summary.EndTimestamp },
+            cancellation
+        );
         await CreateKeyspacesAsync(cancellation);
         if (_options.WithSettings)
             await RestoreSettingsAsync(cancellation);
         var plan = new ImportPlan(
-            $"restore of backup {_files.Name}", source, [.. _sections.Select(s => PlaceOf(s.Range))],
-            [.. parts.Select(part => new SizeSample(PlaceOf(part.Range).Start, part.File.Rows.Keys, part.File.Rows.Bytes))],
-            parts.ConvertAll<Func<CancellationToken, Task<Piece>>>(part => token => ReadAsync(part.Range, part.File, token)));
+            $"restore of backup {_files.Name}",
+            source,
+            [.. _sections.Select(s => PlaceOf(s.Range))],
+            [
+                .. parts.Select(part => new SizeSample(
+                    PlaceOf(part.Range).Start,
+                    part.File.Rows.Keys,
+                    part.File.Rows.Bytes
+                )),
+            ],
+            parts.ConvertAll<Func<CancellationToken, Task<Piece>>>(part =>
+                token => ReadAsync(part.Range, part.File, token)
+            )
+        );
         await job.RunAsync(plan, cancellation);
-        return new RestoreResult(_manifest.ToInfo(_files.Name), [.. _sections.Select(s => PlaceOf(s.Range).ToSection(s.Sum()))]);
+        return new RestoreResult(
+            _manifest.ToInfo(_files.Name),
+            [.. _sections.Select(s => PlaceOf(s.Range).ToSection(s.Sum()))]
+        );
     }
 
     public async Task<IReadOnlyList<SectionComparison>> CompareAsync(CancellationToken cancellation)
     {
-        var meter = new TransferMeter(_options.Progress, "compare", _sections.Sum(s => s.Sum().Bytes), _options.BytesPerSecond ?? 0);
+        var meter = new TransferMeter(
+            _options.Progress,
+            "compare",
+            _sections.Sum(s => s.Sum().Bytes),
+            _options.BytesPerSecond ?? 0
+        );
         var comparisons = new List<SectionComparison>();
         foreach (var section in _sections)
         {
             var (inBackup, inCluster) = (default(RowSum), default(RowSum));
-            await Concurrently.ForEachAsync(section.Parts.ToAsyncEnumerable(), BackupFiles.Parallelism, async (part, token) =>
-            {
-                var piece = await ReadAsync(section.RangeOf(part), part.File, token);
-                var (expected, found) = await RowReader.CompareAsync(_cluster, piece.Range, piece.Rows, importId: 0, token);
-                lock (comparisons)
-                    (inBackup, inCluster) = (inBackup + expected, inCluster + found);
-                await meter.AddAndPaceAsync(expected.Keys, expected.Bytes, token);
-            }, cancellation);
-            comparisons.Add(new SectionComparison(section.Range.ToSection(inBackup), PlaceOf(section.Range).ToSection(inCluster)));
+            await Concurrently.ForEachAsync(
+                section.Parts.ToAsyncEnumerable(),
+                BackupFiles.Parallelism,
+                async (part, token) =>
+                {
+                    var piece = await ReadAsync(section.RangeOf(part), part.File, token);
+                    var (expected, found) = await RowReader.CompareAsync(
+                        _cluster,
+                        piece.Range,
+                        piece.Rows,
+                        importId: 0,
+                        token
+                    );
+                    lock (comparisons)
+                        (inBackup, inCluster) = (inBackup + expected, inCluster + found);
+                    await meter.AddAndPaceAsync(expected.Keys, expected.Bytes, token);
+                },
+                cancellation
+            );
+            comparisons.Add(
+                new SectionComparison(section.Range.ToSection(inBackup), PlaceOf(section.Range).ToSection(inCluster))
+            );
         }
 
         return comparisons;
@@ -122,11 +192,17 @@ internal sealed class RestoreJob
     private RowRange? FindPlaceOf(RowRange saved) =>
         saved.Keyspace is null ? saved
         : (_options.IntoKeyspace ?? saved.Keyspace) is var name && _keyspaces.TryGetValue(name, out var id)
-            ? RowRange.Of(_cluster.KeysOf(saved.Kind, id), name, saved.UserKeyOf(saved.Start), saved.UserKeyOf(saved.End))
+            ? RowRange.Of(
+                _cluster.KeysOf(saved.Kind, id),
+                name,
+                saved.UserKeyOf(saved.Start),
+                saved.UserKeyOf(saved.End)
+            )
         : null;
 
     private RowRange PlaceOf(RowRange saved) =>
-        FindPlaceOf(saved) ?? throw new BackupException($"the cluster has no keyspace named {_options.IntoKeyspace ?? saved.Keyspace}");
+        FindPlaceOf(saved)
+        ?? throw new BackupException($"the cluster has no keyspace named {_options.IntoKeyspace ?? saved.Keyspace}");
 
     /// <summary>Creates the missing keyspaces in the order of their ids, so that they get the same ids in a new cluster.</summary>
     private async Task CreateKeyspacesAsync(CancellationToken cancellation)
@@ -159,7 +235,9 @@ internal sealed class RestoreJob
             if (FindPlaceOf(saved) is { } rule)
                 changes.Add(new PlacementRuleChanged { Rule = rule });
             else
-                _options.OnNotice?.Invoke($"placement rule {saved.Id} is left out, because it is not within one restored keyspace");
+                _options.OnNotice?.Invoke(
+                    $"placement rule {saved.Id} is left out, because it is not within one restored keyspace"
+                );
         }
 
         await _cluster.Admin.ChangePlacementRulesAsync(changes, cancellation);
@@ -172,8 +250,14 @@ internal sealed class RestoreJob
             return rule;
         var (start, end) = (RegionKeys.ToTxnKey(rule.StartKey), RegionKeys.ToTxnKey(rule.EndKey));
         var home = SelectedKeyspaces()
-            .SelectMany(k => new[] { KeyKind.Raw, KeyKind.Transactional }.Select(kind => RowRange.Of(_cluster.KeysOf(kind, k.Id), k.Name)))
-            .FirstOrDefault(range => start.Span.StartsWith(range.Prefix.Span) && RegionKeys.CompareEnds(end.Span, range.End.Span) <= 0);
+            .SelectMany(k =>
+                new[] { KeyKind.Raw, KeyKind.Transactional }.Select(kind =>
+                    RowRange.Of(_cluster.KeysOf(kind, k.Id), k.Name)
+                )
+            )
+            .FirstOrDefault(range =>
+                start.Span.StartsWith(range.Prefix.Span) && RegionKeys.CompareEnds(end.Span, range.End.Span) <= 0
+            );
         if (home is null)
             return null;
         var place = PlaceOf(home with { Start = start, End = end });

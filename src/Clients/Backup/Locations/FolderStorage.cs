@@ -10,27 +10,39 @@ internal sealed partial class FolderStorage(string root) : IBackupStorage
 
     public string Describe(string path) => Path.Combine(root, path);
 
-    public Task<bool> WriteAsync(string path, ReadOnlyMemory<byte> bytes, bool overwrite, CancellationToken cancellation) =>
-        RunAsync("write", path, file => Write(file, bytes.Span, overwrite), cancellation);
+    public Task<bool> WriteAsync(
+        string path,
+        ReadOnlyMemory<byte> bytes,
+        bool overwrite,
+        CancellationToken cancellation
+    ) => RunAsync("write", path, file => Write(file, bytes.Span, overwrite), cancellation);
 
     public Task<byte[]?> ReadAsync(string path, CancellationToken cancellation) =>
         RunAsync<byte[]?>("read", path, file => OrIfAbsent(() => File.ReadAllBytes(file), null), cancellation);
 
-    public Task<IReadOnlyList<string>> ListFoldersAsync(CancellationToken cancellation) => RunAsync<IReadOnlyList<string>>(
-        "list", "", folder => OrIfAbsent(() => new DirectoryInfo(folder).GetDirectories(), []).Select(d => d.Name).ToList(), cancellation);
+    public Task<IReadOnlyList<string>> ListFoldersAsync(CancellationToken cancellation) =>
+        RunAsync<IReadOnlyList<string>>(
+            "list",
+            "",
+            folder => OrIfAbsent(() => new DirectoryInfo(folder).GetDirectories(), []).Select(d => d.Name).ToList(),
+            cancellation
+        );
 
     public Task<IReadOnlyDictionary<string, long>> ListFilesAsync(string folder, CancellationToken cancellation) =>
         RunAsync<IReadOnlyDictionary<string, long>>(
-            "list", folder,
-            full => OrIfAbsent(() => new DirectoryInfo(full).GetFiles(), []).Where(f => f.Exists).ToDictionary(f => f.Name, f => f.Length),
-            cancellation);
+            "list",
+            folder,
+            full =>
+                OrIfAbsent(() => new DirectoryInfo(full).GetFiles(), [])
+                    .Where(f => f.Exists)
+                    .ToDictionary(f => f.Name, f => f.Length),
+            cancellation
+        );
 
     public Task DeleteAsync(string path, CancellationToken cancellation) =>
         RunAsync("delete", path, file => OrIfAbsent(() => Delete(file), false), cancellation);
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 
     private static bool Write(string file, ReadOnlySpan<byte> bytes, bool overwrite)
     {
@@ -39,7 +51,15 @@ internal sealed partial class FolderStorage(string root) : IBackupStorage
             DurableFile.CreateDirectory(folder);
         try
         {
-            using (var stream = new FileStream(temporary, FileMode.CreateNew, FileAccess.Write, FileShare.None, bufferSize: 0))
+            using (
+                var stream = new FileStream(
+                    temporary,
+                    FileMode.CreateNew,
+                    FileAccess.Write,
+                    FileShare.None,
+                    bufferSize: 0
+                )
+            )
             {
                 stream.Write(bytes);
                 DurableFile.Sync(stream);
@@ -92,8 +112,11 @@ internal sealed partial class FolderStorage(string root) : IBackupStorage
         {
             // These calls block, and must not take the threads that a node in the same process needs.
             return await Task.Factory.StartNew(
-                () => use(Describe(path)), cancellation,
-                TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously, TaskScheduler.Default);
+                () => use(Describe(path)),
+                cancellation,
+                TaskCreationOptions.LongRunning | TaskCreationOptions.RunContinuationsAsynchronously,
+                TaskScheduler.Default
+            );
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {

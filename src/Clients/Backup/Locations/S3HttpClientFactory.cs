@@ -19,11 +19,17 @@ internal sealed class S3HttpClientFactory : HttpClientFactory
 
     private sealed class BufferingHandler : DelegatingHandler
     {
-        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        protected override async Task<HttpResponseMessage> SendAsync(
+            HttpRequestMessage request,
+            CancellationToken cancellationToken
+        )
         {
             var response = await base.SendAsync(request, cancellationToken);
             // The SDK leaves the body of a file to its caller.
-            var isFile = response.IsSuccessStatusCode && request.Method == HttpMethod.Get && request.RequestUri!.Query.Length == 0;
+            var isFile =
+                response.IsSuccessStatusCode
+                && request.Method == HttpMethod.Get
+                && request.RequestUri!.Query.Length == 0;
             if (!isFile)
                 await response.Content.LoadIntoBufferAsync(cancellationToken);
             await Task.Yield();

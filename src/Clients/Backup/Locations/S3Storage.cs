@@ -26,12 +26,17 @@ internal sealed class S3Storage : IBackupStorage
     /// <exception cref="InvalidRequestException">The URL is malformed. The message doesn't quote it, in case it has a secret.</exception>
     public S3Storage(string url, AWSCredentials? credentials = null)
     {
-        if (!Uri.TryCreate(url, UriKind.Absolute, out var uri) || uri is not { Host.Length: > 0, UserInfo: "", Fragment: "", Port: -1 }
-            || HttpUtility.ParseQueryString(uri.Query) is var query && query.AllKeys.Any(name => name is not ("endpoint" or "region")))
+        if (
+            !Uri.TryCreate(url, UriKind.Absolute, out var uri)
+            || uri is not { Host.Length: > 0, UserInfo: "", Fragment: "", Port: -1 }
+            || HttpUtility.ParseQueryString(uri.Query) is var query
+                && query.AllKeys.Any(name => name is not ("endpoint" or "region"))
+        )
         {
             throw new InvalidRequestException(
                 "an S3 location is s3://BUCKET/PREFIX, with at most the parameters endpoint=URL and region=NAME. "
-                    + "Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile, or the machine's role");
+                    + "Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile, or the machine's role"
+            );
         }
 
         _bucket = uri.Host;
@@ -50,51 +55,76 @@ internal sealed class S3Storage : IBackupStorage
 
     public string Describe(string path) => $"s3://{_bucket}/{_prefix}{path}".TrimEnd('/');
 
-    public Task<bool> WriteAsync(string path, ReadOnlyMemory<byte> bytes, bool overwrite, CancellationToken cancellation) =>
-        CallAsync("write", path, async attempt =>
-        {
-            var array = MemoryMarshal.TryGetArray(bytes, out var segment) ? segment : bytes.ToArray();
-            var request = new PutObjectRequest
+    public Task<bool> WriteAsync(
+        string path,
+        ReadOnlyMemory<byte> bytes,
+        bool overwrite,
+        CancellationToken cancellation
+    ) =>
+        CallAsync(
+            "write",
+            path,
+            async attempt =>
             {
-                BucketName = _bucket,
-                Key = _prefix + path,
-                InputStream = new MemoryStream(array.Array!, array.Offset, array.Count, writable: false),
-                UseChunkEncoding = false,
-                IfNoneMatch = overwrite ? null : "*",
-            };
-            try
-            {
-                await _s3.PutObjectAsync(request, attempt);
-                return true;
-            }
-            catch (AmazonS3Exception e) when (e.StatusCode == HttpStatusCode.PreconditionFailed)
-            {
-                return false;
-            }
-        }, cancellation);
+                var array = MemoryMarshal.TryGetArray(bytes, out var segment) ? segment : bytes.ToArray();
+                var request = new PutObjectRequest
+                {
+                    BucketName = _bucket,
+                    Key = _prefix + path,
+                    InputStream = new MemoryStream(array.Array!, array.Offset, array.Count, writable: false),
+                    UseChunkEncoding = false,
+                    IfNoneMatch = overwrite ? null : "*",
+                };
+                try
+                {
+                    await _s3.PutObjectAsync(request, attempt);
+                    return true;
+                }
+                catch (AmazonS3Exception e) when (e.StatusCode == HttpStatusCode.PreconditionFailed)
+                {
+                    return false;
+                }
+            },
+            cancellation
+        );
 
-    public Task<byte[]?> ReadAsync(string path, CancellationToken cancellation) => CallAsync("read", path, async attempt =>
-    {
-        try
-        {
-            using var response = await _s3.GetObjectAsync(_bucket, _prefix + path, attempt);
-            var bytes = new MemoryStream((int)Math.Clamp(response.ContentLength, 0, Array.MaxLength));
-            await response.ResponseStream.CopyToAsync(bytes, attempt);
-            // In a node, this may be a socket's I/O thread, which must not block.
-            await Task.Yield();
-            return bytes.Length == bytes.Capacity ? bytes.GetBuffer() : bytes.ToArray();
-        }
-        catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
-        {
-            return null;
-        }
-    }, cancellation);
+    public Task<byte[]?> ReadAsync(string path, CancellationToken cancellation) =>
+        CallAsync(
+            "read",
+            path,
+            async attempt =>
+            {
+                try
+                {
+                    using var response = await _s3.GetObjectAsync(_bucket, _prefix + path, attempt);
+                    var bytes = new MemoryStream((int)Math.Clamp(response.ContentLength, 0, Array.MaxLength));
+                    await response.ResponseStream.CopyToAsync(bytes, attempt);
+                    // In a node, this may be a socket's I/O thread, which must not block.
+                    await Task.Yield();
+                    return bytes.Length == bytes.Capacity ? bytes.GetBuffer() : bytes.ToArray();
+                }
+                catch (AmazonS3Exception e) when (e.ErrorCode == "NoSuchKey")
+                {
+                    return null;
+                }
+            },
+            cancellation
+        );
 
     public async Task<IReadOnlyList<string>> ListFoldersAsync(CancellationToken cancellation) =>
-        [.. (await ListAsync("", cancellation)).SelectMany(page => page.CommonPrefixes ?? []).Select(key => key[_prefix.Length..^1])];
+        [
+            .. (await ListAsync("", cancellation))
+                .SelectMany(page => page.CommonPrefixes ?? [])
+                .Select(key => key[_prefix.Length..^1]),
+        ];
 
-    public async Task<IReadOnlyDictionary<string, long>> ListFilesAsync(string folder, CancellationToken cancellation) =>
-        (await ListAsync(folder + "/", cancellation)).SelectMany(page => page.S3Objects ?? []).Where(file => !file.Key.EndsWith('/'))
+    public async Task<IReadOnlyDictionary<string, long>> ListFilesAsync(
+        string folder,
+        CancellationToken cancellation
+    ) =>
+        (await ListAsync(folder + "/", cancellation))
+            .SelectMany(page => page.S3Objects ?? [])
+            .Where(file => !file.Key.EndsWith('/'))
             .ToDictionary(file => file.Key[(_prefix.Length + folder.Length + 1)..], file => file.Size ?? 0);
 
     public Task DeleteAsync(string path, CancellationToken cancellation) =>
@@ -116,32 +146,51 @@ internal sealed class S3Storage : IBackupStorage
             throw new InvalidRequestException("the region of an S3 location is a name such as eu-central-1");
         if ((endpoint ?? config.ServiceURL) is not { } server)
         {
-            config.RegionEndpoint =
-                region is null ? config.RegionEndpoint ?? RegionEndpoint.USEast1 : RegionEndpoint.GetBySystemName(region);
+            config.RegionEndpoint = region is null
+                ? config.RegionEndpoint ?? RegionEndpoint.USEast1
+                : RegionEndpoint.GetBySystemName(region);
             return config;
         }
 
-        if (!Uri.TryCreate(server, UriKind.Absolute, out var uri) || uri is not { Scheme: "http" or "https", UserInfo: "", Query: "" })
-            throw new InvalidRequestException("the endpoint of an S3 location is http://HOST:PORT or https://HOST:PORT");
+        if (
+            !Uri.TryCreate(server, UriKind.Absolute, out var uri)
+            || uri is not { Scheme: "http" or "https", UserInfo: "", Query: "" }
+        )
+            throw new InvalidRequestException(
+                "the endpoint of an S3 location is http://HOST:PORT or https://HOST:PORT"
+            );
         (config.ServiceURL, config.ForcePathStyle) = (server, true);
-        config.AuthenticationRegion = region ?? Environment.GetEnvironmentVariable("AWS_REGION") ?? RegionEndpoint.USEast1.SystemName;
+        config.AuthenticationRegion = region
+            ?? Environment.GetEnvironmentVariable("AWS_REGION")
+            ?? RegionEndpoint.USEast1.SystemName;
         return config;
     }
 
     private async Task<List<ListObjectsV2Response>> ListAsync(string folder, CancellationToken cancellation)
     {
-        var request = new ListObjectsV2Request { BucketName = _bucket, Prefix = _prefix + folder, Delimiter = "/" };
+        var request = new ListObjectsV2Request
+        {
+            BucketName = _bucket,
+            Prefix = _prefix + folder,
+            Delimiter = "/",
+        };
         var pages = new List<ListObjectsV2Response>();
         do
         {
-            pages.Add(await CallAsync("list", folder, attempt => _s3.ListObjectsV2Async(request, attempt), cancellation));
+            pages.Add(
+                await CallAsync("list", folder, attempt => _s3.ListObjectsV2Async(request, attempt), cancellation)
+            );
             request.ContinuationToken = pages[^1].NextContinuationToken;
-        }
-        while (pages[^1].IsTruncated == true);
+        } while (pages[^1].IsTruncated == true);
         return pages;
     }
 
-    private async Task<T> CallAsync<T>(string verb, string path, Func<CancellationToken, Task<T>> call, CancellationToken cancellation)
+    private async Task<T> CallAsync<T>(
+        string verb,
+        string path,
+        Func<CancellationToken, Task<T>> call,
+        CancellationToken cancellation
+    )
     {
         for (var failures = 0; ; failures++)
         {
@@ -163,21 +212,35 @@ internal sealed class S3Storage : IBackupStorage
         }
     }
 
-    private static bool MayPass(Exception failure) => failure switch
-    {
-        AmazonServiceException e => (int)e.StatusCode is 0 or 200 or 408 or 409 or 429 or (>= 500 and not (501 or 507))
-            // The SDK says NotFound if the body is cut short, which would tell whether the file or the bucket is missing.
-            || e.ErrorCode is "RequestTimeout" or "NotFound",
-        _ => failure is HttpRequestException or IOException or SocketException or TimeoutException or OperationCanceledException,
-    };
+    private static bool MayPass(Exception failure) =>
+        failure switch
+        {
+            AmazonServiceException e => (int)e.StatusCode
+                is 0
+                    or 200
+                    or 408
+                    or 409
+                    or 429
+                    or (>= 500 and not (501 or 507))
+                // The SDK says NotFound if the body is cut short, which would tell whether the file or the bucket is missing.
+                || e.ErrorCode is "RequestTimeout" or "NotFound",
+            _ => failure
+                is HttpRequestException
+                    or IOException
+                    or SocketException
+                    or TimeoutException
+                    or OperationCanceledException,
+        };
 
-    private string Explain(Exception failure) => failure switch
-    {
-        OperationCanceledException => $"no answer within {AttemptTimeout.TotalSeconds:0.#} s",
-        // The SDK appends a body that it cannot parse.
-        AmazonServiceException { StatusCode: > 0 } e => $"{(int)e.StatusCode} {e.ErrorCode}: {e.Message.Split(" Response Body:")[0]}",
-        _ when failure.Message.Contains("credentials", StringComparison.OrdinalIgnoreCase) =>
-            "no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE",
-        _ => failure.Message,
-    };
+    private string Explain(Exception failure) =>
+        failure switch
+        {
+            OperationCanceledException => $"no answer within {AttemptTimeout.TotalSeconds:0.#} s",
+            // The SDK appends a body that it cannot parse.
+            AmazonServiceException { StatusCode: > 0 } e =>
+                $"{(int)e.StatusCode} {e.ErrorCode}: {e.Message.Split(" Response Body:")[0]}",
+            _ when failure.Message.Contains("credentials", StringComparison.OrdinalIgnoreCase) =>
+                "no credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE",
+            _ => failure.Message,
+        };
 }

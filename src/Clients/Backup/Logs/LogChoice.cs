@@ -22,16 +22,26 @@ internal static class LogChoice
             return logs;
         if (options.Name is { } name)
         {
-            logs = logs.ConvertAll(log => log with { Backups = [.. log.Backups.Where(b => b.Name == name && log.Suits(b))] });
+            logs = logs.ConvertAll(log =>
+                log with
+                {
+                    Backups = [.. log.Backups.Where(b => b.Name == name && log.Suits(b))],
+                }
+            );
             logs.RemoveAll(log => log.Backups.Count == 0);
         }
 
         var backups = logs.SelectMany(log => log.Backups).Where(backup => backup.State != BackupState.Damaged);
         var clusters = logs.Select(log => SummaryOf(log).ClusterId).Union(backups.Select(backup => backup.ClusterId));
-        if (clusters.Count() <= 1 && (options.Keyspace is not null || logs.DistinctBy(log => SummaryOf(log).Scope).Count() <= 1))
+        if (
+            clusters.Count() <= 1
+            && (options.Keyspace is not null || logs.DistinctBy(log => SummaryOf(log).Scope).Count() <= 1)
+        )
             return logs;
         var names = string.Join(", ", logs.Select(log => $"{log.Name} of cluster {SummaryOf(log).ClusterId}"));
-        throw new InvalidRequestException($"{location} has data of different clusters or keyspaces: give the name of a log ({names})");
+        throw new InvalidRequestException(
+            $"{location} has data of different clusters or keyspaces: give the name of a log ({names})"
+        );
     }
 
     private static Summary SummaryOf(LogHistory log) => log.Segments[0].Manifest.Summary;

@@ -8,7 +8,11 @@ namespace TiKvActors.Backup.Logs;
 /// <param name="Segments">In the order of their beginnings. They overlap where a writer has repeated the work of another one.</param>
 /// <param name="Backups">All backups of the location, the oldest one first.</param>
 internal sealed record LogHistory(
-    string Name, IReadOnlyList<LogSegment> Segments, IReadOnlyList<string> Problems, IReadOnlyList<BackupInfo> Backups)
+    string Name,
+    IReadOnlyList<LogSegment> Segments,
+    IReadOnlyList<string> Problems,
+    IReadOnlyList<BackupInfo> Backups
+)
 {
     /// <summary>The cluster's timeline at the end of the log. Empty if an earlier build has written the log.</summary>
     public Timeline Timeline => Segments.MaxBy(segment => segment.To)?.Manifest.Summary.Timeline ?? new Timeline();
@@ -30,31 +34,52 @@ internal sealed record LogHistory(
 
     /// <summary>Returns whether a backup is complete, and has the log's keys.</summary>
     public bool Suits(BackupInfo backup) =>
-        Segments is [{ Manifest: var log }, ..] && backup.State == BackupState.Complete && backup.ClusterId == log.Summary.ClusterId
-        && backup.IsEncrypted == log.IsEncrypted && BackupPlan.Covers(backup.Scope, log.Summary.Scope);
+        Segments is [{ Manifest: var log }, ..]
+        && backup.State == BackupState.Complete
+        && backup.ClusterId == log.Summary.ClusterId
+        && backup.IsEncrypted == log.IsEncrypted
+        && BackupPlan.Covers(backup.Scope, log.Summary.Scope);
 
     /// <summary>Returns the complete backups of the log's keys that were made within a time, the oldest one first.</summary>
-    public IEnumerable<BackupInfo> BasesIn(RestoreWindow time) => Backups.Where(backup =>
-        Suits(backup) && ReplayStartOf(backup) >= time.From && backup.Timestamp <= time.To && IsOfThisHistory(backup)
-        && backup.PendingImports.All(
-            commitTs => time.From < commitTs || Segments.Any(s => s.To >= time.From && s.IsBeforeImport(commitTs))));
+    public IEnumerable<BackupInfo> BasesIn(RestoreWindow time) =>
+        Backups.Where(backup =>
+            Suits(backup)
+            && ReplayStartOf(backup) >= time.From
+            && backup.Timestamp <= time.To
+            && IsOfThisHistory(backup)
+            && backup.PendingImports.All(commitTs =>
+                time.From < commitTs || Segments.Any(s => s.To >= time.From && s.IsBeforeImport(commitTs))
+            )
+        );
 
     /// <summary>
     /// Returns the timestamp after which a backup needs the log. That is before its own if the log has rows there of an import that
     /// the backup has left out.
     /// </summary>
-    public ulong ReplayStartOf(BackupInfo backup) => backup.PendingImports
-        .SelectMany(commitTs => Segments.Where(s => !s.IsBeforeImport(commitTs))
-            .Select(s => Math.Max(s.Manifest.Summary.Timestamp, commitTs - 1)))
-        .Append(backup.Timestamp).Min();
+    public ulong ReplayStartOf(BackupInfo backup) =>
+        backup
+            .PendingImports.SelectMany(commitTs =>
+                Segments
+                    .Where(s => !s.IsBeforeImport(commitTs))
+                    .Select(s => Math.Max(s.Manifest.Summary.Timestamp, commitTs - 1))
+            )
+            .Append(backup.Timestamp)
+            .Min();
 
     /// <summary>Returns the newest backup from which the log leads to a timestamp; null if there is none.</summary>
     public BackupInfo? FindBase(ulong timestamp) =>
-        Stretches().Where(stretch => timestamp <= stretch.To).SelectMany(stretch => BasesIn(stretch with { To = timestamp }))
+        Stretches()
+            .Where(stretch => timestamp <= stretch.To)
+            .SelectMany(stretch => BasesIn(stretch with { To = timestamp }))
             .LastOrDefault();
 
     public List<RestoreWindow> Windows() =>
-        [.. Stretches().SelectMany(time => BasesIn(time).Take(1).Select(first => RestoreWindow.Of(first.Timestamp, time.To, Timeline)))];
+        [
+            .. Stretches()
+                .SelectMany(time =>
+                    BasesIn(time).Take(1).Select(first => RestoreWindow.Of(first.Timestamp, time.To, Timeline))
+                ),
+        ];
 
     /// <summary>Returns whether two logs that both reach a timestamp have the same history there.</summary>
     public bool AgreesWith(LogHistory other, ulong timestamp) =>
@@ -74,13 +99,20 @@ internal sealed record LogHistory(
         }
     }
 
-    public BackupLogInfo ToInfo() => new(
-        Name, Segments.FirstOrDefault()?.Manifest.Summary.ClusterId ?? 0,
-        Segments.FirstOrDefault()?.Manifest.Summary.Scope ?? "", Windows(),
-        Segments.Sum(segment => segment.Manifest.Summary.StoredBytes), [.. Problems, .. FindLosses()]);
+    public BackupLogInfo ToInfo() =>
+        new(
+            Name,
+            Segments.FirstOrDefault()?.Manifest.Summary.ClusterId ?? 0,
+            Segments.FirstOrDefault()?.Manifest.Summary.Scope ?? "",
+            Windows(),
+            Segments.Sum(segment => segment.Manifest.Summary.StoredBytes),
+            [.. Problems, .. FindLosses()]
+        );
 
     /// <summary>Asks the segments from the backup on. Earlier ones can't know at which point the cluster was set back.</summary>
     private bool IsOfThisHistory(BackupInfo backup) =>
-        Segments.Where(segment => segment.To >= backup.Timestamp).DefaultIfEmpty(Segments[^1])
+        Segments
+            .Where(segment => segment.To >= backup.Timestamp)
+            .DefaultIfEmpty(Segments[^1])
             .Any(segment => segment.Manifest.Summary.Timeline?.Has(backup.Mark, backup.Timestamp) ?? true);
 }

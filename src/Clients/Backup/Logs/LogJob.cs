@@ -15,7 +15,13 @@ namespace TiKvActors.Backup.Logs;
 /// Runs a named feed: watches its keys, and writes their changes to its log. If changes are lost, the log gets a gap and a new full backup.
 /// </summary>
 /// <param name="report">Gets the progress once it is durable, one call at a time.</param>
-internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRecord feed, BackupKey? key, Action<FeedProgress> report)
+internal sealed class LogJob(
+    BulkClient cluster,
+    BackupLocation location,
+    FeedRecord feed,
+    BackupKey? key,
+    Action<FeedProgress> report
+)
 {
     private static readonly TimeSpan _checkpointInterval = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan _retryInterval = TimeSpan.FromSeconds(30);
@@ -42,13 +48,19 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
     {
         await cluster.Connection.OpenAsync(cancellation);
         var keys = await FindKeysAsync(cancellation);
-        for (var gapReason = await ChooseLogAsync(cancellation); ;)
+        for (var gapReason = await ChooseLogAsync(cancellation); ; )
         {
             using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
             Task? keeping = null;
             try
             {
-                await foreach (var (checkpoint, imports) in WriteAsync(keys, gapReason is null ? _progress.Checkpoint : 0, cancellation))
+                await foreach (
+                    var (checkpoint, imports) in WriteAsync(
+                        keys,
+                        gapReason is null ? _progress.Checkpoint : 0,
+                        cancellation
+                    )
+                )
                 {
                     NoteCheckpoint(checkpoint, imports, isFirst: keeping is null, gapReason);
                     if ((keeping ??= KeepAsync(stop.Token)).IsCompleted)
@@ -72,12 +84,15 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
     /// <returns>Why the feed can't go on from its checkpoint; null if it can.</returns>
     private async Task<string?> ChooseLogAsync(CancellationToken cancellation)
     {
-        for (string? reason = null; ;)
+        for (string? reason = null; ; )
         {
-            var last = (await _log.ReadSegmentsAsync(cancellation)).Segments.MaxBy(segment => (segment.To, segment.From));
+            var last = (await _log.ReadSegmentsAsync(cancellation)).Segments.MaxBy(segment =>
+                (segment.To, segment.From)
+            );
             if (last is null || last.IsIn((await cluster.ClockAsync(cancellation)).Timeline))
                 return reason;
-            reason = $"{Timeline.SetBack}. The former history stays in log {_log.Name} and its full backups, until you delete them";
+            reason =
+                $"{Timeline.SetBack}. The former history stays in log {_log.Name} and its full backups, until you delete them";
             _logNumber++;
             _log = location.LogOf(LogFiles.NameOf(feed, _logNumber), key);
         }
@@ -94,15 +109,21 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
 
         // Everything around the raw keys, so that later keyspaces are included.
         return new WatchedKeys(
-            space, none, cluster.ApiVersion == APIVersion.V2
+            space,
+            none,
+            cluster.ApiVersion == APIVersion.V2
                 ? [(none, ByteString.CopyFromUtf8("r")), (ByteString.CopyFromUtf8("s"), none)]
-                : [(none, none)]);
+                : [(none, none)]
+        );
     }
 
     /// <summary>Writes the log, and returns its checkpoints.</summary>
     /// <param name="from">0 for the present.</param>
     private async IAsyncEnumerable<(WatchCursor Checkpoint, List<Import> Pending)> WriteAsync(
-        WatchedKeys keys, ulong from, [EnumeratorCancellation] CancellationToken cancellation)
+        WatchedKeys keys,
+        ulong from,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
     {
         while (true)
         {
@@ -119,7 +140,10 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
 
     /// <summary>Writes the log until the pending imports change, and returns its checkpoints.</summary>
     private async IAsyncEnumerable<WatchCursor> WatchAsync(
-        PendingImports imports, ulong from, [EnumeratorCancellation] CancellationToken cancellation)
+        PendingImports imports,
+        ulong from,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
     {
         var writer = from == 0 ? null : NewWriter(from);
         if (writer is null)
@@ -129,7 +153,11 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
         Stopwatch? written = null;
         ulong? gapFrom = from == 0 ? _progress.Checkpoint : null;
         // A log may have a change twice, so the watch needs no memory for preventing that.
-        var options = new WatchOptions { From = from == 0 ? null : WatchCursor.At(from) with { Era = _progress.Era }, MaxBufferBytes = 0 };
+        var options = new WatchOptions
+        {
+            From = from == 0 ? null : WatchCursor.At(from) with { Era = _progress.Era },
+            MaxBufferBytes = 0,
+        };
         await foreach (var update in cluster.WatchAsync(imports.KeysToWatch, options, cancellation))
         {
             var isWaiting = update.Kind == UpdateKind.Waiting;
@@ -154,7 +182,11 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
                 continue;
             written = Stopwatch.StartNew();
             var (summary, content) = await BackupPlan.CreateAsync(cluster, _options, cancellation);
-            summary = summary with { GapFrom = gapFrom, PendingImports = imports.All.ConvertAll(import => import.CommitTs) };
+            summary = summary with
+            {
+                GapFrom = gapFrom,
+                PendingImports = imports.All.ConvertAll(import => import.CommitTs),
+            };
             var timeline = await cluster.MarkAsync(cancellation);
             summary = summary with { Mark = timeline.LastMark, Timeline = timeline };
             await writer.CheckpointAsync(mark, summary, content, cancellation);
@@ -164,30 +196,39 @@ internal sealed class LogJob(BulkClient cluster, BackupLocation location, FeedRe
         }
     }
 
-    private LogWriter NewWriter(ulong from) => new(_log, from, (ulong)TimestampLayout.Compose((long)Period.TotalMilliseconds, 0));
+    private LogWriter NewWriter(ulong from) =>
+        new(_log, from, (ulong)TimestampLayout.Compose((long)Period.TotalMilliseconds, 0));
 
-    private void NoteCheckpoint(WatchCursor cursor, List<Import> imports, bool isFirst, string? gapReason) => Report(progress =>
-    {
-        var checkpoint = cursor.Timestamp;
-        progress.Era = cursor.Era;
-        progress.LogNumber = _logNumber;
-        (progress.Checkpoint, progress.WaitingFor) = (checkpoint, "");
-        progress.PendingImports.Clear();
-        progress.PendingImports.AddRange(imports);
-        if (isFirst)
-            progress.Error = "";
-        if (isFirst && gapReason is not null)
-            (progress.RestorableFrom, progress.GapEnd, progress.GapReason) = (0, checkpoint, gapReason);
-        else if (TimestampLayout.Physical((long)checkpoint) - TimestampLayout.Physical((long)progress.GapEnd) > feed.Spec.KeepMillis)
-            (progress.GapEnd, progress.GapReason) = (0, "");
-    });
+    private void NoteCheckpoint(WatchCursor cursor, List<Import> imports, bool isFirst, string? gapReason) =>
+        Report(progress =>
+        {
+            var checkpoint = cursor.Timestamp;
+            progress.Era = cursor.Era;
+            progress.LogNumber = _logNumber;
+            (progress.Checkpoint, progress.WaitingFor) = (checkpoint, "");
+            progress.PendingImports.Clear();
+            progress.PendingImports.AddRange(imports);
+            if (isFirst)
+                progress.Error = "";
+            if (isFirst && gapReason is not null)
+                (progress.RestorableFrom, progress.GapEnd, progress.GapReason) = (0, checkpoint, gapReason);
+            else if (
+                TimestampLayout.Physical((long)checkpoint) - TimestampLayout.Physical((long)progress.GapEnd)
+                > feed.Spec.KeepMillis
+            )
+                (progress.GapEnd, progress.GapReason) = (0, "");
+        });
 
-    private void NoteRestorable(ulong from) => Report(progress =>
-    {
-        if (from == 0 && progress.RestorableFrom != 0)
-            (progress.GapEnd, progress.GapReason) = (progress.Checkpoint, "files of the log or of its full backup were lost");
-        progress.RestorableFrom = from;
-    });
+    private void NoteRestorable(ulong from) =>
+        Report(progress =>
+        {
+            if (from == 0 && progress.RestorableFrom != 0)
+                (progress.GapEnd, progress.GapReason) = (
+                    progress.Checkpoint,
+                    "files of the log or of its full backup were lost"
+                );
+            progress.RestorableFrom = from;
+        });
 
     /// <summary>Runs the keeper again and again. The log goes on while that fails.</summary>
     private async Task KeepAsync(CancellationToken cancellation)

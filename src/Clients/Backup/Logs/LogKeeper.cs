@@ -9,7 +9,13 @@ namespace TiKvActors.Backup.Logs;
 /// Makes the full backups that a feed's log needs, and deletes what is older than the feed keeps. It relies only on its own backups,
 /// because others may be deleted at any time.
 /// </summary>
-internal sealed class LogKeeper(BulkClient cluster, BackupLocation location, LogFiles log, BackupOptions options, TimeSpan keepFor)
+internal sealed class LogKeeper(
+    BulkClient cluster,
+    BackupLocation location,
+    LogFiles log,
+    BackupOptions options,
+    TimeSpan keepFor
+)
 {
     /// <param name="report">Gets the timestamp from which the end of the log can be restored; 0 if it lacks a full backup.</param>
     public async Task TendAsync(Action<ulong> report, CancellationToken cancellation)
@@ -39,9 +45,15 @@ internal sealed class LogKeeper(BulkClient cluster, BackupLocation location, Log
     }
 
     /// <param name="own">Loses the backups that are deleted.</param>
-    private async Task DeleteExpiredAsync(List<BackupInfo> own, List<LogSegment> segments, ulong oldest, CancellationToken cancellation)
+    private async Task DeleteExpiredAsync(
+        List<BackupInfo> own,
+        List<LogSegment> segments,
+        ulong oldest,
+        CancellationToken cancellation
+    )
     {
-        var first = await own.Where(b => b.State == BackupState.Complete && b.Timestamp <= oldest).ToAsyncEnumerable()
+        var first = await own.Where(b => b.State == BackupState.Complete && b.Timestamp <= oldest)
+            .ToAsyncEnumerable()
             .LastOrDefaultAsync(HasAllFilesAsync, cancellation);
         if (first is null)
             return;
@@ -55,20 +67,32 @@ internal sealed class LogKeeper(BulkClient cluster, BackupLocation location, Log
 
         // Only its name tells the time of a backup that cannot be read.
         bool IsExpired(BackupInfo backup) =>
-            backup.State == BackupState.Damaged ? string.CompareOrdinal(backup.Name, first.Name) < 0 : backup.Timestamp < first.Timestamp;
+            backup.State == BackupState.Damaged
+                ? string.CompareOrdinal(backup.Name, first.Name) < 0
+                : backup.Timestamp < first.Timestamp;
     }
 
     private async Task RenewAsync(
-        LogHistory history, RestoreWindow current, ulong oldest, Action<ulong> report, CancellationToken cancellation)
+        LogHistory history,
+        RestoreWindow current,
+        ulong oldest,
+        Action<ulong> report,
+        CancellationToken cancellation
+    )
     {
-        var bases = await history.BasesIn(current with { To = ulong.MaxValue }).ToAsyncEnumerable().Where(HasAllFilesAsync)
+        var bases = await history
+            .BasesIn(current with { To = ulong.MaxValue })
+            .ToAsyncEnumerable()
+            .Where(HasAllFilesAsync)
             .ToListAsync(cancellation);
         report(bases.FirstOrDefault()?.Timestamp ?? 0);
         if (bases is [.., var newest] && newest.Timestamp > oldest)
             return;
         // Names must ascend, so they have PD's time.
         var now = TimestampLayout.Physical((long)await cluster.TimestampAsync(cancellation));
-        var name = history.Backups.LastOrDefault(b => b.State == BackupState.Unfinished && b.Timestamp >= current.From)?.Name
+        var name = history
+            .Backups.LastOrDefault(b => b.State == BackupState.Unfinished && b.Timestamp >= current.From)
+            ?.Name
             ?? log.BackupPrefix + BackupApi.NameAt(DateTimeOffset.FromUnixTimeMilliseconds(now));
         bases.Add(await new BackupJob(cluster, location.FilesOf(name, options.Key), options).RunAsync(cancellation));
         report(bases[0].Timestamp);
@@ -77,6 +101,7 @@ internal sealed class LogKeeper(BulkClient cluster, BackupLocation location, Log
     private async ValueTask<bool> HasAllFilesAsync(BackupInfo backup, CancellationToken cancellation)
     {
         var files = location.FilesOf(backup.Name, options.Key);
-        return await files.FindLostFileAsync((await files.ReadCompleteAsync(cancellation)).Content, cancellation) is null;
+        return await files.FindLostFileAsync((await files.ReadCompleteAsync(cancellation)).Content, cancellation)
+            is null;
     }
 }

@@ -52,12 +52,24 @@ internal sealed class LogWriter(LogFiles log, ulong from, ulong segmentLength)
         var before = _lastCheckpoint?.Content ?? content;
         var keyspaces = before.Keyspaces.UnionBy(content.Keyspaces, keyspace => keyspace.Id);
         await log.WriteSegmentAsync(
-            _segment.File, summary, before with { Keyspaces = [.. keyspaces], Sections = content.Sections, LogFiles = _files },
-            cancellation);
+            _segment.File,
+            summary,
+            before with
+            {
+                Keyspaces = [.. keyspaces],
+                Sections = content.Sections,
+                LogFiles = _files,
+            },
+            cancellation
+        );
         if (_lastCheckpoint?.File != _segment.File)
             await log.WriteEndAsync(timestamp, cancellation);
         _lastCheckpoint = (_segment.File, content);
-        if (timestamp - _segment.From < segmentLength && _files.Count < MaxFilesInSegment && ManifestCodec.AreEqual(before, content))
+        if (
+            timestamp - _segment.From < segmentLength
+            && _files.Count < MaxFilesInSegment
+            && ManifestCodec.AreEqual(before, content)
+        )
             return;
         (_segment, _storedBytes) = ((LogFiles.NewSegmentName(timestamp), timestamp), 0);
         _files.RemoveAll(file => LogFiles.TimestampOf(file.Name) <= timestamp);
@@ -68,7 +80,9 @@ internal sealed class LogWriter(LogFiles log, ulong from, ulong segmentLength)
         if (_rows.WrittenCount == 0)
             return;
         var name = LogFiles.NewDataFileName(_lastCommitTs);
-        _files.Add(await log.Rows.WriteRowsAsync(name, _rows.WrittenMemory, RowSum.Of(_rows.WrittenSpan), cancellation));
+        _files.Add(
+            await log.Rows.WriteRowsAsync(name, _rows.WrittenMemory, RowSum.Of(_rows.WrittenSpan), cancellation)
+        );
         _storedBytes += _files[^1].StoredBytes;
         _rows.ResetWrittenCount();
         _lastCommitTs = 0;

@@ -20,7 +20,15 @@ internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
     private readonly ImportRecords _records = new(cluster);
 
     private readonly List<RowRange> _ranges =
-        [.. keys.Ranges.Select(range => new RowRange(KeyKind.Transactional, null, ByteString.Empty, range.Start, range.End))];
+    [
+        .. keys.Ranges.Select(range => new RowRange(
+            KeyKind.Transactional,
+            null,
+            ByteString.Empty,
+            range.Start,
+            range.End
+        )),
+    ];
 
     /// <summary>Why the feed needs a new watch.</summary>
     public enum Change
@@ -36,18 +44,30 @@ internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
 
     public List<Import> All { get; private set; } = [];
 
-    public WatchedKeys KeysToWatch => keys with { Ranges = [.. Outside(All).Select(range => (range.Start, range.End))] };
+    public WatchedKeys KeysToWatch =>
+        keys with
+        {
+            Ranges = [.. Outside(All).Select(range => (range.Start, range.End))],
+        };
 
     /// <summary>Chooses the imports for a watch that begins now.</summary>
-    public async Task BeginAsync(CancellationToken cancellation) => All.AddRange(FindNew(await ListAsync(cancellation), ulong.MaxValue));
+    public async Task BeginAsync(CancellationToken cancellation) =>
+        All.AddRange(FindNew(await ListAsync(cancellation), ulong.MaxValue));
 
     /// <summary>Chooses the imports for a watch from a checkpoint, and writes the rows of those that have ended since.</summary>
     /// <exception cref="HistoryLostException">These rows cannot be read any more.</exception>
-    public async Task ResumeAsync(ulong checkpoint, IReadOnlyList<Import> pending, LogWriter writer, CancellationToken cancellation)
+    public async Task ResumeAsync(
+        ulong checkpoint,
+        IReadOnlyList<Import> pending,
+        LogWriter writer,
+        CancellationToken cancellation
+    )
     {
         All = await _records.WaitUntilWritingAsync(import => Has(pending, import), cancellation);
         // The watch itself finds rows with a later timestamp.
-        var ended = ImportRecords.RangesOf(pending.Where(import => !Has(All, import) && import.CommitTs <= checkpoint)).ToList();
+        var ended = ImportRecords
+            .RangesOf(pending.Where(import => !Has(All, import) && import.CommitTs <= checkpoint))
+            .ToList();
         try
         {
             foreach (var range in _ranges.SelectMany(range => range.Within(ended)))
@@ -73,7 +93,11 @@ internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
     private static bool Has(IEnumerable<Import> imports, Import import) => imports.Any(other => other.Id == import.Id);
 
     private async Task<List<Import>> ListAsync(CancellationToken cancellation) =>
-        [.. (await _records.ListAsync(cancellation)).Where(i => i.State == ImportState.Writing && ImportRecords.Overlaps(i, _ranges))];
+        [
+            .. (await _records.ListAsync(cancellation)).Where(i =>
+                i.State == ImportState.Writing && ImportRecords.Overlaps(i, _ranges)
+            ),
+        ];
 
     /// <summary>Returns the further imports whose ranges have no changes after a mark; none if nothing would be left to watch.</summary>
     private List<Import> FindNew(List<Import> writing, ulong mark)
@@ -87,13 +111,23 @@ internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
 
     private async Task CopyAsync(RowRange range, ulong timestamp, LogWriter writer, CancellationToken cancellation)
     {
-        var reader = new RowReader(cluster, range, new ExportRowsRequest { Version = timestamp, PageBytes = PageBytes }, isForBackup: true);
+        var reader = new RowReader(
+            cluster,
+            range,
+            new ExportRowsRequest { Version = timestamp, PageBytes = PageBytes },
+            isForBackup: true
+        );
         while (reader.Rest is not null)
         {
             var page = await reader.ReadAsync(cancellation);
             var puts = new List<KeyChange>();
             foreach (var row in PackedRow.All(page.Rows.Span))
-                puts.Add(new KeyChange(ChangeKind.Put, row.Key.ToArray(), row.Value.ToArray()) { CommitTimestamp = timestamp });
+                puts.Add(
+                    new KeyChange(ChangeKind.Put, row.Key.ToArray(), row.Value.ToArray())
+                    {
+                        CommitTimestamp = timestamp,
+                    }
+                );
             await writer.AppendAsync(puts, cancellation);
         }
     }

@@ -10,7 +10,11 @@ internal static class PointInTime
     /// <summary>Calls <paramref name="use"/> with the backup that <see cref="RestoreOptions.ToTimestamp"/> stands for.</summary>
     /// <exception cref="BackupNotFoundException">No log covers the timestamp.</exception>
     public static async Task<T> UseAsync<T>(
-        BackupLocation location, RestoreOptions options, Func<IRowFiles, Manifest, Task<T>> use, CancellationToken cancellation)
+        BackupLocation location,
+        RestoreOptions options,
+        Func<IRowFiles, Manifest, Task<T>> use,
+        CancellationToken cancellation
+    )
     {
         if (options is { ToTimestamp: not null, ToTime: not null })
             throw new InvalidRequestException("give either a timestamp or a time to restore to, not both");
@@ -20,7 +24,8 @@ internal static class PointInTime
         var name = chosen.Name;
         var backup = chosen.FindBase(timestamp)!;
         options.OnNotice?.Invoke(
-            $"replaying log {name} on backup {backup.Name}, up to {TimeOf(timestamp, chosen)} (timestamp {timestamp})");
+            $"replaying log {name} on backup {backup.Name}, up to {TimeOf(timestamp, chosen)} (timestamp {timestamp})"
+        );
         var (full, log) = (location.FilesOf(backup.Name, options.Key), location.LogOf(name, options.Key));
         var (_, saved) = await full.ReadCompleteAsync(cancellation);
         var all = (await log.ReadSegmentsAsync(cancellation)).Segments;
@@ -38,7 +43,12 @@ internal static class PointInTime
             var last = segments.First(segment => segment.To >= timestamp).Manifest;
             var ranges = last.Content!.Sections.Select(s => s.Range)
                 .Where(range => options.Keyspace is null || range.Keyspace == options.Keyspace);
-            var sections = await replayed.ReplayAsync(saved, ranges, new TransferMeter(options.Progress, "replay", 0), cancellation);
+            var sections = await replayed.ReplayAsync(
+                saved,
+                ranges,
+                new TransferMeter(options.Progress, "replay", 0),
+                cancellation
+            );
             var summary = last.Summary with
             {
                 Timestamp = timestamp,
@@ -48,21 +58,37 @@ internal static class PointInTime
                 Keys = sections.Sum(section => section.Sum().Keys),
                 Bytes = sections.Sum(section => section.Sum().Bytes),
             };
-            return await use(replayed, last with { Summary = summary, Content = last.Content with { Sections = sections } });
+            return await use(
+                replayed,
+                last with
+                {
+                    Summary = summary,
+                    Content = last.Content with { Sections = sections },
+                }
+            );
         }
         catch (Exception e) when (e is IOException or UnauthorizedAccessException)
         {
-            throw new BackupException($"cannot sort the log in {folder} ({e.Message}): choose another RestoreOptions.TemporaryFolder", e);
+            throw new BackupException(
+                $"cannot sort the log in {folder} ({e.Message}): choose another RestoreOptions.TemporaryFolder",
+                e
+            );
         }
     }
 
-    private static (LogHistory Log, ulong Timestamp) Choose(BackupLocation location, List<LogHistory> logs, RestoreOptions options)
+    private static (LogHistory Log, ulong Timestamp) Choose(
+        BackupLocation location,
+        List<LogHistory> logs,
+        RestoreOptions options
+    )
     {
         logs = LogChoice.Narrow(location, logs, options);
         var windows = logs.SelectMany(log => log.Windows()).ToList();
         var problems = string.Concat(logs.SelectMany(log => log.Problems).Take(1).Select(problem => $". {problem}"));
         if (windows.Count == 0)
-            throw new BackupNotFoundException($"{location} has no such log, or no full backup of its time and history{problems}");
+            throw new BackupNotFoundException(
+                $"{location} has no such log, or no full backup of its time and history{problems}"
+            );
 
         var isLatest = options.ToTimestamp == ulong.MaxValue;
         // A former history may have reached higher timestamps than the present one.
@@ -78,11 +104,18 @@ internal static class PointInTime
             throw new BackupNotFoundException(
                 $"{(isLatest ? "the end of the log" : TimeOf(timestamp, chosen))} can't be restored, "
                     + $"only {string.Join(", and ", windows)}{problems}"
-                    + (!isLatest && timestamp > windows.Max(window => window.To) ? ". A running feed extends its log every 10 s" : ""));
+                    + (
+                        !isLatest && timestamp > windows.Max(window => window.To)
+                            ? ". A running feed extends its log every 10 s"
+                            : ""
+                    )
+            );
         }
 
         if (found.SkipLast(1).FirstOrDefault(log => !log.AgreesWith(chosen, timestamp)) is { } rival)
-            throw new InvalidRequestException($"{Timeline.SetBack}, and two logs have that time: name {rival.Name} or {chosen.Name}");
+            throw new InvalidRequestException(
+                $"{Timeline.SetBack}, and two logs have that time: name {rival.Name} or {chosen.Name}"
+            );
         return (chosen, timestamp);
 
         ulong TimestampIn(LogHistory log) =>
@@ -92,15 +125,25 @@ internal static class PointInTime
     private static string TimeOf(ulong timestamp, LogHistory log) => Timeline.TextOf(log.Timeline.TimeOf(timestamp));
 
     private static Task ReadAsync(
-        LogFiles log, List<DataFile> files, LastChanges changes, IProgress<TransferProgress>? progress, CancellationToken cancellation)
+        LogFiles log,
+        List<DataFile> files,
+        LastChanges changes,
+        IProgress<TransferProgress>? progress,
+        CancellationToken cancellation
+    )
     {
         var meter = new TransferMeter(progress, "read log", files.Sum(file => file.Rows.Bytes));
-        return Concurrently.ForEachAsync(files.ToAsyncEnumerable(), 2 * BackupFiles.Parallelism, async (file, token) =>
-        {
-            var rows = await log.Rows.ReadRowsAsync(file, token);
-            lock (changes)
-                changes.Add(rows.Span);
-            meter.Add(file.Rows.Keys, file.Rows.Bytes);
-        }, cancellation);
+        return Concurrently.ForEachAsync(
+            files.ToAsyncEnumerable(),
+            2 * BackupFiles.Parallelism,
+            async (file, token) =>
+            {
+                var rows = await log.Rows.ReadRowsAsync(file, token);
+                lock (changes)
+                    changes.Add(rows.Span);
+                meter.Add(file.Rows.Keys, file.Rows.Bytes);
+            },
+            cancellation
+        );
     }
 }

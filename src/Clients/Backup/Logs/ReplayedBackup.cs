@@ -12,7 +12,9 @@ namespace TiKvActors.Backup.Logs;
 /// The full backup that would have been made at a timestamp. Where nothing has changed, its files are those of an earlier backup. The
 /// others are merged from these and from the log's last changes whenever they are read, so only the changes need temporary space.
 /// </summary>
-internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChanges changes, string folder) : IRowFiles, IDisposable
+internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChanges changes, string folder)
+    : IRowFiles,
+        IDisposable
 {
     /// <summary>The rows of a full backup's file within a range, and the place of their changes in the temporary file.</summary>
     /// <param name="Prefix">What the keys in the file lack.</param>
@@ -26,7 +28,11 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
     /// <summary>Returns the sections that ranges have at the timestamp. Must end before other calls.</summary>
     /// <param name="saved">The content of the full backup, which covers the ranges.</param>
     public async Task<List<Section>> ReplayAsync(
-        Content saved, IEnumerable<RowRange> ranges, TransferMeter meter, CancellationToken cancellation)
+        Content saved,
+        IEnumerable<RowRange> ranges,
+        TransferMeter meter,
+        CancellationToken cancellation
+    )
     {
         var sections = new List<Section>();
         using var sorted = changes.Sorted().GetEnumerator();
@@ -40,7 +46,9 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
                 for (var rest = recipe.Range; rest is not null; rest = rest.After(parts[^1].End))
                 {
                     var piece = recipe with { Range = TakeChanges(rest) };
-                    var isUnchanged = rows.WrittenCount == 0 && changes.ErasuresIn(rest).Count == 0
+                    var isUnchanged =
+                        rows.WrittenCount == 0
+                        && changes.ErasuresIn(rest).Count == 0
                         && (whole.Prefix, whole.Start, whole.End) == (rest.Prefix, rest.Start, rest.End);
                     var file = isUnchanged ? recipe.File : await AddAsync(piece, rows.WrittenMemory, cancellation);
                     parts.Add(new Part(piece.Range.Start, piece.Range.End, file));
@@ -57,7 +65,11 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
         RowRange TakeChanges(RowRange range)
         {
             rows.ResetWrittenCount();
-            for (; hasChange && RegionKeys.Contains([], range.End.Span, sorted.Current.Key); hasChange = sorted.MoveNext())
+            for (
+                ;
+                hasChange && RegionKeys.Contains([], range.End.Span, sorted.Current.Key);
+                hasChange = sorted.MoveNext()
+            )
             {
                 var (key, value, commitTs) = sorted.Current;
                 if (rows.WrittenCount >= BackupFiles.FileBytes)
@@ -85,23 +97,32 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
     }
 
     /// <summary>Checks the files that the replay has not read.</summary>
-    public Task VerifyAsync(IReadOnlyList<DataFile> files, IProgress<TransferProgress>? progress, CancellationToken cancellation) =>
-        full.VerifyAsync([.. files.Where(file => !_recipes.ContainsKey(file.Name))], progress, cancellation);
+    public Task VerifyAsync(
+        IReadOnlyList<DataFile> files,
+        IProgress<TransferProgress>? progress,
+        CancellationToken cancellation
+    ) => full.VerifyAsync([.. files.Where(file => !_recipes.ContainsKey(file.Name))], progress, cancellation);
 
     public override string ToString() => Name;
 
     public void Dispose() => _changeFile.Dispose();
 
     /// <summary>Divides a range at the borders of the full backup's parts. A later keyspace lies within a part of another prefix.</summary>
-    private static IEnumerable<(RowRange Whole, Recipe Recipe)> Divide(Content saved, RowRange range) => (
-        from section in saved.Sections
-        where section.Range.Kind == KeyKind.Transactional
-        from part in section.Parts
-        where section.RangeOf(part).Overlaps(range)
-        let shared = range with { Start = KeyRanges.MaxStart(range.Start, part.Start), End = KeyRanges.MinEnd(range.End, part.End) }
-        select (Whole: section.RangeOf(part), Recipe: new Recipe(shared, part.File, section.Range.Prefix)))
-        .OrderBy(part => part.Whole.Start, Comparer<ByteString>.Create(KeyRanges.Compare))
-        .DefaultIfEmpty((range, new Recipe(range, null, range.Prefix)));
+    private static IEnumerable<(RowRange Whole, Recipe Recipe)> Divide(Content saved, RowRange range) =>
+        (
+            from section in saved.Sections
+            where section.Range.Kind == KeyKind.Transactional
+            from part in section.Parts
+            where section.RangeOf(part).Overlaps(range)
+            let shared = range with
+            {
+                Start = KeyRanges.MaxStart(range.Start, part.Start),
+                End = KeyRanges.MinEnd(range.End, part.End),
+            }
+            select (Whole: section.RangeOf(part), Recipe: new Recipe(shared, part.File, section.Range.Prefix))
+        )
+            .OrderBy(part => part.Whole.Start, Comparer<ByteString>.Create(KeyRanges.Compare))
+            .DefaultIfEmpty((range, new Recipe(range, null, range.Prefix)));
 
     /// <returns>Null if no row is left.</returns>
     private async Task<DataFile?> AddAsync(Recipe recipe, ReadOnlyMemory<byte> changed, CancellationToken cancellation)
@@ -116,8 +137,16 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
         return new DataFile(name, 0, ByteString.Empty, sum);
     }
 
-    private async Task<ReadOnlyMemory<byte>> MergeAsync(Recipe recipe, ReadOnlyMemory<byte> changed, CancellationToken cancellation) =>
-        Merge(recipe, (recipe.File is null ? default : await full.ReadRowsAsync(recipe.File, cancellation)).Span, changed.Span);
+    private async Task<ReadOnlyMemory<byte>> MergeAsync(
+        Recipe recipe,
+        ReadOnlyMemory<byte> changed,
+        CancellationToken cancellation
+    ) =>
+        Merge(
+            recipe,
+            (recipe.File is null ? default : await full.ReadRowsAsync(recipe.File, cancellation)).Span,
+            changed.Span
+        );
 
     private ReadOnlyMemory<byte> Merge(Recipe recipe, ReadOnlySpan<byte> saved, ReadOnlySpan<byte> changed)
     {
@@ -129,7 +158,10 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
             byte[] key = [.. recipe.Prefix.Span, .. row.Key];
             for (; hasChange && next.Current.Key.SequenceCompareTo(key) < 0; hasChange = next.MoveNext())
                 Apply(new LogRow(next.Current));
-            if (!(hasChange && next.Current.Key.SequenceEqual(key)) && RegionKeys.Contains(range.Start.Span, range.End.Span, key))
+            if (
+                !(hasChange && next.Current.Key.SequenceEqual(key))
+                && RegionKeys.Contains(range.Start.Span, range.End.Span, key)
+            )
                 Put(key, row.Value, commitTs: 0);
         }
 

@@ -14,17 +14,30 @@ public sealed class AccessApi
     /// <summary>Returns whether access control is on, and all grants and limits.</summary>
     public async Task<AccessInfo> GetAsync(CancellationToken cancellationToken = default)
     {
-        var call = await _cluster.StartAsync(new Operation("listing the grants"), CallKind.Read, cancellationToken).ConfigureAwait(false);
-        var response = await _cluster.Pd.AskAsync<GetAccessResponse>(call, () => new GetAccessRequest()).ConfigureAwait(false);
+        var call = await _cluster
+            .StartAsync(new Operation("listing the grants"), CallKind.Read, cancellationToken)
+            .ConfigureAwait(false);
+        var response = await _cluster
+            .Pd.AskAsync<GetAccessResponse>(call, () => new GetAccessRequest())
+            .ConfigureAwait(false);
         return new AccessInfo(
             response.Policy.IsEnabled,
-            [.. response.Policy.Grants.Select(g => new UserGrant(g.User, (Privilege)g.Privilege, g.Keyspace is "" ? null : g.Keyspace))],
+            [
+                .. response.Policy.Grants.Select(g => new UserGrant(
+                    g.User,
+                    (Privilege)g.Privilege,
+                    g.Keyspace is "" ? null : g.Keyspace
+                )),
+            ],
             [
                 .. response.Policy.Limits.Select(limit => new KeyspaceLimits(
-                    limit.Keyspace, limit.HasRequestsPerSecond ? int.CreateSaturating(limit.RequestsPerSecond) : null,
+                    limit.Keyspace,
+                    limit.HasRequestsPerSecond ? int.CreateSaturating(limit.RequestsPerSecond) : null,
                     limit.HasMaxBytes ? long.CreateSaturating(limit.MaxBytes) : null,
-                    (long)response.Sizes.GetValueOrDefault(limit.KeyspaceId))),
-            ]);
+                    (long)response.Sizes.GetValueOrDefault(limit.KeyspaceId)
+                )),
+            ]
+        );
     }
 
     /// <summary>Gives a user a grant. Giving it again does no harm.</summary>
@@ -57,7 +70,11 @@ public sealed class AccessApi
     /// <exception cref="ArgumentOutOfRangeException">A limit is negative.</exception>
     /// <inheritdoc cref="GrantAsync"/>
     public Task<IReadOnlyList<string>> SetLimitsAsync(
-        string keyspace, int? requestsPerSecond = null, long? maxBytes = null, CancellationToken cancellationToken = default)
+        string keyspace,
+        int? requestsPerSecond = null,
+        long? maxBytes = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentOutOfRangeException.ThrowIfNegative(requestsPerSecond ?? 0, nameof(requestsPerSecond));
         ArgumentOutOfRangeException.ThrowIfNegative(maxBytes ?? 0, nameof(maxBytes));
@@ -72,13 +89,24 @@ public sealed class AccessApi
     private static Grant ToMessage(UserGrant grant)
     {
         ArgumentNullException.ThrowIfNull(grant);
-        return new Grant { User = grant.User, Privilege = (Grant.Types.Privilege)grant.Privilege, Keyspace = grant.Keyspace ?? "" };
+        return new Grant
+        {
+            User = grant.User,
+            Privilege = (Grant.Types.Privilege)grant.Privilege,
+            Keyspace = grant.Keyspace ?? "",
+        };
     }
 
-    private async Task<IReadOnlyList<string>> ChangeAsync(ChangeAccessRequest request, CancellationToken cancellationToken)
+    private async Task<IReadOnlyList<string>> ChangeAsync(
+        ChangeAccessRequest request,
+        CancellationToken cancellationToken
+    )
     {
-        var call = await _cluster.StartAsync(new Operation("change of access"), CallKind.IdempotentWrite, cancellationToken)
+        var call = await _cluster
+            .StartAsync(new Operation("change of access"), CallKind.IdempotentWrite, cancellationToken)
             .ConfigureAwait(false);
-        return (await _cluster.Pd.ChangeAsync<ChangeAccessResponse>(call, request.Clone).ConfigureAwait(false)).UnconfirmedNodes;
+        return (
+            await _cluster.Pd.ChangeAsync<ChangeAccessResponse>(call, request.Clone).ConfigureAwait(false)
+        ).UnconfirmedNodes;
     }
 }

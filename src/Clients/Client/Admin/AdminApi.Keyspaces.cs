@@ -16,8 +16,10 @@ public sealed partial class AdminApi
         while (true)
         {
             var from = all.Count == 0 ? 0 : all[^1].Id + 1;
-            var page = await AskPdAsync<GetAllKeyspacesResponse>(
-                call, () => new GetAllKeyspacesRequest { StartId = from, Limit = KeyspacesPerPage }).ConfigureAwait(false);
+            var page = await AskPdAsync<GetAllKeyspacesResponse>(call, () =>
+                    new GetAllKeyspacesRequest { StartId = from, Limit = KeyspacesPerPage }
+                )
+                .ConfigureAwait(false);
             all.AddRange(page.Keyspaces);
             if (page.Keyspaces.Count < KeyspacesPerPage)
                 return all;
@@ -40,7 +42,11 @@ public sealed partial class AdminApi
     public async Task<KeyspaceMeta> CreateKeyspaceAsync(string name, CancellationToken cancellationToken = default)
     {
         var response = await ChangeAsync<CreateKeyspaceResponse>(
-            $"creation of keyspace {name}", () => new CreateKeyspaceRequest { Name = name }, cancellationToken).ConfigureAwait(false);
+                $"creation of keyspace {name}",
+                () => new CreateKeyspaceRequest { Name = name },
+                cancellationToken
+            )
+            .ConfigureAwait(false);
         return response.Keyspace;
     }
 
@@ -50,10 +56,17 @@ public sealed partial class AdminApi
     /// </summary>
     /// <exception cref="ServerErrorException">The keyspace is unknown, is DEFAULT, or is archived.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public async Task<KeyspaceMeta> SetKeyspaceStateAsync(uint id, KeyspaceState state, CancellationToken cancellationToken = default)
+    public async Task<KeyspaceMeta> SetKeyspaceStateAsync(
+        uint id,
+        KeyspaceState state,
+        CancellationToken cancellationToken = default
+    )
     {
         var response = await ChangeAsync<UpdateKeyspaceStateResponse>(
-            $"change of keyspace {id}", () => new UpdateKeyspaceStateRequest { Id = id, State = state }, cancellationToken)
+                $"change of keyspace {id}",
+                () => new UpdateKeyspaceStateRequest { Id = id, State = state },
+                cancellationToken
+            )
             .ConfigureAwait(false);
         return response.Keyspace;
     }

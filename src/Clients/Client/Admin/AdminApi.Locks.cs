@@ -32,7 +32,10 @@ public sealed partial class AdminApi
     /// This call sends requests to every region.
     /// </summary>
     /// <param name="limit">The maximum number of locks to return; at least 1.</param>
-    public async Task<IReadOnlyList<HeldLock>> ListOldestLocksAsync(int limit, CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<HeldLock>> ListOldestLocksAsync(
+        int limit,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(limit, 1);
         // The youngest lock comes first, so that it is removed when there are too many.
@@ -43,13 +46,15 @@ public sealed partial class AdminApi
         {
             var call = ofPage ??= Start("listing the locks", cancellationToken);
             var region = await RegionAtAsync(call, start).ConfigureAwait(false);
-            var page = await _cluster.Router.TryAsync<ScanLockResponse>(call, region, () => new ScanLockRequest
-            {
-                MaxVersion = ulong.MaxValue,
-                StartKey = after,
-                Limit = LocksPerPage,
-                AllKeyspaces = true,
-            }).ConfigureAwait(false);
+            var page = await _cluster
+                .Router.TryAsync<ScanLockResponse>(call, region, () => new ScanLockRequest
+                    {
+                        MaxVersion = ulong.MaxValue,
+                        StartKey = after,
+                        Limit = LocksPerPage,
+                        AllKeyspaces = true,
+                    })
+                .ConfigureAwait(false);
             if (page is null)
                 continue;
             ofPage = null;
@@ -63,7 +68,10 @@ public sealed partial class AdminApi
             }
 
             // Continue at the first possible key after the last lock.
-            after = page.Locks.Count < LocksPerPage ? ByteString.Empty : ByteString.CopyFrom([.. page.Locks[^1].Key.Span, 0]);
+            after =
+                page.Locks.Count < LocksPerPage
+                    ? ByteString.Empty
+                    : ByteString.CopyFrom([.. page.Locks[^1].Key.Span, 0]);
             start = after.IsEmpty ? region.Region.EndKey : RegionKeys.FromTxnKey(after);
             if (start.IsEmpty)
                 break;
@@ -77,9 +85,14 @@ public sealed partial class AdminApi
     {
         while (true)
         {
-            var response = await AskPdAsync<ScanRegionsResponse>(
-                call, () => new ScanRegionsRequest { StartKey = regionKey, Limit = 1 }).ConfigureAwait(false);
-            if (response.Regions is [var found] && CachedRegion.Create(_cluster.Keys, found.Region_, found.Leader) is { } region)
+            var response = await AskPdAsync<ScanRegionsResponse>(call, () =>
+                    new ScanRegionsRequest { StartKey = regionKey, Limit = 1 }
+                )
+                .ConfigureAwait(false);
+            if (
+                response.Regions is [var found]
+                && CachedRegion.Create(_cluster.Keys, found.Region_, found.Leader) is { } region
+            )
                 return region;
             call.Failed(Problem.Other, "PD does not know all regions yet");
             await call.PauseAsync(BackoffKind.RegionMiss).ConfigureAwait(false);
@@ -90,7 +103,12 @@ public sealed partial class AdminApi
     {
         var keys = _cluster.TxnKeys;
         return new HeldLock(
-            UserKey(held.Key), UserKey(held.PrimaryLock), held.LockVersion, TimeSpan.FromMilliseconds(held.LockTtl), held.LockType)
+            UserKey(held.Key),
+            UserKey(held.PrimaryLock),
+            held.LockVersion,
+            TimeSpan.FromMilliseconds(held.LockTtl),
+            held.LockType
+        )
         {
             RequestKey = held.Key,
         };

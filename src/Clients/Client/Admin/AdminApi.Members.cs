@@ -15,8 +15,13 @@ public sealed partial class AdminApi
     /// Lists the present and former members of the meta group by id. That is the Raft group in which PD keeps its state. Works without PD
     ///.
     /// </summary>
-    public Task<IReadOnlyList<Member>> ListMembersAsync(CancellationToken cancellationToken = default) => AskMembersAsync(
-        "listing the members", CallKind.Read, new MetaMembersRequest { List = new MetaMembersRequest.Types.List() }, cancellationToken);
+    public Task<IReadOnlyList<Member>> ListMembersAsync(CancellationToken cancellationToken = default) =>
+        AskMembersAsync(
+            "listing the members",
+            CallKind.Read,
+            new MetaMembersRequest { List = new MetaMembersRequest.Types.List() },
+            cancellationToken
+        );
 
     /// <summary>
     /// Adds a member to the meta group. Returns once the change is recorded; the group then carries it out by itself, and
@@ -26,11 +31,20 @@ public sealed partial class AdminApi
     /// <param name="address">The address of the node that is configured as this member: HOST:PORT of its actor protocol.</param>
     /// <exception cref="InvalidRequestException">The address is malformed.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
-    public Task<IReadOnlyList<Member>> AddMemberAsync(ulong id, string address, CancellationToken cancellationToken = default) =>
+    public Task<IReadOnlyList<Member>> AddMemberAsync(
+        ulong id,
+        string address,
+        CancellationToken cancellationToken = default
+    ) =>
         AskMembersAsync(
-            $"addition of member {id}", CallKind.IdempotentWrite,
-            new MetaMembersRequest { Add = new MetaMembersRequest.Types.Add { Id = id, Address = NodeAddress(address) } },
-            cancellationToken);
+            $"addition of member {id}",
+            CallKind.IdempotentWrite,
+            new MetaMembersRequest
+            {
+                Add = new MetaMembersRequest.Types.Add { Id = id, Address = NodeAddress(address) },
+            },
+            cancellationToken
+        );
 
     /// <summary>
     /// Removes a member from the meta group. Its id can never be used again. Like <see cref="AddMemberAsync"/>, the call returns once the
@@ -38,9 +52,13 @@ public sealed partial class AdminApi
     /// </summary>
     /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
-    public Task<IReadOnlyList<Member>> RemoveMemberAsync(ulong id, CancellationToken cancellationToken = default) => AskMembersAsync(
-        $"removal of member {id}", CallKind.IdempotentWrite,
-        new MetaMembersRequest { Remove = new MetaMembersRequest.Types.Remove { Id = id } }, cancellationToken);
+    public Task<IReadOnlyList<Member>> RemoveMemberAsync(ulong id, CancellationToken cancellationToken = default) =>
+        AskMembersAsync(
+            $"removal of member {id}",
+            CallKind.IdempotentWrite,
+            new MetaMembersRequest { Remove = new MetaMembersRequest.Types.Remove { Id = id } },
+            cancellationToken
+        );
 
     /// <summary>
     /// Replaces a member of the meta group by a new one, as soon as the new member has received all data. Like
@@ -51,23 +69,43 @@ public sealed partial class AdminApi
     /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
     public Task<IReadOnlyList<Member>> ReplaceMemberAsync(
-        ulong oldId, ulong newId, string address, CancellationToken cancellationToken = default) =>
+        ulong oldId,
+        ulong newId,
+        string address,
+        CancellationToken cancellationToken = default
+    ) =>
         AskMembersAsync(
-            $"replacement of member {oldId}", CallKind.IdempotentWrite,
+            $"replacement of member {oldId}",
+            CallKind.IdempotentWrite,
             new MetaMembersRequest
             {
-                Replace = new MetaMembersRequest.Types.Replace { OldId = oldId, NewId = newId, Address = NodeAddress(address) },
+                Replace = new MetaMembersRequest.Types.Replace
+                {
+                    OldId = oldId,
+                    NewId = newId,
+                    Address = NodeAddress(address),
+                },
             },
-            cancellationToken);
+            cancellationToken
+        );
 
     private static string NodeAddress(string address) => Endpoint.Parse(address, Endpoint.ActorPort).ToString();
 
     private async Task<IReadOnlyList<Member>> AskMembersAsync(
-        string what, CallKind kind, MetaMembersRequest request, CancellationToken cancellationToken)
+        string what,
+        CallKind kind,
+        MetaMembersRequest request,
+        CancellationToken cancellationToken
+    )
     {
-        var response = await _cluster.Nodes.AskAsync<MetaMembersResponse>(
-            _cluster.Start(new Operation(what), kind, cancellationToken), request, _cluster.Environment.Options.MembersAttemptTimeout,
-            lacks: answer => answer.Verdict == Verdict.Unknown ? answer.Why : null).ConfigureAwait(false);
+        var response = await _cluster
+            .Nodes.AskAsync<MetaMembersResponse>(
+                _cluster.Start(new Operation(what), kind, cancellationToken),
+                request,
+                _cluster.Environment.Options.MembersAttemptTimeout,
+                lacks: answer => answer.Verdict == Verdict.Unknown ? answer.Why : null
+            )
+            .ConfigureAwait(false);
         return response.Verdict switch
         {
             Verdict.Accepted => response.Members,

@@ -14,8 +14,11 @@ public sealed partial class AdminApi
         var call = Start("reading the versions of a key", cancellationToken);
         await _cluster.ConnectAsync(call).ConfigureAwait(false);
         var requestKey = RequestKey(_cluster.TxnKeys, key);
-        var response = await _cluster.TxnRouter.SendAsync<MvccGetByKeyResponse>(
-            call, requestKey, () => new MvccGetByKeyRequest { Key = requestKey }).ConfigureAwait(false);
+        var response = await _cluster
+            .TxnRouter.SendAsync<MvccGetByKeyResponse>(call, requestKey, () =>
+                new MvccGetByKeyRequest { Key = requestKey }
+            )
+            .ConfigureAwait(false);
         return response.Info;
     }
 
@@ -24,7 +27,9 @@ public sealed partial class AdminApi
     /// everything that is stored for that key. This is slow, because it reads all records.
     /// </summary>
     public async IAsyncEnumerable<(byte[] Key, MvccInfo Info)> FindMvccAsync(
-        ulong startTimestamp, [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken = default)
+        ulong startTimestamp,
+        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
     {
         await _cluster.OpenAsync(cancellationToken).ConfigureAwait(false);
         var (next, end) = (_cluster.TxnKeys.ToRequestStart([]), _cluster.TxnKeys.ToRequestEnd([]));
@@ -33,8 +38,11 @@ public sealed partial class AdminApi
         {
             var call = ofRegion ??= Start($"search for transaction {startTimestamp}", cancellationToken);
             var region = await _cluster.TxnRouter.LocateAsync(call, next).ConfigureAwait(false);
-            var found = await _cluster.TxnRouter.TryAsync<MvccGetByStartTsResponse>(
-                call, region, () => new MvccGetByStartTsRequest { StartTs = startTimestamp }).ConfigureAwait(false);
+            var found = await _cluster
+                .TxnRouter.TryAsync<MvccGetByStartTsResponse>(call, region, () =>
+                    new MvccGetByStartTsRequest { StartTs = startTimestamp }
+                )
+                .ConfigureAwait(false);
             if (found is null)
                 continue;
             ofRegion = null;

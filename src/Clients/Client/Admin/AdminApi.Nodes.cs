@@ -12,7 +12,12 @@ public sealed partial class AdminApi
     /// </summary>
     /// <exception cref="ConnectionFailedException">No endpoint answers.</exception>
     public Task<ClusterStateResponse> GetNodesAsync(CancellationToken cancellationToken = default) =>
-        AskNodeAsync<ClusterStateResponse>("listing the nodes", CallKind.Read, new ClusterStateRequest(), cancellationToken);
+        AskNodeAsync<ClusterStateResponse>(
+            "listing the nodes",
+            CallKind.Read,
+            new ClusterStateRequest(),
+            cancellationToken
+        );
 
     /// <summary>
     /// Asks a node whether every region, and PD's meta group, keeps a majority of up-to-date replicas if it stops now. The answer reserves
@@ -21,10 +26,18 @@ public sealed partial class AdminApi
     /// <param name="node">HOST:PORT of the node's actor protocol, as <see cref="GetNodesAsync"/> shows it.</param>
     /// <returns>The reasons why the node should not stop; empty if it may.</returns>
     /// <exception cref="ConnectionFailedException">No endpoint answers.</exception>
-    public async Task<IReadOnlyList<string>> WhyUnsafeToStopAsync(string node, CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<string>> WhyUnsafeToStopAsync(
+        string node,
+        CancellationToken cancellationToken = default
+    )
     {
         var request = new SafeToStopRequest { Address = NodeAddress(node) };
-        var response = await AskNodeAsync<SafeToStopResponse>($"check of node {node}", CallKind.Read, request, cancellationToken)
+        var response = await AskNodeAsync<SafeToStopResponse>(
+                $"check of node {node}",
+                CallKind.Read,
+                request,
+                cancellationToken
+            )
             .ConfigureAwait(false);
         return response.Reasons;
     }
@@ -61,21 +74,43 @@ public sealed partial class AdminApi
         ChangeHoldAsync(isHeld: false, cancellationToken);
 
     private async Task<ClusterVersionStatus> ChangeHoldAsync(bool isHeld, CancellationToken cancellationToken) =>
-        (await ChangeAsync<ClusterVersionResponse>(
-                "change of the hold on the cluster version", () => new HoldClusterVersionRequest { IsHeld = isHeld }, cancellationToken)
-            .ConfigureAwait(false)).Status;
+        (
+            await ChangeAsync<ClusterVersionResponse>(
+                    "change of the hold on the cluster version",
+                    () => new HoldClusterVersionRequest { IsHeld = isHeld },
+                    cancellationToken
+                )
+                .ConfigureAwait(false)
+        ).Status;
 
-    private async Task ChangeNodeAsync(ClusterChangeRequest.Types.Change change, string node, CancellationToken cancellationToken)
+    private async Task ChangeNodeAsync(
+        ClusterChangeRequest.Types.Change change,
+        string node,
+        CancellationToken cancellationToken
+    )
     {
         var request = new ClusterChangeRequest { Change = change, Address = NodeAddress(node) };
         var response = await AskNodeAsync<ClusterChangeResponse>(
-            $"removal of node {node}", CallKind.IdempotentWrite, request, cancellationToken).ConfigureAwait(false);
+                $"removal of node {node}",
+                CallKind.IdempotentWrite,
+                request,
+                cancellationToken
+            )
+            .ConfigureAwait(false);
         if (response.Error.Length > 0)
             throw new ServerErrorException(response.Error);
     }
 
-    private Task<T> AskNodeAsync<T>(string what, CallKind kind, Google.Protobuf.IMessage request, CancellationToken cancellationToken)
+    private Task<T> AskNodeAsync<T>(
+        string what,
+        CallKind kind,
+        Google.Protobuf.IMessage request,
+        CancellationToken cancellationToken
+    )
         where T : class, Google.Protobuf.IMessage =>
         _cluster.Nodes.AskAsync<T>(
-            _cluster.Start(new Operation(what), kind, cancellationToken), request, _cluster.Environment.Options.AttemptTimeout);
+            _cluster.Start(new Operation(what), kind, cancellationToken),
+            request,
+            _cluster.Environment.Options.AttemptTimeout
+        );
 }

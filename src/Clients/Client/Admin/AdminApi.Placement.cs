@@ -16,16 +16,20 @@ public sealed partial class AdminApi
     /// <summary>
     /// Lists the placement rules, which say how many replicas a key range has, and on which stores, in the order in which they apply.
     /// </summary>
-    public async Task<IReadOnlyList<PlacementRuleInfo>> ListPlacementRulesAsync(CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<PlacementRuleInfo>> ListPlacementRulesAsync(
+        CancellationToken cancellationToken = default
+    )
     {
         var call = Start("listing the placement rules", cancellationToken);
         await _cluster.LearnKeyKindAsync(call).ConfigureAwait(false);
-        var response =
-            await AskPdAsync<ListPlacementRulesResponse>(call, () => new ListPlacementRulesRequest()).ConfigureAwait(false);
+        var response = await AskPdAsync<ListPlacementRulesResponse>(call, () => new ListPlacementRulesRequest())
+            .ConfigureAwait(false);
         return
         [
             .. response.Rules.Select(r => new PlacementRuleInfo(
-                r, Describe(new Protocol.Metapb.Region { StartKey = r.Rule.StartKey, EndKey = r.Rule.EndKey }, null))),
+                r,
+                Describe(new Protocol.Metapb.Region { StartKey = r.Rule.StartKey, EndKey = r.Rule.EndKey }, null)
+            )),
         ];
     }
 
@@ -42,15 +46,24 @@ public sealed partial class AdminApi
 
     /// <summary>Adds, replaces and removes rules and groups, all at once or not at all. Removing a missing rule is no error.</summary>
     /// <inheritdoc cref="SetPlacementRuleAsync" path="/exception"/>
-    public Task ChangePlacementRulesAsync(IReadOnlyList<PlacementRuleChanged> changes, CancellationToken cancellationToken = default) =>
+    public Task ChangePlacementRulesAsync(
+        IReadOnlyList<PlacementRuleChanged> changes,
+        CancellationToken cancellationToken = default
+    ) =>
         ChangeAsync<ChangePlacementRuleResponse>(
-            "change of placement rules", () => new ChangePlacementRuleRequest { Changes = { changes }, IgnoresMissing = true },
-            cancellationToken);
+            "change of placement rules",
+            () => new ChangePlacementRuleRequest { Changes = { changes }, IgnoresMissing = true },
+            cancellationToken
+        );
 
     /// <summary>Lists the groups of placement rules that have an index, or override others.</summary>
     public async Task<IReadOnlyList<RuleGroup>> ListRuleGroupsAsync(CancellationToken cancellationToken = default) =>
-        (await AskPdAsync<ListPlacementRulesResponse>(
-            Start("listing the groups of rules", cancellationToken), () => new ListPlacementRulesRequest()).ConfigureAwait(false)).Groups;
+        (
+            await AskPdAsync<ListPlacementRulesResponse>(Start("listing the groups of rules", cancellationToken), () =>
+                    new ListPlacementRulesRequest()
+                )
+                .ConfigureAwait(false)
+        ).Groups;
 
     /// <summary>Removes a placement rule.</summary>
     /// <param name="id">The rule's <see cref="PlacementRule.Name"/>.</param>
@@ -59,11 +72,16 @@ public sealed partial class AdminApi
     public Task RemovePlacementRuleAsync(string id, CancellationToken cancellationToken = default) =>
         ChangeAsync<ChangePlacementRuleResponse>(
             $"removal of placement rule {id}",
-            () => new ChangePlacementRuleRequest
-            {
-                Changes = { new PlacementRuleChanged { Rule = PlacementRule.Named(id), Removed = true } },
-            },
-            cancellationToken);
+            () =>
+                new ChangePlacementRuleRequest
+                {
+                    Changes =
+                    {
+                        new PlacementRuleChanged { Rule = PlacementRule.Named(id), Removed = true },
+                    },
+                },
+            cancellationToken
+        );
 
     /// <summary>Converts a key range to region keys.</summary>
     /// <param name="start">Empty: the first raw or transactional key of the client's keyspace.</param>
@@ -72,9 +90,11 @@ public sealed partial class AdminApi
     /// <exception cref="InvalidRequestException">A key is too long.</exception>
     public (ByteString Start, ByteString End) RegionRangeOf(TikvBytes start, TikvBytes end, KeyKind kind)
     {
-        KeySpace keys = kind == KeyKind.Transactional || KeyKind == KeyKind.Transactional ? _cluster.TxnKeys : _cluster.Keys;
+        KeySpace keys =
+            kind == KeyKind.Transactional || KeyKind == KeyKind.Transactional ? _cluster.TxnKeys : _cluster.Keys;
         return (
             keys.ToRegionKey(start.IsEmpty ? keys.ToRequestStart([]) : RequestKey(keys, start)),
-            keys.ToRegionKey(end.IsEmpty ? keys.ToRequestEnd([]) : RequestKey(keys, end)));
+            keys.ToRegionKey(end.IsEmpty ? keys.ToRequestEnd([]) : RequestKey(keys, end))
+        );
     }
 }

@@ -10,13 +10,18 @@ namespace TiKvActors.Client;
 /// <param name="LostRanges">The key ranges of which no replica is left. They have no region id and no peers.</param>
 /// <param name="WithoutLeader">How many of the other regions have no leader yet.</param>
 public sealed record RegionRecovery(
-    IReadOnlyList<ulong> WaitsForStores, IReadOnlyList<RegionInfo> Regions, IReadOnlyList<RegionInfo> LostRanges, int WithoutLeader)
+    IReadOnlyList<ulong> WaitsForStores,
+    IReadOnlyList<RegionInfo> Regions,
+    IReadOnlyList<RegionInfo> LostRanges,
+    int WithoutLeader
+)
 {
     /// <summary>
     /// The time until which the remaining replicas heard from each lost store; null if that is unknown. They lack what it has
     /// acknowledged since about a second earlier, and more if they were catching up.
     /// </summary>
-    public IReadOnlyDictionary<ulong, DateTimeOffset?> LastHeard { get; init; } = new Dictionary<ulong, DateTimeOffset?>();
+    public IReadOnlyDictionary<ulong, DateTimeOffset?> LastHeard { get; init; } =
+        new Dictionary<ulong, DateTimeOffset?>();
 }
 
 public sealed partial class AdminApi
@@ -37,21 +42,36 @@ public sealed partial class AdminApi
     /// </param>
     /// <exception cref="ServerErrorException">One of the stores is alive or unknown, or another store is silent.</exception>
     public async Task<RegionRecovery> RecoverRegionsAsync(
-        IReadOnlyCollection<ulong> storeIds, bool isConfirmed, bool fillsLostRanges = false, CancellationToken cancellationToken = default)
+        IReadOnlyCollection<ulong> storeIds,
+        bool isConfirmed,
+        bool fillsLostRanges = false,
+        CancellationToken cancellationToken = default
+    )
     {
         var call = Start("recovering regions", cancellationToken);
         await _cluster.LearnKeyKindAsync(call).ConfigureAwait(false);
-        var answer = await AskPdAsync<RecoverRegionsResponse>(
-            call, () => new RecoverRegionsRequest { StoreIds = { storeIds }, Confirmed = isConfirmed, FillsLostRanges = fillsLostRanges })
+        var answer = await AskPdAsync<RecoverRegionsResponse>(call, () => new RecoverRegionsRequest
+                {
+                    StoreIds = { storeIds },
+                    Confirmed = isConfirmed,
+                    FillsLostRanges = fillsLostRanges,
+                })
             .ConfigureAwait(false);
         return new RegionRecovery(
-            answer.WaitsForStoreIds, [.. answer.Regions.Select(r => Describe(r, null))],
-            [.. answer.LostRanges.Select(r => Describe(new Protocol.Metapb.Region { StartKey = r.StartKey, EndKey = r.EndKey }, null))],
-            (int)answer.RegionsWithoutLeader)
+            answer.WaitsForStoreIds,
+            [.. answer.Regions.Select(r => Describe(r, null))],
+            [
+                .. answer.LostRanges.Select(r =>
+                    Describe(new Protocol.Metapb.Region { StartKey = r.StartKey, EndKey = r.EndKey }, null)
+                ),
+            ],
+            (int)answer.RegionsWithoutLeader
+        )
         {
             LastHeard = answer.HeardAt.ToDictionary(
                 store => store.Key,
-                store => store.Value > 0 ? DateTimeOffset.FromUnixTimeMilliseconds(store.Value) : (DateTimeOffset?)null),
+                store => store.Value > 0 ? DateTimeOffset.FromUnixTimeMilliseconds(store.Value) : (DateTimeOffset?)null
+            ),
         };
     }
 
@@ -61,14 +81,19 @@ public sealed partial class AdminApi
     /// </summary>
     /// <returns>The verdict, and what each replica has found.</returns>
     /// <exception cref="ServerErrorException">There is no such region.</exception>
-    public async Task<RegionVerification> VerifyRegionAsync(ulong regionId, CancellationToken cancellationToken = default)
+    public async Task<RegionVerification> VerifyRegionAsync(
+        ulong regionId,
+        CancellationToken cancellationToken = default
+    )
     {
         var (id, pause) = (0ul, _firstVerificationPause);
         while (true)
         {
             var response = await AskPdAsync<VerifyRegionResponse>(
-                Start($"verifying region {regionId}", cancellationToken),
-                () => new VerifyRegionRequest { RegionId = regionId, VerificationId = id }).ConfigureAwait(false);
+                    Start($"verifying region {regionId}", cancellationToken),
+                    () => new VerifyRegionRequest { RegionId = regionId, VerificationId = id }
+                )
+                .ConfigureAwait(false);
             if (response.Verification.Verdict != RegionVerification.Types.Verdict.Running)
                 return response.Verification;
             id = response.Verification.Id;
@@ -84,8 +109,14 @@ public sealed partial class AdminApi
     /// <param name="storeIds">The stores whose replicas are deleted. They get new ones if no other stores are free.</param>
     /// <exception cref="ServerErrorException">There is no such region, it has no replica on a store, or no voter would stay.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task ReplaceReplicasAsync(ulong regionId, IReadOnlyCollection<ulong> storeIds, CancellationToken cancellationToken = default) =>
+    public Task ReplaceReplicasAsync(
+        ulong regionId,
+        IReadOnlyCollection<ulong> storeIds,
+        CancellationToken cancellationToken = default
+    ) =>
         ChangeAsync<ReplaceReplicasResponse>(
             $"replacement of replicas of region {regionId}",
-            () => new ReplaceReplicasRequest { RegionId = regionId, StoreIds = { storeIds } }, cancellationToken);
+            () => new ReplaceReplicasRequest { RegionId = regionId, StoreIds = { storeIds } },
+            cancellationToken
+        );
 }

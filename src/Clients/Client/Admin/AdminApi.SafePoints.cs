@@ -12,7 +12,13 @@ namespace TiKvActors.Client;
 /// <param name="RunInterval">The interval at which PD advances the safe points.</param>
 /// <param name="Problem">Why the last run did not finish; empty if it did.</param>
 public sealed record GcStatus(
-    ulong TxnSafePoint, ulong GcSafePoint, IReadOnlyList<GCBarrierInfo> Barriers, TimeSpan? LifeTime, TimeSpan RunInterval, string Problem);
+    ulong TxnSafePoint,
+    ulong GcSafePoint,
+    IReadOnlyList<GCBarrierInfo> Barriers,
+    TimeSpan? LifeTime,
+    TimeSpan RunInterval,
+    string Problem
+);
 
 // Safe points and barriers. Both safe points only ever advance, and a barrier is never below the transaction safe point.
 public sealed partial class AdminApi
@@ -22,12 +28,18 @@ public sealed partial class AdminApi
     /// </summary>
     public async Task<GcStatus> GetGcStateAsync(CancellationToken cancellationToken = default)
     {
-        var response = await AskPdAsync<GetGCStateResponse>(
-            Start("reading the safe points", cancellationToken), () => new GetGCStateRequest()).ConfigureAwait(false);
+        var response = await AskPdAsync<GetGCStateResponse>(Start("reading the safe points", cancellationToken), () =>
+                new GetGCStateRequest()
+            )
+            .ConfigureAwait(false);
         return new GcStatus(
-            response.GcState.TxnSafePoint, response.GcState.GcSafePoint, [.. response.GcState.GcBarriers],
+            response.GcState.TxnSafePoint,
+            response.GcState.GcSafePoint,
+            [.. response.GcState.GcBarriers],
             response.LifeTimeMillis == 0 ? null : TimeSpan.FromMilliseconds(response.LifeTimeMillis),
-            TimeSpan.FromMilliseconds(response.RunIntervalMillis), response.Problem);
+            TimeSpan.FromMilliseconds(response.RunIntervalMillis),
+            response.Problem
+        );
     }
 
     /// <summary>
@@ -38,9 +50,15 @@ public sealed partial class AdminApi
     /// The target is below the current transaction safe point, or later than any timestamp that PD has issued.
     /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task<AdvanceTxnSafePointResponse> AdvanceTxnSafePointAsync(ulong target, CancellationToken cancellationToken = default) =>
+    public Task<AdvanceTxnSafePointResponse> AdvanceTxnSafePointAsync(
+        ulong target,
+        CancellationToken cancellationToken = default
+    ) =>
         ChangeAsync<AdvanceTxnSafePointResponse>(
-            "advancing the transactions' safe point", () => new AdvanceTxnSafePointRequest { Target = target }, cancellationToken);
+            "advancing the transactions' safe point",
+            () => new AdvanceTxnSafePointRequest { Target = target },
+            cancellationToken
+        );
 
     /// <summary>Advances the GC safe point, so that stores may remove the versions that only older reads need.</summary>
     /// <exception cref="ServerErrorException">
@@ -49,7 +67,10 @@ public sealed partial class AdminApi
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task AdvanceGcSafePointAsync(ulong target, CancellationToken cancellationToken = default) =>
         ChangeAsync<AdvanceGCSafePointResponse>(
-            "advancing the GC safe point", () => new AdvanceGCSafePointRequest { Target = target }, cancellationToken);
+            "advancing the GC safe point",
+            () => new AdvanceGCSafePointRequest { Target = target },
+            cancellationToken
+        );
 
     /// <summary>
     /// Sets a barrier, which keeps everything from a timestamp on readable for a limited time. Set it again to prolong that time.
@@ -57,16 +78,23 @@ public sealed partial class AdminApi
     /// <param name="ttl">How long the barrier lasts, rounded up to whole seconds. Null: until it is deleted.</param>
     /// <exception cref="ServerErrorException">The timestamp is below the transaction safe point.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task SetGcBarrierAsync(string id, ulong timestamp, TimeSpan? ttl, CancellationToken cancellationToken = default) =>
+    public Task SetGcBarrierAsync(
+        string id,
+        ulong timestamp,
+        TimeSpan? ttl,
+        CancellationToken cancellationToken = default
+    ) =>
         ChangeAsync<SetGCBarrierResponse>(
             $"setting barrier {id}",
-            () => new SetGCBarrierRequest
-            {
-                BarrierId = id,
-                BarrierTs = timestamp,
-                TtlSeconds = ttl is { } time ? (long)Math.Ceiling(time.TotalSeconds) : long.MaxValue,
-            },
-            cancellationToken);
+            () =>
+                new SetGCBarrierRequest
+                {
+                    BarrierId = id,
+                    BarrierTs = timestamp,
+                    TtlSeconds = ttl is { } time ? (long)Math.Ceiling(time.TotalSeconds) : long.MaxValue,
+                },
+            cancellationToken
+        );
 
     /// <summary>Deletes a barrier.</summary>
     /// <returns>The deleted barrier. Null if there was none, or if an earlier attempt whose answer was lost has deleted it.</returns>
@@ -74,7 +102,11 @@ public sealed partial class AdminApi
     public async Task<GCBarrierInfo?> DeleteGcBarrierAsync(string id, CancellationToken cancellationToken = default)
     {
         var response = await ChangeAsync<DeleteGCBarrierResponse>(
-            $"deletion of barrier {id}", () => new DeleteGCBarrierRequest { BarrierId = id }, cancellationToken).ConfigureAwait(false);
+                $"deletion of barrier {id}",
+                () => new DeleteGCBarrierRequest { BarrierId = id },
+                cancellationToken
+            )
+            .ConfigureAwait(false);
         return response.DeletedBarrierInfo;
     }
 }

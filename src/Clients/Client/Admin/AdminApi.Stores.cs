@@ -20,7 +20,8 @@ public sealed partial class AdminApi
     {
         if (storeId == 0)
             return null;
-        var response = await AskForStatusAsync(Start($"looking up store {storeId}", cancellationToken), storeId).ConfigureAwait(false);
+        var response = await AskForStatusAsync(Start($"looking up store {storeId}", cancellationToken), storeId)
+            .ConfigureAwait(false);
         return response.Stores.FirstOrDefault();
     }
 
@@ -35,18 +36,26 @@ public sealed partial class AdminApi
     /// The store is unknown, already removed, or the last one; or it is alive, although <paramref name="physicallyDestroyed"/> is true.
     /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task RemoveStoreAsync(ulong storeId, bool physicallyDestroyed = false, CancellationToken cancellationToken = default) =>
+    public Task RemoveStoreAsync(
+        ulong storeId,
+        bool physicallyDestroyed = false,
+        CancellationToken cancellationToken = default
+    ) =>
         ChangeAsync<RemoveStoreResponse>(
             $"removal of store {storeId}",
             () => new RemoveStoreRequest { StoreId = storeId, PhysicallyDestroyed = physicallyDestroyed },
-            cancellationToken);
+            cancellationToken
+        );
 
     /// <summary>Cancels the removal of a store. PD then balances the stores again, so the store gets its share of the data.</summary>
     /// <exception cref="ServerErrorException">The store is unknown, or its removal cannot be cancelled any more.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task CancelStoreRemovalAsync(ulong storeId, CancellationToken cancellationToken = default) =>
         ChangeAsync<CancelStoreRemovalResponse>(
-            $"cancelling the removal of store {storeId}", () => new CancelStoreRemovalRequest { StoreId = storeId }, cancellationToken);
+            $"cancelling the removal of store {storeId}",
+            () => new CancelStoreRemovalRequest { StoreId = storeId },
+            cancellationToken
+        );
 
     /// <summary>
     /// Has a store rewrite all its files without deleted, overwritten and expired data, and waits for the end. Stores return most of that
@@ -58,14 +67,18 @@ public sealed partial class AdminApi
     /// <exception cref="ConnectionFailedException">The store does not exist, or does not answer.</exception>
     /// <exception cref="ServerErrorException">The store's disk has failed, or has too little free space.</exception>
     public async Task<StoreCompaction> CompactStoreAsync(
-        ulong storeId, IProgress<double>? progress = null, CancellationToken cancellationToken = default)
+        ulong storeId,
+        IProgress<double>? progress = null,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentOutOfRangeException.ThrowIfZero(storeId);
         var state = await AskForCompactionAsync(storeId, number: 0, cancellationToken).ConfigureAwait(false);
         while (!state.HasEnded)
         {
             progress?.Report((double)state.StepsDone / Math.Max(1, state.Steps));
-            await Task.Delay(_compactionPollInterval, _cluster.Environment.Time, cancellationToken).ConfigureAwait(false);
+            await Task.Delay(_compactionPollInterval, _cluster.Environment.Time, cancellationToken)
+                .ConfigureAwait(false);
             state = await AskForCompactionAsync(storeId, state.Number, cancellationToken).ConfigureAwait(false);
         }
 
@@ -84,21 +97,35 @@ public sealed partial class AdminApi
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(replicas, 1);
         return ChangeAsync<SetReplicasResponse>(
-            "change of the number of replicas", () => new SetReplicasRequest { Replicas = (uint)replicas }, cancellationToken);
+            "change of the number of replicas",
+            () => new SetReplicasRequest { Replicas = (uint)replicas },
+            cancellationToken
+        );
     }
 
     /// <summary>Returns how many replicas each region should have, how many regions have fewer, and what endangers the cluster.</summary>
     public async Task<Replication> GetReplicationAsync(CancellationToken cancellationToken = default) =>
-        (await AskForStatusAsync(Start("reading the number of replicas", cancellationToken), 0).ConfigureAwait(false)).Replication
+        (
+            await AskForStatusAsync(Start("reading the number of replicas", cancellationToken), 0).ConfigureAwait(false)
+        ).Replication
         ?? new Replication();
 
-    private async Task<CompactStoreResponse> AskForCompactionAsync(ulong storeId, ulong number, CancellationToken cancellationToken)
+    private async Task<CompactStoreResponse> AskForCompactionAsync(
+        ulong storeId,
+        ulong number,
+        CancellationToken cancellationToken
+    )
     {
         try
         {
             // A compaction changes no data, so its outcome is never undetermined.
             var request = new CompactStoreRequest { StoreId = storeId, Number = number };
-            return await AskNodeAsync<CompactStoreResponse>($"compaction of store {storeId}", CallKind.Read, request, cancellationToken)
+            return await AskNodeAsync<CompactStoreResponse>(
+                    $"compaction of store {storeId}",
+                    CallKind.Read,
+                    request,
+                    cancellationToken
+                )
                 .ConfigureAwait(false);
         }
         catch (DeadlineExceededException e)

@@ -65,22 +65,36 @@ public sealed partial class AdminApi
     /// <summary>Lists the stores, without those that were removed.</summary>
     public async Task<IReadOnlyList<Store>> ListStoresAsync(CancellationToken cancellationToken = default)
     {
-        var response = await AskPdAsync<GetAllStoresResponse>(
-            Start("listing the stores", cancellationToken), () => new GetAllStoresRequest()).ConfigureAwait(false);
+        var response = await AskPdAsync<GetAllStoresResponse>(Start("listing the stores", cancellationToken), () =>
+                new GetAllStoresRequest()
+            )
+            .ConfigureAwait(false);
         return response.Stores;
     }
 
     /// <summary>Returns the statistics of a store since its process started.</summary>
     /// <exception cref="ConnectionFailedException">The store does not answer.</exception>
-    public async Task<StoreStatistics> StoreStatisticsAsync(ulong storeId, CancellationToken cancellationToken = default)
+    public async Task<StoreStatistics> StoreStatisticsAsync(
+        ulong storeId,
+        CancellationToken cancellationToken = default
+    )
     {
         var call = new Call(
-            new Operation($"reading the statistics of store {storeId}"), CallKind.Read, _cluster.Environment.Options.AttemptTimeout,
-            _cluster.Environment, cancellationToken);
+            new Operation($"reading the statistics of store {storeId}"),
+            CallKind.Read,
+            _cluster.Environment.Options.AttemptTimeout,
+            _cluster.Environment,
+            cancellationToken
+        );
         try
         {
-            return await _cluster.Nodes.AskAsync<StoreStatistics>(
-                call, new StoreStatisticsRequest { StoreId = storeId }, _cluster.Environment.Options.AttemptTimeout).ConfigureAwait(false);
+            return await _cluster
+                .Nodes.AskAsync<StoreStatistics>(
+                    call,
+                    new StoreStatisticsRequest { StoreId = storeId },
+                    _cluster.Environment.Options.AttemptTimeout
+                )
+                .ConfigureAwait(false);
         }
         catch (DeadlineExceededException e)
         {
@@ -93,7 +107,8 @@ public sealed partial class AdminApi
     {
         var call = Start("listing the regions", cancellationToken);
         await _cluster.LearnKeyKindAsync(call).ConfigureAwait(false);
-        var response = await AskPdAsync<ScanRegionsResponse>(call, () => new ScanRegionsRequest()).ConfigureAwait(false);
+        var response = await AskPdAsync<ScanRegionsResponse>(call, () => new ScanRegionsRequest())
+            .ConfigureAwait(false);
         return [.. response.Regions.Select(r => Describe(r.Region_, r.Leader))];
     }
 
@@ -124,14 +139,18 @@ public sealed partial class AdminApi
     /// <returns>The resulting regions, in key order. If a region already begins at the key, only that region.</returns>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     /// <exception cref="UndeterminedException">The answer was lost: the region may have been split.</exception>
-    public Task<IReadOnlyList<RegionInfo>> SplitRegionAsync(TikvBytes key, CancellationToken cancellationToken = default) =>
-        SplitRegionAsync(key, KeyKind.Raw, cancellationToken);
+    public Task<IReadOnlyList<RegionInfo>> SplitRegionAsync(
+        TikvBytes key,
+        CancellationToken cancellationToken = default
+    ) => SplitRegionAsync(key, KeyKind.Raw, cancellationToken);
 
     /// <param name="kind">Whether the key is raw or transactional, for clusters that have both kinds.</param>
     /// <inheritdoc cref="SplitRegionAsync(TikvBytes, CancellationToken)"/>
     public Task<IReadOnlyList<RegionInfo>> SplitRegionAsync(
-        TikvBytes key, KeyKind kind, CancellationToken cancellationToken = default) =>
-        SplitRegionsAsync([key], kind, cancellationToken);
+        TikvBytes key,
+        KeyKind kind,
+        CancellationToken cancellationToken = default
+    ) => SplitRegionsAsync([key], kind, cancellationToken);
 
     /// <summary>
     /// Splits regions so that a region begins at each of the keys. A region that holds several of the keys is split at up to 256 of them
@@ -143,11 +162,15 @@ public sealed partial class AdminApi
     /// <exception cref="InvalidRequestException">A key is empty or too long.</exception>
     /// <exception cref="UndeterminedException">Answers were lost: some of the regions may have been split.</exception>
     public async Task<IReadOnlyList<RegionInfo>> SplitRegionsAsync(
-        IReadOnlyList<TikvBytes> keys, KeyKind kind, CancellationToken cancellationToken = default)
+        IReadOnlyList<TikvBytes> keys,
+        KeyKind kind,
+        CancellationToken cancellationToken = default
+    )
     {
-        var operation = keys.Count == 1
-            ? new Operation("split of the region at key", keys[0].Memory)
-            : new Operation("split of regions at", Count: keys.Count);
+        var operation =
+            keys.Count == 1
+                ? new Operation("split of the region at key", keys[0].Memory)
+                : new Operation("split of regions at", Count: keys.Count);
         await _cluster.LearnKeyKindAsync(Begin()).ConfigureAwait(false);
         var isTransactional = kind == KeyKind.Transactional || KeyKind == KeyKind.Transactional;
         KeySpace space = isTransactional ? _cluster.TxnKeys : _cluster.Keys;
@@ -156,7 +179,9 @@ public sealed partial class AdminApi
         foreach (var group in RegionShares.GroupSplitKeys(keys.Select(key => RequestKey(space, key))))
         {
             // Each group of keys has a time limit of its own.
-            await new RegionShares(router, _cluster.Environment).RunAsync(Begin(), ShareItem.Of(group), SplitAsync).ConfigureAwait(false);
+            await new RegionShares(router, _cluster.Environment)
+                .RunAsync(Begin(), ShareItem.Of(group), SplitAsync)
+                .ConfigureAwait(false);
         }
 
         return [.. regions.Values.OrderBy(r => r.StartKey, ByteStringOrder.Instance).Select(r => Describe(r, null))];
@@ -172,8 +197,10 @@ public sealed partial class AdminApi
                 return [];
             }
 
-            var response = await router.TryAsync<SplitRegionResponse>(
-                part, region, () => new SplitRegionRequest { SplitKeys = { inside }, IsRawKv = space is RawKeySpace })
+            var response = await router
+                .TryAsync<SplitRegionResponse>(part, region, () =>
+                    new SplitRegionRequest { SplitKeys = { inside }, IsRawKv = space is RawKeySpace }
+                )
                 .ConfigureAwait(false);
             foreach (var created in response?.Regions ?? [])
                 Found(created);
@@ -181,8 +208,10 @@ public sealed partial class AdminApi
         }
 
         // A region with many keys is split more than once and keeps its id: keep its latest version.
-        void Found(Protocol.Metapb.Region region) => regions.AddOrUpdate(
-            region.Id, region, (_, known) => known.RegionEpoch.Version > region.RegionEpoch.Version ? known : region);
+        void Found(Protocol.Metapb.Region region) =>
+            regions.AddOrUpdate(region.Id, region, (_, known) =>
+                known.RegionEpoch.Version > region.RegionEpoch.Version ? known : region
+            );
     }
 
     /// <summary>
@@ -190,7 +219,8 @@ public sealed partial class AdminApi
     /// share requests.
     /// </summary>
     /// <returns>The upper bits are the milliseconds since 1970 UTC; the lower 18 bits are a counter.</returns>
-    public Task<ulong> GetTimestampAsync(CancellationToken cancellationToken = default) => GetTimestampsAsync(1, cancellationToken);
+    public Task<ulong> GetTimestampAsync(CancellationToken cancellationToken = default) =>
+        GetTimestampsAsync(1, cancellationToken);
 
     /// <summary>Returns several consecutive timestamps. See <see cref="GetTimestampAsync"/>.</summary>
     /// <param name="count">How many timestamps to return: 1 to 262,144.</param>
@@ -203,16 +233,23 @@ public sealed partial class AdminApi
         return _cluster.GetTimestampsAsync(count, cancellationToken);
     }
 
-    private async Task<TResponse> AskPdAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse
+    private async Task<TResponse> AskPdAsync<TResponse>(Call call, Func<IPdRequest> build)
+        where TResponse : class, IPdResponse
     {
         await _cluster.ConnectAsync(call).ConfigureAwait(false);
         return await _cluster.Pd.AskAsync<TResponse>(call, build).ConfigureAwait(false);
     }
 
-    private async Task<TResponse> ChangeAsync<TResponse>(string what, Func<IPdRequest> build, CancellationToken cancellationToken)
+    private async Task<TResponse> ChangeAsync<TResponse>(
+        string what,
+        Func<IPdRequest> build,
+        CancellationToken cancellationToken
+    )
         where TResponse : class, IPdResponse
     {
-        var call = await _cluster.StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
+        var call = await _cluster
+            .StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken)
+            .ConfigureAwait(false);
         return await _cluster.Pd.ChangeAsync<TResponse>(call, build).ConfigureAwait(false);
     }
 
@@ -227,7 +264,12 @@ public sealed partial class AdminApi
     private RegionInfo Describe(Protocol.Metapb.Region region, Peer? leader)
     {
         var own = KeyspaceOf(region);
-        return new RegionInfo(region, Boundary(own, region.StartKey), Boundary(own, region.EndKey), leader is { Id: not 0 } ? leader : null)
+        return new RegionInfo(
+            region,
+            Boundary(own, region.StartKey),
+            Boundary(own, region.EndKey),
+            leader is { Id: not 0 } ? leader : null
+        )
         {
             Keyspace = own is null ? null : (own.Keyspace, own is RawKeySpace ? KeyKind.Raw : KeyKind.Transactional),
         };
@@ -241,7 +283,8 @@ public sealed partial class AdminApi
         var first = RegionKeys.ToTxnKey(region.StartKey).Span;
         if (KeyspaceId.Of(first) is not { } id)
             return null;
-        KeySpace keys = first[0] == RawKeySpace.RawPrefix ? new RawKeySpace(ApiVersion, id) : new TxnKeySpace(ApiVersion, id);
+        KeySpace keys =
+            first[0] == RawKeySpace.RawPrefix ? new RawKeySpace(ApiVersion, id) : new TxnKeySpace(ApiVersion, id);
         return region.EndKey.Span.SequenceCompareTo(keys.ToRegionKey(keys.ToRequestEnd([])).Span) <= 0 ? keys : null;
     }
 

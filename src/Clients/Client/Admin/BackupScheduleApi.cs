@@ -16,9 +16,11 @@ public sealed class BackupScheduleApi
     /// <summary>Lists the schedules in the order of their names.</summary>
     public async Task<IReadOnlyList<BackupScheduleInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
-        var call = await _cluster.StartAsync(new Operation("listing the backup schedules"), CallKind.Read, cancellationToken)
+        var call = await _cluster
+            .StartAsync(new Operation("listing the backup schedules"), CallKind.Read, cancellationToken)
             .ConfigureAwait(false);
-        var response = await _cluster.Pd.AskAsync<ListBackupSchedulesResponse>(call, () => new ListBackupSchedulesRequest())
+        var response = await _cluster
+            .Pd.AskAsync<ListBackupSchedulesResponse>(call, () => new ListBackupSchedulesRequest())
             .ConfigureAwait(false);
         return [.. response.Schedules.Select(status => new BackupScheduleInfo(status))];
     }
@@ -32,10 +34,15 @@ public sealed class BackupScheduleApi
     /// <exception cref="InvalidRequestException">The retention is not positive.</exception>
     /// <exception cref="ServerErrorException">The schedule is invalid, or a different one has its name.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public async Task<BackupScheduleInfo> AddAsync(BackupSchedule schedule, CancellationToken cancellationToken = default)
+    public async Task<BackupScheduleInfo> AddAsync(
+        BackupSchedule schedule,
+        CancellationToken cancellationToken = default
+    )
     {
         if (schedule.KeepCount <= 0 || schedule.KeepFor <= TimeSpan.Zero)
-            throw new InvalidRequestException("the number of backups to keep, and the time for which to keep them, must be more than 0");
+            throw new InvalidRequestException(
+                "the number of backups to keep, and the time for which to keep them, must be more than 0"
+            );
         var spec = new BackupScheduleSpec
         {
             Name = schedule.Name,
@@ -49,8 +56,14 @@ public sealed class BackupScheduleApi
         };
         if (schedule.BytesPerSecond is { } rate)
             spec.BytesPerSecond = rate;
-        return new(await SendAsync("adding a backup schedule", () => new AddBackupScheduleRequest { Spec = spec }, cancellationToken)
-            .ConfigureAwait(false));
+        return new(
+            await SendAsync(
+                    "adding a backup schedule",
+                    () => new AddBackupScheduleRequest { Spec = spec },
+                    cancellationToken
+                )
+                .ConfigureAwait(false)
+        );
     }
 
     /// <summary>Begins a backup now, even if the schedule is paused, unless one is running. Does not wait for the backup.</summary>
@@ -74,12 +87,22 @@ public sealed class BackupScheduleApi
     public Task RemoveAsync(string name, CancellationToken cancellationToken = default) =>
         ChangeAsync(name, Change.Remove, cancellationToken);
 
-    private Task<BackupScheduleStatus> ChangeAsync(string name, Change change, CancellationToken cancellationToken) => SendAsync(
-        $"change of backup schedule {name}", () => new ChangeBackupScheduleRequest { Name = name, Change = change }, cancellationToken);
+    private Task<BackupScheduleStatus> ChangeAsync(string name, Change change, CancellationToken cancellationToken) =>
+        SendAsync(
+            $"change of backup schedule {name}",
+            () => new ChangeBackupScheduleRequest { Name = name, Change = change },
+            cancellationToken
+        );
 
-    private async Task<BackupScheduleStatus> SendAsync(string what, Func<IPdRequest> build, CancellationToken cancellationToken)
+    private async Task<BackupScheduleStatus> SendAsync(
+        string what,
+        Func<IPdRequest> build,
+        CancellationToken cancellationToken
+    )
     {
-        var call = await _cluster.StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
+        var call = await _cluster
+            .StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken)
+            .ConfigureAwait(false);
         return (await _cluster.Pd.ChangeAsync<BackupScheduleResponse>(call, build).ConfigureAwait(false)).Schedule;
     }
 }

@@ -51,16 +51,17 @@ public sealed class FeedInfo
     internal FeedInfo(FeedStatus status) => _status = status;
 
     /// <summary>What was asked for.</summary>
-    public Feed Feed => new()
-    {
-        Name = Spec.Name,
-        Location = Spec.Location,
-        Keyspace = OrNull(Spec.Keyspace),
-        KeepFor = TimeSpan.FromMilliseconds(Spec.KeepMillis),
-        MaxGcLag = TimeSpan.FromMilliseconds(Spec.MaxGcLagMillis),
-        KeyFile = OrNull(Spec.KeyFile),
-        KeyVariable = OrNull(Spec.KeyVariable),
-    };
+    public Feed Feed =>
+        new()
+        {
+            Name = Spec.Name,
+            Location = Spec.Location,
+            Keyspace = OrNull(Spec.Keyspace),
+            KeepFor = TimeSpan.FromMilliseconds(Spec.KeepMillis),
+            MaxGcLag = TimeSpan.FromMilliseconds(Spec.MaxGcLagMillis),
+            KeyFile = OrNull(Spec.KeyFile),
+            KeyVariable = OrNull(Spec.KeyVariable),
+        };
 
     /// <summary>What the feed is doing.</summary>
     public FeedState State => (FeedState)_status.State;

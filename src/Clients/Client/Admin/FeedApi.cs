@@ -16,8 +16,12 @@ public sealed class FeedApi
     /// <summary>Lists the feeds in the order of their names.</summary>
     public async Task<IReadOnlyList<FeedInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
-        var call = await _cluster.StartAsync(new Operation("listing the feeds"), CallKind.Read, cancellationToken).ConfigureAwait(false);
-        var response = await _cluster.Pd.AskAsync<ListFeedsResponse>(call, () => new ListFeedsRequest()).ConfigureAwait(false);
+        var call = await _cluster
+            .StartAsync(new Operation("listing the feeds"), CallKind.Read, cancellationToken)
+            .ConfigureAwait(false);
+        var response = await _cluster
+            .Pd.AskAsync<ListFeedsResponse>(call, () => new ListFeedsRequest())
+            .ConfigureAwait(false);
         return [.. response.Feeds.Select(status => new FeedInfo(status))];
     }
 
@@ -62,11 +66,17 @@ public sealed class FeedApi
         ChangeAsync(name, Change.Remove, cancellationToken);
 
     private Task ChangeAsync(string name, Change change, CancellationToken cancellationToken) =>
-        SendAsync($"change of feed {name}", () => new ChangeFeedRequest { Name = name, Change = change }, cancellationToken);
+        SendAsync(
+            $"change of feed {name}",
+            () => new ChangeFeedRequest { Name = name, Change = change },
+            cancellationToken
+        );
 
     private async Task SendAsync(string what, Func<IPdRequest> build, CancellationToken cancellationToken)
     {
-        var call = await _cluster.StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken).ConfigureAwait(false);
+        var call = await _cluster
+            .StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken)
+            .ConfigureAwait(false);
         await _cluster.Pd.ChangeAsync<FeedResponse>(call, build).ConfigureAwait(false);
     }
 }

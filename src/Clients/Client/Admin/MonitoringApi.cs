@@ -18,8 +18,16 @@ public sealed class MonitoringApi
     /// <summary>Returns the state of all nodes, stores and regions, and what is wrong with them.</summary>
     /// <param name="parts">The large parts to include in the report of each node. Null: none.</param>
     /// <exception cref="ConnectionFailedException">No endpoint answers.</exception>
-    public Task<ClusterReport> GetReportAsync(NodeReportRequest? parts = null, CancellationToken cancellationToken = default) =>
-        AskAsync<ClusterReport>("report of the cluster", CallKind.Read, new ClusterReportRequest { Nodes = parts }, cancellationToken);
+    public Task<ClusterReport> GetReportAsync(
+        NodeReportRequest? parts = null,
+        CancellationToken cancellationToken = default
+    ) =>
+        AskAsync<ClusterReport>(
+            "report of the cluster",
+            CallKind.Read,
+            new ClusterReportRequest { Nodes = parts },
+            cancellationToken
+        );
 
     /// <summary>Returns the load or size of key ranges over time.</summary>
     /// <exception cref="ConnectionFailedException">No endpoint answers.</exception>
@@ -33,9 +41,18 @@ public sealed class MonitoringApi
     /// <exception cref="ConnectionFailedException">No endpoint answers.</exception>
     public async Task SetLogLevelAsync(string node, string level, CancellationToken cancellationToken = default)
     {
-        var request = new SetLogLevelRequest { Address = Endpoint.Parse(node, Endpoint.ActorPort).ToString(), Level = level };
+        var request = new SetLogLevelRequest
+        {
+            Address = Endpoint.Parse(node, Endpoint.ActorPort).ToString(),
+            Level = level,
+        };
         var response = await AskAsync<SetLogLevelResponse>(
-            $"change of the log level of node {node}", CallKind.IdempotentWrite, request, cancellationToken).ConfigureAwait(false);
+                $"change of the log level of node {node}",
+                CallKind.IdempotentWrite,
+                request,
+                cancellationToken
+            )
+            .ConfigureAwait(false);
         if (response.Error.Length > 0)
             throw new ServerErrorException(response.Error);
     }
@@ -43,5 +60,8 @@ public sealed class MonitoringApi
     private Task<T> AskAsync<T>(string what, CallKind kind, IMessage request, CancellationToken cancellationToken)
         where T : class, IMessage =>
         _cluster.Nodes.AskAsync<T>(
-            _cluster.Start(new Operation(what), kind, cancellationToken), request, _cluster.Environment.Options.AttemptTimeout);
+            _cluster.Start(new Operation(what), kind, cancellationToken),
+            request,
+            _cluster.Environment.Options.AttemptTimeout
+        );
 }

@@ -40,8 +40,15 @@ public sealed class SiteApi
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public async Task SetAsync(SitePlan plan, CancellationToken cancellationToken = default)
     {
-        var stores = (await _admin.ListStoresAsync(cancellationToken).ConfigureAwait(false)).Where(s => s.State == StoreState.Up);
-        if (plan.WhyImpossible(stores.CountBy(s => Sites.Of(s.Labels)).Where(site => site.Key.Length > 0).ToDictionary()) is { } why)
+        var stores = (await _admin.ListStoresAsync(cancellationToken).ConfigureAwait(false)).Where(s =>
+            s.State == StoreState.Up
+        );
+        if (
+            plan.WhyImpossible(
+                stores.CountBy(s => Sites.Of(s.Labels)).Where(site => site.Key.Length > 0).ToDictionary()
+            ) is
+            { } why
+        )
             throw new InvalidRequestException(why);
         await ReplaceAsync(plan.Keyspace, plan, cancellationToken).ConfigureAwait(false);
     }
@@ -64,24 +71,38 @@ public sealed class SiteApi
 
     private async Task ReplaceAsync(string? keyspace, SitePlan? plan, CancellationToken cancellationToken)
     {
-        var ranges = RangesOf(keyspace is null ? null
-            : (await _admin.ListKeyspacesAsync(cancellationToken).ConfigureAwait(false)).FirstOrDefault(k => k.Name == keyspace)?.Id
-                ?? throw new InvalidRequestException($"there is no keyspace {keyspace}"));
+        var ranges = RangesOf(
+            keyspace is null
+                ? null
+                : (await _admin.ListKeyspacesAsync(cancellationToken).ConfigureAwait(false))
+                    .FirstOrDefault(k => k.Name == keyspace)
+                    ?.Id
+                    ?? throw new InvalidRequestException($"there is no keyspace {keyspace}")
+        );
         var known = await RulesAsync(cancellationToken).ConfigureAwait(false);
         List<PlacementRuleChanged> changes =
         [
-            .. ranges.SelectMany(r => known[(r.Start, r.End)]).Select(rule => new PlacementRuleChanged { Rule = rule, Removed = true }),
-            .. ranges.SelectMany(r => plan?.ToRules(keyspace + r.Name, r.Start, r.End) ?? [])
+            .. ranges
+                .SelectMany(r => known[(r.Start, r.End)])
+                .Select(rule => new PlacementRuleChanged { Rule = rule, Removed = true }),
+            .. ranges
+                .SelectMany(r => plan?.ToRules(keyspace + r.Name, r.Start, r.End) ?? [])
                 .Select(rule => new PlacementRuleChanged { Rule = rule }),
         ];
         if (changes.Count == 0)
-            throw new InvalidRequestException($"{(keyspace is null ? "the cluster" : $"keyspace {keyspace}")} has no plan for sites");
+            throw new InvalidRequestException(
+                $"{(keyspace is null ? "the cluster" : $"keyspace {keyspace}")} has no plan for sites"
+            );
         await _admin.ChangePlacementRulesAsync(changes, cancellationToken).ConfigureAwait(false);
     }
 
-    private async Task<ILookup<(ByteString Start, ByteString End), PlacementRule>> RulesAsync(CancellationToken cancellationToken) =>
+    private async Task<ILookup<(ByteString Start, ByteString End), PlacementRule>> RulesAsync(
+        CancellationToken cancellationToken
+    ) =>
         (await _admin.ListPlacementRulesAsync(cancellationToken).ConfigureAwait(false))
-            .Select(r => r.Status.Rule).Where(SitePlan.Owns).ToLookup(rule => (rule.StartKey, rule.EndKey));
+            .Select(r => r.Status.Rule)
+            .Where(SitePlan.Owns)
+            .ToLookup(rule => (rule.StartKey, rule.EndKey));
 
     private sealed record Range(string Name, ByteString Start, ByteString End);
 }

@@ -30,19 +30,30 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
 
     /// <summary>Returns the number of voters that each region has in a site.</summary>
     public int VotersIn(string site) =>
-        Survives == SurvivalGoal.Node ? site == Primary ? Voters : 0
-        : Sites.ToList().IndexOf(site) is >= 0 and < VotingSites and var place ? (Voters + VotingSites - 1 - place) / VotingSites : 0;
+        Survives == SurvivalGoal.Node
+            ? site == Primary
+                ? Voters
+                : 0
+            : Sites.ToList().IndexOf(site) is >= 0 and < VotingSites and var place
+                ? (Voters + VotingSites - 1 - place) / VotingSites
+                : 0;
 
     internal static bool Owns(PlacementRule rule) =>
-        rule is { Group: PlacementRule.DefaultGroup, Site: not null } && rule.Id.StartsWith(IdPrefix, StringComparison.Ordinal);
+        rule is { Group: PlacementRule.DefaultGroup, Site: not null }
+        && rule.Id.StartsWith(IdPrefix, StringComparison.Ordinal);
 
     /// <summary>Reads what <see cref="ToRules"/> has written; null if the rules are no plan.</summary>
     internal static SitePlan? Of(IReadOnlyList<PlacementRule> rules)
     {
         var voters = rules.Where(r => r.Role == Protocol.Metapb.PeerRole.Voter).ToList();
-        return voters.Find(r => r.Leadership == RuleLeadership.Leads) is not { Site: { } primary } ? null : new SitePlan(
-            [.. rules.OrderBy(r => r.Id, StringComparer.Ordinal).Select(r => r.Site!).Distinct()], primary,
-            voters.TrueForAll(r => r.Site == primary) ? SurvivalGoal.Node : SurvivalGoal.Site, voters.Sum(r => (int)r.Count));
+        return voters.Find(r => r.Leadership == RuleLeadership.Leads) is not { Site: { } primary }
+            ? null
+            : new SitePlan(
+                [.. rules.OrderBy(r => r.Id, StringComparer.Ordinal).Select(r => r.Site!).Distinct()],
+                primary,
+                voters.TrueForAll(r => r.Site == primary) ? SurvivalGoal.Node : SurvivalGoal.Site,
+                voters.Sum(r => (int)r.Count)
+            );
     }
 
     /// <param name="stores">The number of stores in each site.</param>
@@ -52,7 +63,11 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
         if (Sites.Append(Primary).FirstOrDefault(site => !stores.ContainsKey(site)) is { } unknown)
         {
             return $"no store is in site \"{unknown}\": "
-                + (stores.Count == 0 ? "start each node with its site" : $"the sites are {string.Join(", ", stores.Keys.Order())}");
+                + (
+                    stores.Count == 0
+                        ? "start each node with its site"
+                        : $"the sites are {string.Join(", ", stores.Keys.Order())}"
+                );
         }
 
         if (Sites.Distinct().Count() < Sites.Count || !Sites.Contains(Primary))
@@ -76,7 +91,8 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
         foreach (var (place, site) in Sites.Index())
         {
             var voters = VotersIn(site);
-            (string Role, int Count)[] wanted = site == Primary ? [("leader", 1), ("voter", voters - 1)]
+            (string Role, int Count)[] wanted =
+                site == Primary ? [("leader", 1), ("voter", voters - 1)]
                 : voters == 0 ? [("learner", 1)]
                 : [(site == second ? "voter" : "follower", voters)];
             foreach (var (role, count) in wanted.Where(w => w.Count > 0))
@@ -91,7 +107,10 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
                     EndKey = end,
                     RoleName = role,
                     Count = (uint)count,
-                    Constraints = { new LabelConstraint { Key = Protocol.Sites.Label, Values = { site } } },
+                    Constraints =
+                    {
+                        new LabelConstraint { Key = Protocol.Sites.Label, Values = { site } },
+                    },
                 };
             }
         }

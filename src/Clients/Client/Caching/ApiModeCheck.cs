@@ -19,8 +19,13 @@ internal sealed class ApiModeCheck(ITikvClient client) : BackgroundService
 
     protected override async Task ExecuteAsync(CancellationToken stoppingToken)
     {
-        if (client is TikvClient real && await WaitForModeAsync(real, stoppingToken).ConfigureAwait(false) == TikvApiVersion.V1)
-            throw new InvalidOperationException("the cache needs keys that expire, but the cluster's API mode is v1: use v2 or v1ttl");
+        if (
+            client is TikvClient real
+            && await WaitForModeAsync(real, stoppingToken).ConfigureAwait(false) == TikvApiVersion.V1
+        )
+            throw new InvalidOperationException(
+                "the cache needs keys that expire, but the cluster's API mode is v1: use v2 or v1ttl"
+            );
     }
 
     private static async Task<TikvApiVersion> WaitForModeAsync(TikvClient client, CancellationToken cancellationToken)

@@ -20,18 +20,27 @@ internal readonly record struct Expiry(long At, long Limit, long Sliding)
     public static Expiry Of(DistributedCacheEntryOptions options, long now)
     {
         var limit = Math.Min(
-            options.AbsoluteExpiration?.UtcTicks ?? Never, Add(now, options.AbsoluteExpirationRelativeToNow?.Ticks ?? Never));
+            options.AbsoluteExpiration?.UtcTicks ?? Never,
+            Add(now, options.AbsoluteExpirationRelativeToNow?.Ticks ?? Never)
+        );
         return limit > now
             ? new Expiry(now, limit, options.SlidingExpiration?.Ticks ?? Never).Refreshed(now)
-            : throw new ArgumentOutOfRangeException(nameof(options), options.AbsoluteExpiration, "AbsoluteExpiration is not in the future");
+            : throw new ArgumentOutOfRangeException(
+                nameof(options),
+                options.AbsoluteExpiration,
+                "AbsoluteExpiration is not in the future"
+            );
     }
 
     /// <returns>Null if the bytes are not a cache entry.</returns>
-    public static Expiry? Read(ReadOnlySpan<byte> entry) => entry is [Format, ..] and { Length: >= Bytes }
-        ? new Expiry(
-            BinaryPrimitives.ReadInt64BigEndian(entry[1..]), BinaryPrimitives.ReadInt64BigEndian(entry[9..]),
-            BinaryPrimitives.ReadInt64BigEndian(entry[17..]))
-        : null;
+    public static Expiry? Read(ReadOnlySpan<byte> entry) =>
+        entry is [Format, ..] and { Length: >= Bytes }
+            ? new Expiry(
+                BinaryPrimitives.ReadInt64BigEndian(entry[1..]),
+                BinaryPrimitives.ReadInt64BigEndian(entry[9..]),
+                BinaryPrimitives.ReadInt64BigEndian(entry[17..])
+            )
+            : null;
 
     public void Write(Span<byte> entry)
     {

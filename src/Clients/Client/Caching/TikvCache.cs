@@ -30,7 +30,11 @@ public sealed class TikvCache : IBufferDistributedCache
         (await ReadAndRefreshAsync(key, token).ConfigureAwait(false))?[Expiry.Bytes..];
 
     /// <inheritdoc/>
-    public async ValueTask<bool> TryGetAsync(string key, IBufferWriter<byte> destination, CancellationToken token = default)
+    public async ValueTask<bool> TryGetAsync(
+        string key,
+        IBufferWriter<byte> destination,
+        CancellationToken token = default
+    )
     {
         ArgumentNullException.ThrowIfNull(destination);
         if (await ReadAndRefreshAsync(key, token).ConfigureAwait(false) is not { } entry)
@@ -40,12 +44,27 @@ public sealed class TikvCache : IBufferDistributedCache
     }
 
     /// <inheritdoc/>
-    public Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default) =>
-        SetAsync(key, new ReadOnlySequence<byte>(value ?? throw new ArgumentNullException(nameof(value))), options, token).AsTask();
+    public Task SetAsync(
+        string key,
+        byte[] value,
+        DistributedCacheEntryOptions options,
+        CancellationToken token = default
+    ) =>
+        SetAsync(
+                key,
+                new ReadOnlySequence<byte>(value ?? throw new ArgumentNullException(nameof(value))),
+                options,
+                token
+            )
+            .AsTask();
 
     /// <inheritdoc/>
     public ValueTask SetAsync(
-        string key, ReadOnlySequence<byte> value, DistributedCacheEntryOptions options, CancellationToken token = default)
+        string key,
+        ReadOnlySequence<byte> value,
+        DistributedCacheEntryOptions options,
+        CancellationToken token = default
+    )
     {
         ArgumentNullException.ThrowIfNull(options);
         var expiry = Expiry.Of(options, Now);
@@ -59,14 +78,16 @@ public sealed class TikvCache : IBufferDistributedCache
     public Task RefreshAsync(string key, CancellationToken token = default) => ReadAndRefreshAsync(key, token);
 
     /// <inheritdoc/>
-    public Task RemoveAsync(string key, CancellationToken token = default) => AwaitWriteAsync(_raw.DeleteAsync(RawKey(key), token), token);
+    public Task RemoveAsync(string key, CancellationToken token = default) =>
+        AwaitWriteAsync(_raw.DeleteAsync(RawKey(key), token), token);
 
 #pragma warning disable VSTHRD002 // The interface has blocking calls. No await here returns to the caller's synchronization context.
     /// <inheritdoc/>
     public byte[]? Get(string key) => GetAsync(key).GetAwaiter().GetResult();
 
     /// <inheritdoc/>
-    public bool TryGet(string key, IBufferWriter<byte> destination) => TryGetAsync(key, destination).AsTask().GetAwaiter().GetResult();
+    public bool TryGet(string key, IBufferWriter<byte> destination) =>
+        TryGetAsync(key, destination).AsTask().GetAwaiter().GetResult();
 
     /// <inheritdoc/>
     public void Set(string key, byte[] value, DistributedCacheEntryOptions options) =>
@@ -105,7 +126,9 @@ public sealed class TikvCache : IBufferDistributedCache
         while (entry is not null)
         {
             var expiry = Expiry.Read(entry)
-                ?? throw new InvalidDataException($"the raw key {rawKey} is not a cache entry: give the cache another KeyPrefix");
+                ?? throw new InvalidDataException(
+                    $"the raw key {rawKey} is not a cache entry: give the cache another KeyPrefix"
+                );
             if (expiry.At <= began)
                 return null;
             // Any refresh since this call began will do, so concurrent readers share one.
@@ -116,7 +139,8 @@ public sealed class TikvCache : IBufferDistributedCache
             later.Write(refreshed);
             try
             {
-                var swap = await _raw.CompareAndSwapAsync(rawKey, entry, refreshed, later.Ttl(Now), token).ConfigureAwait(false);
+                var swap = await _raw.CompareAndSwapAsync(rawKey, entry, refreshed, later.Ttl(Now), token)
+                    .ConfigureAwait(false);
                 if (swap.Swapped)
                     return entry;
                 entry = swap.Previous;

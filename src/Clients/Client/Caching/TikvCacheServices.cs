@@ -14,10 +14,16 @@ public static class TikvCacheServices
     /// <param name="clientName">The name of a keyed client. Null: the client of <c>AddTikvClient</c> or <c>AddTiKvActors</c>.</param>
     /// <returns><paramref name="services"/>.</returns>
     public static IServiceCollection AddTikvCache(
-        this IServiceCollection services, Action<TikvCacheOptions>? configure = null, string? clientName = null) => services
-        .Configure<TikvCacheOptions>(options => configure?.Invoke(options))
-        .AddSingleton<IBufferDistributedCache>(
-            provider => new TikvCache(provider.GetTikvClient(clientName), provider.GetRequiredService<IOptions<TikvCacheOptions>>().Value))
-        .AddSingleton<IDistributedCache>(provider => provider.GetRequiredService<IBufferDistributedCache>())
-        .AddHostedService(provider => new ApiModeCheck(provider.GetTikvClient(clientName)));
+        this IServiceCollection services,
+        Action<TikvCacheOptions>? configure = null,
+        string? clientName = null
+    ) =>
+        services
+            .Configure<TikvCacheOptions>(options => configure?.Invoke(options))
+            .AddSingleton<IBufferDistributedCache>(provider => new TikvCache(
+                provider.GetTikvClient(clientName),
+                provider.GetRequiredService<IOptions<TikvCacheOptions>>().Value
+            ))
+            .AddSingleton<IDistributedCache>(provider => provider.GetRequiredService<IBufferDistributedCache>())
+            .AddHostedService(provider => new ApiModeCheck(provider.GetTikvClient(clientName)));
 }

@@ -63,8 +63,11 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     public FeedConnections Feeds => _transport.Feeds;
 
-    private ClusterParts Cluster => _parts
-        ?? throw new InvalidOperationException("this client has not connected yet: create it with TikvClient.ConnectAsync");
+    private ClusterParts Cluster =>
+        _parts
+        ?? throw new InvalidOperationException(
+            "this client has not connected yet: create it with TikvClient.ConnectAsync"
+        );
 
     /// <summary>Connects, unless the client is connected. Takes at most <see cref="TikvClientOptions.ConnectTimeout"/>.</summary>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
@@ -80,11 +83,16 @@ internal sealed class ClusterConnection : IAsyncDisposable
         call.ThrowIfEnded();
         try
         {
-            await ShareAttemptAsync().WaitAsync(call.Remaining, Environment.Time, call.Cancellation).ConfigureAwait(false);
+            await ShareAttemptAsync()
+                .WaitAsync(call.Remaining, Environment.Time, call.Cancellation)
+                .ConfigureAwait(false);
         }
         catch (TimeoutException e)
         {
-            throw new ConnectionFailedException($"no answer from {Environment.Options.Endpoints} in time: is PD running there?", e);
+            throw new ConnectionFailedException(
+                $"no answer from {Environment.Options.Endpoints} in time: is PD running there?",
+                e
+            );
         }
     }
 
@@ -122,7 +130,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
     /// <returns>The first of <paramref name="count"/> consecutive timestamps.</returns>
     public async Task<ulong> GetTimestampsAsync(int count, CancellationToken cancellation)
     {
-        var call = await StartAsync(new Operation("getting a timestamp"), CallKind.Read, cancellation).ConfigureAwait(false);
+        var call = await StartAsync(new Operation("getting a timestamp"), CallKind.Read, cancellation)
+            .ConfigureAwait(false);
         return await Timestamps.GetAsync(count, call).ConfigureAwait(false);
     }
 
@@ -164,23 +173,36 @@ internal sealed class ClusterConnection : IAsyncDisposable
     private async Task IdentifyAsync()
     {
         var options = Environment.Options;
-        var call = new Call(new Operation("connecting"), CallKind.Read, options.ConnectTimeout, Environment, CancellationToken.None);
+        var call = new Call(
+            new Operation("connecting"),
+            CallKind.Read,
+            options.ConnectTimeout,
+            Environment,
+            CancellationToken.None
+        );
         var identity = await Pd.ConnectAsync(call).ConfigureAwait(false);
         var mode = identity.ApiVersion;
         if (options.ApiVersion is { } wanted && (APIVersion)wanted != mode)
             throw new InvalidRequestException(
                 $"the cluster's API mode is {(TikvApiVersion)mode}, but the option ApiVersion is {wanted}: "
-                    + "leave it out to use the cluster's mode");
+                    + "leave it out to use the cluster's mode"
+            );
         if (options.KeyspaceId != KeyspaceId.Default && mode != APIVersion.V2)
             throw new InvalidRequestException(
-                $"the option Keyspace is {options.Keyspace}, but a cluster of API mode {(TikvApiVersion)mode} has no keyspaces");
-        var keyspace = options.Keyspace is null || mode != APIVersion.V2
-            ? KeyspaceId.Default
-            : await FindKeyspaceAsync(call, options.Keyspace, options.KeyspaceId).ConfigureAwait(false);
+                $"the option Keyspace is {options.Keyspace}, but a cluster of API mode {(TikvApiVersion)mode} has no keyspaces"
+            );
+        var keyspace =
+            options.Keyspace is null || mode != APIVersion.V2
+                ? KeyspaceId.Default
+                : await FindKeyspaceAsync(call, options.Keyspace, options.KeyspaceId).ConfigureAwait(false);
         var (keys, txnKeys) = (new RawKeySpace(mode, keyspace), new TxnKeySpace(mode, keyspace));
         _parts = new ClusterParts(
-            keys, txnKeys, identity.KeyKind, new RegionRouter(keys, Pd, _transport, Environment),
-            new RegionRouter(txnKeys, Pd, _transport, Environment));
+            keys,
+            txnKeys,
+            identity.KeyKind,
+            new RegionRouter(keys, Pd, _transport, Environment),
+            new RegionRouter(txnKeys, Pd, _transport, Environment)
+        );
         if (_transport.DiscoversPd)
             _ = Pd.DiscoverMembersAsync(_closing.Token);
     }
@@ -192,15 +214,21 @@ internal sealed class ClusterConnection : IAsyncDisposable
         if (id is { Value: var number } && found?.Id != number)
         {
             if (found is not null)
-                throw new InvalidRequestException($"keyspace {text} is ambiguous: it is an id, and the name of keyspace {found.Id}");
-            var next = await Pd.AskAsync<GetAllKeyspacesResponse>(call, () => new GetAllKeyspacesRequest { StartId = number, Limit = 1 })
+                throw new InvalidRequestException(
+                    $"keyspace {text} is ambiguous: it is an id, and the name of keyspace {found.Id}"
+                );
+            var next = await Pd.AskAsync<GetAllKeyspacesResponse>(call, () =>
+                    new GetAllKeyspacesRequest { StartId = number, Limit = 1 }
+                )
                 .ConfigureAwait(false);
             found = next.Keyspaces.FirstOrDefault(keyspace => keyspace.Id == number);
         }
 
         return found switch
         {
-            null => throw new InvalidRequestException($"keyspace {text} cannot be opened; has it been created? ({refusal})"),
+            null => throw new InvalidRequestException(
+                $"keyspace {text} cannot be opened; has it been created? ({refusal})"
+            ),
             { State: KeyspaceState.Enabled } => new KeyspaceId(found.Id),
             _ => throw new InvalidRequestException($"keyspace {text} cannot be opened: its state is {found.State}"),
         };
@@ -210,7 +238,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
     {
         try
         {
-            var found = await Pd.AskAsync<LoadKeyspaceResponse>(call, () => new LoadKeyspaceRequest { Name = name }).ConfigureAwait(false);
+            var found = await Pd.AskAsync<LoadKeyspaceResponse>(call, () => new LoadKeyspaceRequest { Name = name })
+                .ConfigureAwait(false);
             return (found.Keyspace, null);
         }
         catch (ServerErrorException e)
@@ -219,5 +248,11 @@ internal sealed class ClusterConnection : IAsyncDisposable
         }
     }
 
-    private sealed record ClusterParts(RawKeySpace Keys, TxnKeySpace TxnKeys, KeyKind KeyKind, RegionRouter Router, RegionRouter TxnRouter);
+    private sealed record ClusterParts(
+        RawKeySpace Keys,
+        TxnKeySpace TxnKeys,
+        KeyKind KeyKind,
+        RegionRouter Router,
+        RegionRouter TxnRouter
+    );
 }

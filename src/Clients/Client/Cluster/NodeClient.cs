@@ -23,10 +23,14 @@ internal sealed class NodeClient(PdClient pd, ITransport transport)
     /// <exception cref="ConnectionFailedException">All endpoints refuse connections.</exception>
     /// <exception cref="TikvException">The call's time is over.</exception>
     public async Task<TResponse> AskAsync<TResponse>(
-        Call call, IMessage request, TimeSpan timeout, Func<TResponse, string?>? lacks = null)
+        Call call,
+        IMessage request,
+        TimeSpan timeout,
+        Func<TResponse, string?>? lacks = null
+    )
         where TResponse : class, IMessage
     {
-        for (var refusedRounds = 0; ;)
+        for (var refusedRounds = 0; ; )
         {
             var endpoints = pd.Addresses;
             var refused = 0;
@@ -34,7 +38,8 @@ internal sealed class NodeClient(PdClient pd, ITransport transport)
             foreach (var endpoint in endpoints)
             {
                 call.ThrowIfEnded();
-                (var response, problem, var isRefused) = await TryAsync<TResponse>(call, endpoint, request, timeout).ConfigureAwait(false);
+                (var response, problem, var isRefused) = await TryAsync<TResponse>(call, endpoint, request, timeout)
+                    .ConfigureAwait(false);
                 if (response is not null)
                 {
                     if (lacks?.Invoke(response) is not { } lack)
@@ -49,20 +54,30 @@ internal sealed class NodeClient(PdClient pd, ITransport transport)
 
             refusedRounds = refused == endpoints.Count ? refusedRounds + 1 : 0;
             if (refusedRounds == MaxRefusedRounds)
-                throw new ConnectionFailedException($"no answer from {string.Join(", ", endpoints)} ({problem}): are nodes running there?");
+                throw new ConnectionFailedException(
+                    $"no answer from {string.Join(", ", endpoints)} ({problem}): are nodes running there?"
+                );
             await call.PauseAsync(BackoffKind.Pd).ConfigureAwait(false);
         }
     }
 
     private async Task<(TResponse? Response, string Problem, bool IsRefused)> TryAsync<TResponse>(
-        Call call, string endpoint, IMessage request, TimeSpan timeout)
+        Call call,
+        string endpoint,
+        IMessage request,
+        TimeSpan timeout
+    )
         where TResponse : class, IMessage
     {
         using var attempt = call.StartAttempt(timeout);
         var delivery = new Delivery();
         try
         {
-            return ((TResponse)await transport.AskAsync(endpoint, request, delivery, attempt).ConfigureAwait(false), "", false);
+            return (
+                (TResponse)await transport.AskAsync(endpoint, request, delivery, attempt).ConfigureAwait(false),
+                "",
+                false
+            );
         }
         catch (OperationCanceledException)
         {
@@ -75,7 +90,8 @@ internal sealed class NodeClient(PdClient pd, ITransport transport)
         catch (NodeUnreachableException e) when (e.Status == StatusCode.Unimplemented)
         {
             throw new ServerErrorException(
-                $"{endpoint} does not support {request.Descriptor.Name}: it is TiKV's PD, or a node of another version");
+                $"{endpoint} does not support {request.Descriptor.Name}: it is TiKV's PD, or a node of another version"
+            );
         }
         catch (NodeUnreachableException e) when (e.Status == StatusCode.PermissionDenied)
         {

@@ -12,7 +12,8 @@ namespace TiKvActors.Client.Cluster;
 /// with the node that runs PD, which saves a round trip for each timestamp. With TiKV, most requests must go to the leader of PD, and the
 /// other PD members name that leader. Thread-safe.
 /// </summary>
-internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport transport, ClientEnvironment environment) : IPdCalls
+internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport transport, ClientEnvironment environment)
+    : IPdCalls
 {
     /// <summary>
     /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow for a node that is
@@ -46,11 +47,21 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         {
             try
             {
-                var call = new Call(new Operation("listing members"), CallKind.Read, timeout * _addresses.Length, environment, closing);
-                var answer = await AskOnceAsync<GetMembersResponse>(call, () => new GetMembersRequest()).ConfigureAwait(false);
+                var call = new Call(
+                    new Operation("listing members"),
+                    CallKind.Read,
+                    timeout * _addresses.Length,
+                    environment,
+                    closing
+                );
+                var answer = await AskOnceAsync<GetMembersResponse>(call, () => new GetMembersRequest())
+                    .ConfigureAwait(false);
                 if (answer?.Header.ClusterId == ClusterId)
                 {
-                    var members = answer.Members.SelectMany(member => member.ClientUrls).Select(AddressOf).OfType<string>();
+                    var members = answer
+                        .Members.SelectMany(member => member.ClientUrls)
+                        .Select(AddressOf)
+                        .OfType<string>();
                     _addresses = [.. endpoints.Select(endpoint => endpoint.ToString()).Union(members)];
                 }
             }
@@ -59,7 +70,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                 // The known members stay. If PD is unavailable, the application's own calls report that.
             }
 
-            await Task.Delay(_followInterval, environment.Time, closing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(_followInterval, environment.Time, closing)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
 
@@ -71,7 +83,7 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     {
         var problems = new List<string>();
         var isTlsFailure = false;
-        for (var refusedRounds = 0; ;)
+        for (var refusedRounds = 0; ; )
         {
             var refused = 0;
             foreach (var endpoint in endpoints)
@@ -80,7 +92,11 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                     throw NoEndpointAnswered(problems, isTlsFailure);
                 var address = endpoint.ToString();
                 var answer = await TryAsync<GetClusterIdentityResponse>(
-                    call, address, new GetClusterIdentityRequest(), environment.Options.PdAttemptTimeout)
+                        call,
+                        address,
+                        new GetClusterIdentityRequest(),
+                        environment.Options.PdAttemptTimeout
+                    )
                     .ConfigureAwait(false);
                 if (answer.Status == StatusCode.Unimplemented)
                     answer = await IdentifyTikvAsync(call, address).ConfigureAwait(false);
@@ -94,18 +110,20 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                     return identity;
                 }
 
-                problems.Add(answer switch
-                {
-                    { Problem: null } => $"{endpoint}: {answer.Response!.Header.Error.Message}",
-                    { WasCutOff: true } when environment.Options.Tls is not null =>
-                        $"{answer.Problem}; is this a PD port with TLS, do both sides show a certificate that the other one trusts, "
-                        + "and has neither expired?",
-                    // Typical for the port of the actor protocol, which nodes use among themselves.
-                    { WasCutOff: true } =>
-                        $"{endpoint} does not speak gRPC without TLS, or has just stopped; if it is the port of the actor protocol, "
-                        + $"use the node's PD port (usually {Endpoint.DefaultPort})",
-                    _ => answer.Problem,
-                });
+                problems.Add(
+                    answer switch
+                    {
+                        { Problem: null } => $"{endpoint}: {answer.Response!.Header.Error.Message}",
+                        { WasCutOff: true } when environment.Options.Tls is not null =>
+                            $"{answer.Problem}; is this a PD port with TLS, do both sides show a certificate that the other one trusts, "
+                                + "and has neither expired?",
+                        // Typical for the port of the actor protocol, which nodes use among themselves.
+                        { WasCutOff: true } =>
+                            $"{endpoint} does not speak gRPC without TLS, or has just stopped; if it is the port of the actor protocol, "
+                                + $"use the node's PD port (usually {Endpoint.DefaultPort})",
+                        _ => answer.Problem,
+                    }
+                );
                 isTlsFailure |= answer.IsTlsFailure;
                 refused += answer.IsRefused ? 1 : 0;
             }
@@ -119,28 +137,36 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
 
     /// <param name="build">Creates the request, without its header.</param>
     /// <exception cref="ServerErrorException">PD refused.</exception>
-    public async Task<TResponse> AskAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse =>
+    public async Task<TResponse> AskAsync<TResponse>(Call call, Func<IPdRequest> build)
+        where TResponse : class, IPdResponse =>
         (await AskAsync<TResponse>(call, build, rounds: int.MaxValue).ConfigureAwait(false))!;
 
     /// <summary>Sends a change that PD makes at most once, even if the request is repeated.</summary>
     /// <exception cref="UndeterminedException">An answer was lost, and no later answer confirms the change.</exception>
     /// <inheritdoc cref="AskAsync{TResponse}(Call, Func{IPdRequest})"/>
-    public async Task<TResponse> ChangeAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse =>
+    public async Task<TResponse> ChangeAsync<TResponse>(Call call, Func<IPdRequest> build)
+        where TResponse : class, IPdResponse =>
         (await AskAsync<TResponse>(call, build, rounds: int.MaxValue, isChange: true).ConfigureAwait(false))!;
 
     /// <returns>The response. Null if none of the endpoints answers at the first attempt, or if PD does not serve yet.</returns>
     /// <inheritdoc cref="AskAsync{TResponse}(Call, Func{IPdRequest})"/>
-    public Task<TResponse?> AskOnceAsync<TResponse>(Call call, Func<IPdRequest> build) where TResponse : class, IPdResponse =>
-        AskAsync<TResponse>(call, build, rounds: 1);
+    public Task<TResponse?> AskOnceAsync<TResponse>(Call call, Func<IPdRequest> build)
+        where TResponse : class, IPdResponse => AskAsync<TResponse>(call, build, rounds: 1);
 
-    private async Task<TResponse?> AskAsync<TResponse>(Call call, Func<IPdRequest> build, int rounds, bool isChange = false)
+    private async Task<TResponse?> AskAsync<TResponse>(
+        Call call,
+        Func<IPdRequest> build,
+        int rounds,
+        bool isChange = false
+    )
         where TResponse : class, IPdResponse
     {
-        for (var silent = 0; ;)
+        for (var silent = 0; ; )
         {
             call.ThrowIfEnded();
             var (address, askedAt) = (_current, environment.Time.GetTimestamp());
-            var answer = await TryAsync<TResponse>(call, address, build(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
+            var answer = await TryAsync<TResponse>(call, address, build(), environment.Options.PdAttemptTimeout)
+                .ConfigureAwait(false);
             switch (answer.Response)
             {
                 case null when answer.Status is StatusCode.FailedPrecondition:
@@ -151,10 +177,14 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
                     throw call.Refused($"PD answered {answer.Status}: {answer.Problem}");
                 case null:
                     if (!answer.IsCutShort || !call.FailedOnTls)
-                        call.Failed(answer.IsTlsFailure ? Problem.Tls : Problem.NoPd, $"PD does not answer: {answer.Problem}");
+                        call.Failed(
+                            answer.IsTlsFailure ? Problem.Tls : Problem.NoPd,
+                            $"PD does not answer: {answer.Problem}"
+                        );
                     if (isChange)
                         call.MarkUndeterminedUnlessRead();
-                    await ChooseNextEndpointAsync(call, address, isThere: answer.Status is not null).ConfigureAwait(false);
+                    await ChooseNextEndpointAsync(call, address, isThere: answer.Status is not null)
+                        .ConfigureAwait(false);
                     silent++;
                     if (silent / _addresses.Length >= rounds)
                         return null;
@@ -198,15 +228,27 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     private async Task FollowPdAsync(string asked)
     {
         var (last, now) = (Volatile.Read(ref _followedAt), environment.Time.GetTimestamp());
-        if (environment.Time.GetElapsedTime(last, now) < _followInterval || Interlocked.CompareExchange(ref _followedAt, now, last) != last)
+        if (
+            environment.Time.GetElapsedTime(last, now) < _followInterval
+            || Interlocked.CompareExchange(ref _followedAt, now, last) != last
+        )
             return;
         var timeout = environment.Options.PdAttemptTimeout;
-        var call = new Call(new Operation("looking for PD"), CallKind.Read, timeout, environment, CancellationToken.None);
+        var call = new Call(
+            new Operation("looking for PD"),
+            CallKind.Read,
+            timeout,
+            environment,
+            CancellationToken.None
+        );
         try
         {
             // This client may be unable to reach that node.
-            if (await FindAsync(asked).ConfigureAwait(false) is { } leader && leader != asked
-                && await FindAsync(leader).ConfigureAwait(false) == leader)
+            if (
+                await FindAsync(asked).ConfigureAwait(false) is { } leader
+                && leader != asked
+                && await FindAsync(leader).ConfigureAwait(false) == leader
+            )
                 Interlocked.CompareExchange(ref _current, leader, asked);
         }
         catch (Exception e) when (e is TikvException or ObjectDisposedException)
@@ -214,20 +256,33 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
             // The present endpoint works, or the client has been closed.
         }
 
-        async Task<string?> FindAsync(string address) => ListedAddressOf(
-            (await TryAsync<GetClusterIdentityResponse>(call, address, new GetClusterIdentityRequest(), timeout).ConfigureAwait(false))
-                .Response?.LeaderUrl ?? "");
+        async Task<string?> FindAsync(string address) =>
+            ListedAddressOf(
+                (
+                    await TryAsync<GetClusterIdentityResponse>(call, address, new GetClusterIdentityRequest(), timeout)
+                        .ConfigureAwait(false)
+                )
+                    .Response
+                    ?.LeaderUrl
+                    ?? ""
+            );
     }
 
     /// <returns>HOST:PORT of the leader; null if this PD does not know it.</returns>
     private async Task<string?> LeaderAsync(Call call, string address)
     {
         var members = await TryAsync<GetMembersResponse>(
-            call, address, new GetMembersRequest(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
+                call,
+                address,
+                new GetMembersRequest(),
+                environment.Options.PdAttemptTimeout
+            )
+            .ConfigureAwait(false);
         return AddressOfLeader(members.Response);
     }
 
-    private static string? AddressOfLeader(GetMembersResponse? members) => AddressOf(members?.Leader?.ClientUrls.FirstOrDefault());
+    private static string? AddressOfLeader(GetMembersResponse? members) =>
+        AddressOf(members?.Leader?.ClientUrls.FirstOrDefault());
 
     /// <returns>HOST:PORT of the URL if it is one of the client's endpoints, otherwise null.</returns>
     private string? ListedAddressOf(string url) =>
@@ -242,11 +297,19 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     private async Task<Answer<GetClusterIdentityResponse>> IdentifyTikvAsync(Call call, string address)
     {
         var members = await TryAsync<GetMembersResponse>(
-            call, address, new GetMembersRequest(), environment.Options.PdAttemptTimeout).ConfigureAwait(false);
+                call,
+                address,
+                new GetMembersRequest(),
+                environment.Options.PdAttemptTimeout
+            )
+            .ConfigureAwait(false);
         if (members.Status == StatusCode.Unimplemented)
             return new(
-                null, $"{address} is not a port of PD; if it is a store's, use the node's PD port (usually {Endpoint.DefaultPort})",
-                members.Status, IsRefused: true);
+                null,
+                $"{address} is not a port of PD; if it is a store's, use the node's PD port (usually {Endpoint.DefaultPort})",
+                members.Status,
+                IsRefused: true
+            );
         if (members.Response is not { Header.Error: null } response)
             return new(null, members.Problem ?? $"{address}: {members.Response!.Header.Error.Message}", members.Status);
         _current = AddressOfLeader(response) ?? address;
@@ -259,7 +322,12 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         return new(identity, null, StatusCode.Unimplemented);
     }
 
-    private async Task<Answer<TResponse>> TryAsync<TResponse>(Call call, string address, IPdRequest request, TimeSpan timeout)
+    private async Task<Answer<TResponse>> TryAsync<TResponse>(
+        Call call,
+        string address,
+        IPdRequest request,
+        TimeSpan timeout
+    )
         where TResponse : class, IPdResponse
     {
         request.Header = new RequestHeader { ClusterId = ClusterId };
@@ -267,8 +335,12 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         try
         {
             var response = await transport.AskAsync(address, request, new Delivery(), attempt).ConfigureAwait(false);
-            return response is TResponse { Header: not null } expected ? new(expected, null)
-                : new(null, $"{address}: answered {request.Descriptor.Name} with {response.Descriptor.Name}: does it run another version?");
+            return response is TResponse { Header: not null } expected
+                ? new(expected, null)
+                : new(
+                    null,
+                    $"{address}: answered {request.Descriptor.Name} with {response.Descriptor.Name}: does it run another version?"
+                );
         }
         catch (OperationCanceledException) when (call.Cancellation.IsCancellationRequested)
         {
@@ -276,7 +348,11 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         }
         catch (OperationCanceledException)
         {
-            return new(null, $"{address}: no answer within {attempt.Timeout.TotalSeconds:0.#} s", IsCutShort: attempt.Timeout < timeout);
+            return new(
+                null,
+                $"{address}: no answer within {attempt.Timeout.TotalSeconds:0.#} s",
+                IsCutShort: attempt.Timeout < timeout
+            );
         }
         catch (NodeUnreachableException e) when (e.Status == StatusCode.PermissionDenied)
         {
@@ -284,23 +360,37 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         }
         catch (NodeUnreachableException e)
         {
-            return new(null, e.Message, e.Status, IsRefused: e.Status is null, WasCutOff: e is { Status: null, WasConnected: true })
+            return new(
+                null,
+                e.Message,
+                e.Status,
+                IsRefused: e.Status is null,
+                WasCutOff: e is { Status: null, WasConnected: true }
+            )
             {
                 IsTlsFailure = e.IsTlsFailure,
             };
         }
     }
 
-    private ConnectionFailedException NoEndpointAnswered(List<string> problems, bool isTlsFailure) => new(
-        $"no answer from {string.Join(", ", endpoints)} ({string.Join("; ", problems.Distinct())})"
-            + (isTlsFailure ? "" : ": is PD running there?"));
+    private ConnectionFailedException NoEndpointAnswered(List<string> problems, bool isTlsFailure) =>
+        new(
+            $"no answer from {string.Join(", ", endpoints)} ({string.Join("; ", problems.Distinct())})"
+                + (isTlsFailure ? "" : ": is PD running there?")
+        );
 
     /// <param name="Status">The gRPC status with which the server refused the call.</param>
     /// <param name="IsRefused">True if there is no connection.</param>
     /// <param name="WasCutOff">True if the connection had been established before it was lost.</param>
     /// <param name="IsCutShort">True if the attempt ended early, because the time of the whole call was over.</param>
     private readonly record struct Answer<TResponse>(
-        TResponse? Response, string? Problem, StatusCode? Status = null, bool IsRefused = false, bool WasCutOff = false,
-        bool IsTlsFailure = false, bool IsCutShort = false)
+        TResponse? Response,
+        string? Problem,
+        StatusCode? Status = null,
+        bool IsRefused = false,
+        bool WasCutOff = false,
+        bool IsTlsFailure = false,
+        bool IsCutShort = false
+    )
         where TResponse : class;
 }

@@ -54,7 +54,10 @@ internal sealed class TimelineClient(PdClient pd, TimestampClient timestamps, Cl
             if (_shared is null or { IsCompleted: true })
             {
                 var operation = new Operation($"finding the era of timestamp {timestamp}");
-                _shared = AskAsync(new Call(operation, CallKind.Read, environment.Options.CallTimeout, environment, default), marks: false);
+                _shared = AskAsync(
+                    new Call(operation, CallKind.Read, environment.Options.CallTimeout, environment, default),
+                    marks: false
+                );
             }
 
             return _shared;

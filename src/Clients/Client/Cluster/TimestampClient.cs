@@ -23,8 +23,14 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     /// Estimates PD's current time from its last answer and this machine's clock. The estimate is slightly late and is not a timestamp that
     /// PD has issued, so it is only good for computing ages. 0 before the first answer.
     /// </summary>
-    public ulong Estimate => _latest is not { } latest ? 0
-        : (ulong)TimestampLayout.Compose(latest.Physical + (long)environment.Time.GetElapsedTime(latest.At).TotalMilliseconds, 0);
+    public ulong Estimate =>
+        _latest is not { } latest
+            ? 0
+            : (ulong)
+                TimestampLayout.Compose(
+                    latest.Physical + (long)environment.Time.GetElapsedTime(latest.At).TotalMilliseconds,
+                    0
+                );
 
     /// <summary>The highest timestamp that PD has given this client; 0 before the first answer.</summary>
     public ulong Highest => _latest is { } latest ? (ulong)TimestampLayout.Compose(latest.Physical, latest.Logical) : 0;
@@ -65,7 +71,8 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     }
 
     /// <summary>A failure is no error: once the last answer is too old, callers wait for PD themselves.</summary>
-    private async Task RefreshAsync(Call call) => await ((Task)GetAsync(1, call)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+    private async Task RefreshAsync(Call call) =>
+        await ((Task)GetAsync(1, call)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     /// <summary>Sends requests as long as callers are waiting. An exception is passed to the callers of the request that failed.</summary>
     private async Task ServeAsync()
@@ -117,11 +124,20 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
 
     private async Task AskAsync(List<Waiter> batch)
     {
-        var call = new Call(new Operation("getting a timestamp"), CallKind.Read, Remaining(batch[0]), environment, CancellationToken.None);
+        var call = new Call(
+            new Operation("getting a timestamp"),
+            CallKind.Read,
+            Remaining(batch[0]),
+            environment,
+            CancellationToken.None
+        );
         var count = batch.Sum(w => w.Count);
-        var response = await pd.AskAsync<TsoResponse>(call, () => new TsoRequest { Count = (uint)count }).ConfigureAwait(false);
+        var response = await pd.AskAsync<TsoResponse>(call, () => new TsoRequest { Count = (uint)count })
+            .ConfigureAwait(false);
         if (response.Timestamp is not { } highest || response.Count != count)
-            throw call.Refused($"PD returned {response.Count} timestamps instead of {count}: does it run another version?");
+            throw call.Refused(
+                $"PD returned {response.Count} timestamps instead of {count}: does it run another version?"
+            );
         _latest = new ClockReading(highest.Physical, highest.Logical, environment.Time.GetTimestamp());
         var next = TimestampLayout.Compose(highest.Physical, highest.Logical) - count + 1;
         foreach (var waiter in batch)
@@ -142,7 +158,8 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
             batch[i].Fail(why);
     }
 
-    private TimeSpan Remaining(Waiter waiter) => environment.Options.CallTimeout - environment.Time.GetElapsedTime(waiter.WaitingSince);
+    private TimeSpan Remaining(Waiter waiter) =>
+        environment.Options.CallTimeout - environment.Time.GetElapsedTime(waiter.WaitingSince);
 
     private sealed record ClockReading(long Physical, long Logical, long At);
 

@@ -28,16 +28,27 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
     public TimeoutException TimedOut(TimeSpan? timeout) => new($"the lock \"{name}\" was still taken after {timeout}");
 
     /// <returns>Null if others have held the lock until the timeout.</returns>
-    public async Task<Grant?> AcquireAsync(LockMode mode, int maxHolders, TimeSpan timeout, CancellationToken cancellationToken)
+    public async Task<Grant?> AcquireAsync(
+        LockMode mode,
+        int maxHolders,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
         var id = Guid.NewGuid();
         try
         {
             return await WaitForGrantAsync(
-                id, (record, token, now) => record.Acquire(Candidate(id, mode, token, now), maxHolders, timeout != TimeSpan.Zero, now),
-                timeout, cancellationToken).ConfigureAwait(false);
+                    id,
+                    (record, token, now) =>
+                        record.Acquire(Candidate(id, mode, token, now), maxHolders, timeout != TimeSpan.Zero, now),
+                    timeout,
+                    cancellationToken
+                )
+                .ConfigureAwait(false);
         }
-        catch (Exception e) when (e is TikvException { IsTransient: true } or UndeterminedException or OperationCanceledException)
+        catch (Exception e)
+            when (e is TikvException { IsTransient: true } or UndeterminedException or OperationCanceledException)
         {
             // An attempt whose answer was lost may have taken the lock. If it arrives even later than this, its lease has to expire.
             _ = ReleaseAsync(id, "withdraw the request for");
@@ -47,12 +58,16 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
 
     /// <returns>Null if readers have held the lock until the timeout.</returns>
     /// <exception cref="LockLostException">The holder has lost the lock.</exception>
-    public Task<Grant?> UpgradeAsync(Guid id, TimeSpan timeout, CancellationToken cancellationToken) => WaitForGrantAsync(
-        id,
-        (record, token, now) => record.Find(id) is null
-            ? throw new LockLostException(name)
-            : record.Acquire(Candidate(id, LockMode.Exclusive, token, now), 1, timeout != TimeSpan.Zero, now),
-        timeout, cancellationToken);
+    public Task<Grant?> UpgradeAsync(Guid id, TimeSpan timeout, CancellationToken cancellationToken) =>
+        WaitForGrantAsync(
+            id,
+            (record, token, now) =>
+                record.Find(id) is null
+                    ? throw new LockLostException(name)
+                    : record.Acquire(Candidate(id, LockMode.Exclusive, token, now), 1, timeout != TimeSpan.Zero, now),
+            timeout,
+            cancellationToken
+        );
 
     /// <returns>Null if the holder has lost the lock.</returns>
     public Task<Grant?> RenewAsync(Guid id, CancellationToken cancellationToken) =>
@@ -87,7 +102,12 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
     [LoggerMessage(2, LogLevel.Warning, "The lock \"{Name}\" is lost, because its lease was not renewed in time")]
     public partial void LogLoss(string name);
 
-    private async Task<Grant?> WaitForGrantAsync(Guid id, Step step, TimeSpan timeout, CancellationToken cancellationToken)
+    private async Task<Grant?> WaitForGrantAsync(
+        Guid id,
+        Step step,
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    )
     {
         if (timeout == Timeout.InfiniteTimeSpan)
             timeout = TimeSpan.MaxValue;
@@ -106,7 +126,9 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
                 if (grant is not null && TimeLeft(grant) > options.Renewal / 2)
                     return grant;
                 if (grant is not null)
-                    throw new DeadlineExceededException($"acquiring the lock \"{name}\" took most of its lease: increase LeaseDuration");
+                    throw new DeadlineExceededException(
+                        $"acquiring the lock \"{name}\" took most of its lease: increase LeaseDuration"
+                    );
             }
             catch (TikvException e) when ((e.IsTransient || e is UndeterminedException) && Remaining() > TimeSpan.Zero)
             {
@@ -115,7 +137,9 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
             }
 
             if (Remaining() is { Ticks: > 0 } left)
-                await changes.WaitAsync(Min(pause, left), Min(untilExpiry, left), cancellationToken).ConfigureAwait(false);
+                await changes
+                    .WaitAsync(Min(pause, left), Min(untilExpiry, left), cancellationToken)
+                    .ConfigureAwait(false);
         }
 
         LockRecord StepAndNoteExpiry(LockRecord record, long token, DateTimeOffset now)
@@ -130,22 +154,27 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
     }
 
     /// <returns>The lease that the step has given to the holder; null if it has given none.</returns>
-    private Task<Grant?> ChangeAsync(Guid id, Step step, CancellationToken cancellationToken) => client.Transactions.RunAsync(
-        async transaction =>
-        {
-            var requestedAt = options.TimeProvider.GetTimestamp();
-            var before = Parse(await transaction.GetAsync(_key, cancellationToken).ConfigureAwait(false));
-            var after = step(before, (long)transaction.StartTimestamp, TimeOf(transaction.StartTimestamp));
-            if (ReferenceEquals(after, before))
-                return null;
-            if (after.Holders.Length > 0 || after.WriterWaitsUntil > TimeOf(transaction.StartTimestamp))
-                await transaction.PutAsync(_key, JsonSerializer.SerializeToUtf8Bytes(after, LockJson.Default.LockRecord))
-                    .ConfigureAwait(false);
-            else
-                await transaction.DeleteAsync(_key).ConfigureAwait(false);
-            return after.Find(id) is { } holder && !ReferenceEquals(holder, before.Find(id)) ? new Grant(holder, requestedAt) : null;
-        },
-        cancellationToken: cancellationToken);
+    private Task<Grant?> ChangeAsync(Guid id, Step step, CancellationToken cancellationToken) =>
+        client.Transactions.RunAsync(
+            async transaction =>
+            {
+                var requestedAt = options.TimeProvider.GetTimestamp();
+                var before = Parse(await transaction.GetAsync(_key, cancellationToken).ConfigureAwait(false));
+                var after = step(before, (long)transaction.StartTimestamp, TimeOf(transaction.StartTimestamp));
+                if (ReferenceEquals(after, before))
+                    return null;
+                if (after.Holders.Length > 0 || after.WriterWaitsUntil > TimeOf(transaction.StartTimestamp))
+                    await transaction
+                        .PutAsync(_key, JsonSerializer.SerializeToUtf8Bytes(after, LockJson.Default.LockRecord))
+                        .ConfigureAwait(false);
+                else
+                    await transaction.DeleteAsync(_key).ConfigureAwait(false);
+                return after.Find(id) is { } holder && !ReferenceEquals(holder, before.Find(id))
+                    ? new Grant(holder, requestedAt)
+                    : null;
+            },
+            cancellationToken: cancellationToken
+        );
 
     private Holder Candidate(Guid id, LockMode mode, long token, DateTimeOffset now) =>
         new(id, options.Owner, mode, token, now + options.LeaseDuration);
@@ -154,7 +183,9 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
     {
         try
         {
-            return value is null ? LockRecord.Free : JsonSerializer.Deserialize(value, LockJson.Default.LockRecord) ?? LockRecord.Free;
+            return value is null
+                ? LockRecord.Free
+                : JsonSerializer.Deserialize(value, LockJson.Default.LockRecord) ?? LockRecord.Free;
         }
         catch (JsonException e)
         {

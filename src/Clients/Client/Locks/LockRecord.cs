@@ -42,10 +42,18 @@ internal sealed record LockRecord(Holder[] Holders, DateTimeOffset? WriterWaitsU
             if (others.Length == 0)
                 return new LockRecord([candidate]);
             var isAnnounced = WriterWaitsUntil > now + (_writerPrecedence / 2);
-            return willWait && !hasWriter && !isAnnounced ? this with { WriterWaitsUntil = now + _writerPrecedence } : this;
+            return willWait && !hasWriter && !isAnnounced
+                ? this with
+                {
+                    WriterWaitsUntil = now + _writerPrecedence,
+                }
+                : this;
         }
 
-        var isRefused = hasWriter || others.Length >= maxHolders || (WriterWaitsUntil > now && Find(candidate.Id) is null)
+        var isRefused =
+            hasWriter
+            || others.Length >= maxHolders
+            || (WriterWaitsUntil > now && Find(candidate.Id) is null)
             || (candidate.Mode == LockMode.Upgradeable && others.Any(holder => holder.Mode == LockMode.Upgradeable));
         return isRefused ? this : this with { Holders = [.. others, candidate] };
     }
@@ -56,17 +64,22 @@ internal sealed record LockRecord(Holder[] Holders, DateTimeOffset? WriterWaitsU
     public DateTimeOffset NextExpiry(DateTimeOffset now) =>
         new[] { WriterWaitsUntil, WriterWaitsUntil - (_writerPrecedence / 2) }
             .Concat(Holders.Select(holder => (DateTimeOffset?)holder.Expires))
-            .Where(time => time > now).Min() ?? now;
+            .Where(time => time > now)
+            .Min()
+        ?? now;
 
     /// <summary>Extends a lease. That is safe even after it has expired: if it is still here, the lock was not granted since.</summary>
     public LockRecord Renew(Guid id, DateTimeOffset expires) =>
         Find(id) is { } own ? this with { Holders = [.. Release(id).Holders, own with { Expires = expires }] } : this;
 
-    public LockRecord Release(Guid id) => Find(id) is null ? this : this with { Holders = Array.FindAll(Holders, other => other.Id != id) };
+    public LockRecord Release(Guid id) =>
+        Find(id) is null ? this : this with { Holders = Array.FindAll(Holders, other => other.Id != id) };
 }
 
 [JsonSourceGenerationOptions(
-    UseStringEnumConverter = true, RespectRequiredConstructorParameters = true,
-    DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
+    UseStringEnumConverter = true,
+    RespectRequiredConstructorParameters = true,
+    DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull
+)]
 [JsonSerializable(typeof(LockRecord))]
 internal sealed partial class LockJson : JsonSerializerContext;

@@ -18,7 +18,10 @@ public sealed class TikvElection
     /// </summary>
     /// <param name="lead">The leader's work. Its token is cancelled when the leadership is lost, or when the caller cancels.</param>
     /// <exception cref="OperationCanceledException">The caller has cancelled.</exception>
-    public async Task RunAsync(Func<TikvLockHandle, CancellationToken, Task> lead, CancellationToken cancellationToken = default)
+    public async Task RunAsync(
+        Func<TikvLockHandle, CancellationToken, Task> lead,
+        CancellationToken cancellationToken = default
+    )
     {
         ArgumentNullException.ThrowIfNull(lead);
         var leadership = new TikvLock(_key, LockMode.Exclusive, 1);
@@ -33,8 +36,14 @@ public sealed class TikvElection
                 if (term.IsHeld)
                     return;
             }
-            catch (Exception e) when (!term.IsHeld
-                && e is OperationCanceledException or LockLostException or UndeterminedException or TikvException { IsTransient: true })
+            catch (Exception e)
+                when (!term.IsHeld
+                    && e
+                        is OperationCanceledException
+                            or LockLostException
+                            or UndeterminedException
+                            or TikvException { IsTransient: true }
+                )
             {
                 cancellationToken.ThrowIfCancellationRequested();
             }
@@ -44,5 +53,7 @@ public sealed class TikvElection
     /// <summary>Returns the leader; null if there is none. A leader that has died is reported until its lease expires.</summary>
     /// <exception cref="TikvException">The cluster is unavailable.</exception>
     public async Task<TikvLeader?> GetLeaderAsync(CancellationToken cancellationToken = default) =>
-        await _key.FindHolderAsync(cancellationToken).ConfigureAwait(false) is { } holder ? new(holder.Owner, holder.Token) : null;
+        await _key.FindHolderAsync(cancellationToken).ConfigureAwait(false) is { } holder
+            ? new(holder.Owner, holder.Token)
+            : null;
 }

@@ -20,7 +20,10 @@ public sealed class TikvLock : IDistributedLock, IDistributedSemaphore
     /// <param name="timeout">How long to start new attempts. The default is one attempt. Each may take the client's call timeout.</param>
     /// <returns>The handle, whose disposal releases the lock; null if others hold the lock.</returns>
     /// <exception cref="TikvException">The last attempt failed.</exception>
-    public async ValueTask<TikvLockHandle?> TryAcquireAsync(TimeSpan timeout = default, CancellationToken cancellationToken = default)
+    public async ValueTask<TikvLockHandle?> TryAcquireAsync(
+        TimeSpan timeout = default,
+        CancellationToken cancellationToken = default
+    )
     {
         if (await _key.AcquireAsync(_mode, MaxCount, timeout, cancellationToken).ConfigureAwait(false) is not { } grant)
             return null;
@@ -32,8 +35,12 @@ public sealed class TikvLock : IDistributedLock, IDistributedSemaphore
     /// <returns>The handle, whose disposal releases the lock.</returns>
     /// <exception cref="TimeoutException">Others have held the lock until the timeout.</exception>
     /// <exception cref="TikvException">The last attempt failed.</exception>
-    public async ValueTask<TikvLockHandle> AcquireAsync(TimeSpan? timeout = null, CancellationToken cancellationToken = default) =>
-        await TryAcquireAsync(timeout ?? Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false) ?? throw _key.TimedOut(timeout);
+    public async ValueTask<TikvLockHandle> AcquireAsync(
+        TimeSpan? timeout = null,
+        CancellationToken cancellationToken = default
+    ) =>
+        await TryAcquireAsync(timeout ?? Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false)
+        ?? throw _key.TimedOut(timeout);
 
     /// <inheritdoc cref="TryAcquireAsync"/>
     public TikvLockHandle? TryAcquire(TimeSpan timeout = default, CancellationToken cancellationToken = default) =>
@@ -43,31 +50,43 @@ public sealed class TikvLock : IDistributedLock, IDistributedSemaphore
     public TikvLockHandle Acquire(TimeSpan? timeout = null, CancellationToken cancellationToken = default) =>
         Blocking.Wait(AcquireAsync(timeout, cancellationToken));
 
-    IDistributedSynchronizationHandle? IDistributedLock.TryAcquire(TimeSpan timeout, CancellationToken cancellationToken) =>
-        TryAcquire(timeout, cancellationToken);
+    IDistributedSynchronizationHandle? IDistributedLock.TryAcquire(
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    ) => TryAcquire(timeout, cancellationToken);
 
     async ValueTask<IDistributedSynchronizationHandle?> IDistributedLock.TryAcquireAsync(
-        TimeSpan timeout, CancellationToken cancellationToken) =>
-        await TryAcquireAsync(timeout, cancellationToken).ConfigureAwait(false);
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    ) => await TryAcquireAsync(timeout, cancellationToken).ConfigureAwait(false);
 
-    IDistributedSynchronizationHandle IDistributedLock.Acquire(TimeSpan? timeout, CancellationToken cancellationToken) =>
-        Acquire(timeout, cancellationToken);
+    IDistributedSynchronizationHandle IDistributedLock.Acquire(
+        TimeSpan? timeout,
+        CancellationToken cancellationToken
+    ) => Acquire(timeout, cancellationToken);
 
     async ValueTask<IDistributedSynchronizationHandle> IDistributedLock.AcquireAsync(
-        TimeSpan? timeout, CancellationToken cancellationToken) =>
-        await AcquireAsync(timeout, cancellationToken).ConfigureAwait(false);
+        TimeSpan? timeout,
+        CancellationToken cancellationToken
+    ) => await AcquireAsync(timeout, cancellationToken).ConfigureAwait(false);
 
-    IDistributedSynchronizationHandle? IDistributedSemaphore.TryAcquire(TimeSpan timeout, CancellationToken cancellationToken) =>
-        TryAcquire(timeout, cancellationToken);
+    IDistributedSynchronizationHandle? IDistributedSemaphore.TryAcquire(
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    ) => TryAcquire(timeout, cancellationToken);
 
     async ValueTask<IDistributedSynchronizationHandle?> IDistributedSemaphore.TryAcquireAsync(
-        TimeSpan timeout, CancellationToken cancellationToken) =>
-        await TryAcquireAsync(timeout, cancellationToken).ConfigureAwait(false);
+        TimeSpan timeout,
+        CancellationToken cancellationToken
+    ) => await TryAcquireAsync(timeout, cancellationToken).ConfigureAwait(false);
 
-    IDistributedSynchronizationHandle IDistributedSemaphore.Acquire(TimeSpan? timeout, CancellationToken cancellationToken) =>
-        Acquire(timeout, cancellationToken);
+    IDistributedSynchronizationHandle IDistributedSemaphore.Acquire(
+        TimeSpan? timeout,
+        CancellationToken cancellationToken
+    ) => Acquire(timeout, cancellationToken);
 
     async ValueTask<IDistributedSynchronizationHandle> IDistributedSemaphore.AcquireAsync(
-        TimeSpan? timeout, CancellationToken cancellationToken) =>
-        await AcquireAsync(timeout, cancellationToken).ConfigureAwait(false);
+        TimeSpan? timeout,
+        CancellationToken cancellationToken
+    ) => await AcquireAsync(timeout, cancellationToken).ConfigureAwait(false);
 }

@@ -106,7 +106,9 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
     {
         GC.SuppressFinalize(this);
         Task release = ReleaseAsync();
-        await release.WaitAsync(_releaseWait, Key.Options.TimeProvider).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await release
+            .WaitAsync(_releaseWait, Key.Options.TimeProvider)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
     }
 
     /// <inheritdoc cref="DisposeAsync"/>

@@ -9,7 +9,9 @@ namespace TiKvActors.Client.Locks;
 /// empty. Every handle is a <see cref="TikvLockHandle"/>. Thread-safe.
 /// </summary>
 public sealed class TikvLockProvider
-    : IDistributedLockProvider, IDistributedSemaphoreProvider, IDistributedUpgradeableReaderWriterLockProvider
+    : IDistributedLockProvider,
+        IDistributedSemaphoreProvider,
+        IDistributedUpgradeableReaderWriterLockProvider
 {
     private readonly ITikvClient _client;
     private readonly TikvLockOptions _options;
@@ -38,19 +40,23 @@ public sealed class TikvLockProvider
     }
 
     /// <summary>Creates a lock that has many readers or one writer. New readers give way to a writer that waits.</summary>
-    public IDistributedUpgradeableReaderWriterLock CreateReaderWriterLock(string name) => new ReaderWriterLock(KeyOf(name));
+    public IDistributedUpgradeableReaderWriterLock CreateReaderWriterLock(string name) =>
+        new ReaderWriterLock(KeyOf(name));
 
     /// <summary>Creates an election among the processes that use this name.</summary>
     public TikvElection CreateElection(string name) => new(KeyOf(name));
 
     IDistributedLock IDistributedLockProvider.CreateLock(string name) => CreateLock(name);
 
-    IDistributedSemaphore IDistributedSemaphoreProvider.CreateSemaphore(string name, int maxCount) => CreateSemaphore(name, maxCount);
+    IDistributedSemaphore IDistributedSemaphoreProvider.CreateSemaphore(string name, int maxCount) =>
+        CreateSemaphore(name, maxCount);
 
-    IDistributedReaderWriterLock IDistributedReaderWriterLockProvider.CreateReaderWriterLock(string name) => CreateReaderWriterLock(name);
+    IDistributedReaderWriterLock IDistributedReaderWriterLockProvider.CreateReaderWriterLock(string name) =>
+        CreateReaderWriterLock(name);
 
     IDistributedUpgradeableReaderWriterLock IDistributedUpgradeableReaderWriterLockProvider.CreateUpgradeableReaderWriterLock(
-        string name) => CreateReaderWriterLock(name);
+        string name
+    ) => CreateReaderWriterLock(name);
 
     private LockKey KeyOf(string name)
     {

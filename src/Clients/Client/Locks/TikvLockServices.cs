@@ -15,12 +15,21 @@ public static class TikvLockServices
     /// <param name="clientName">The name of a keyed client. Null: the client of <c>AddTikvClient</c> or <c>AddTiKvActors</c>.</param>
     /// <returns><paramref name="services"/>.</returns>
     public static IServiceCollection AddTikvLocks(
-        this IServiceCollection services, Action<TikvLockOptions>? configure = null, string? clientName = null)
+        this IServiceCollection services,
+        Action<TikvLockOptions>? configure = null,
+        string? clientName = null
+    )
     {
-        services.AddOptions<TikvLockOptions>().Configure(options => configure?.Invoke(options))
-            .PostConfigure<IServiceProvider>((options, provider) => Create(provider, options)).ValidateOnStart();
-        services.AddSingleton(provider => Create(provider, provider.GetRequiredService<IOptions<TikvLockOptions>>().Value));
-        return services.AddSingleton<IDistributedLockProvider>(Resolve)
+        services
+            .AddOptions<TikvLockOptions>()
+            .Configure(options => configure?.Invoke(options))
+            .PostConfigure<IServiceProvider>((options, provider) => Create(provider, options))
+            .ValidateOnStart();
+        services.AddSingleton(provider =>
+            Create(provider, provider.GetRequiredService<IOptions<TikvLockOptions>>().Value)
+        );
+        return services
+            .AddSingleton<IDistributedLockProvider>(Resolve)
             .AddSingleton<IDistributedSemaphoreProvider>(Resolve)
             .AddSingleton<IDistributedReaderWriterLockProvider>(Resolve)
             .AddSingleton<IDistributedUpgradeableReaderWriterLockProvider>(Resolve);

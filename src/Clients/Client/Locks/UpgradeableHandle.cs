@@ -3,7 +3,9 @@ using Medallion.Threading;
 namespace TiKvActors.Client.Locks;
 
 /// <summary>The handle of a reader that may become the writer. The upgrade gives it a new fencing token.</summary>
-internal sealed class UpgradeableHandle(LockKey key, Grant grant) : TikvLockHandle(key, grant), IDistributedLockUpgradeableHandle
+internal sealed class UpgradeableHandle(LockKey key, Grant grant)
+    : TikvLockHandle(key, grant),
+        IDistributedLockUpgradeableHandle
 {
     public async ValueTask<bool> TryUpgradeToWriteLockAsync(TimeSpan timeout, CancellationToken cancellationToken)
     {
@@ -19,7 +21,10 @@ internal sealed class UpgradeableHandle(LockKey key, Grant grant) : TikvLockHand
 
     public async ValueTask UpgradeToWriteLockAsync(TimeSpan? timeout, CancellationToken cancellationToken)
     {
-        if (!await TryUpgradeToWriteLockAsync(timeout ?? Timeout.InfiniteTimeSpan, cancellationToken).ConfigureAwait(false))
+        if (
+            !await TryUpgradeToWriteLockAsync(timeout ?? Timeout.InfiniteTimeSpan, cancellationToken)
+                .ConfigureAwait(false)
+        )
             throw Key.TimedOut(timeout);
     }
 

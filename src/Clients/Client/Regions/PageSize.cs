@@ -27,7 +27,8 @@ internal sealed class PageSize(int maxPairs, int pageBytes)
     public void RecordPage(int pairs, long bytes)
     {
         if (pairs > 0)
-            _pairs = (int)Math.Clamp(pageBytes * (long)pairs / Math.Max(1, bytes), 1, Math.Min(maxPairs, (long)_pairs * Growth));
+            _pairs = (int)
+                Math.Clamp(pageBytes * (long)pairs / Math.Max(1, bytes), 1, Math.Min(maxPairs, (long)_pairs * Growth));
     }
 
     /// <summary>

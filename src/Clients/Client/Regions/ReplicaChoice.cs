@@ -22,13 +22,17 @@ internal sealed class ReplicaChoice(SnapshotOptions options, string? site, Func<
         var leader = region.Target;
         if (_hasFailed)
             return leader;
-        var peers = region.Region.Peers
-            .Where(p => (site is not null || p.Role != PeerRole.Learner) && !stores.IsSilent(p.StoreId)
-                && (options.ReplicaRead != ReplicaRead.Follower || p.Id != leader.Id))
+        var peers = region
+            .Region.Peers.Where(p =>
+                (site is not null || p.Role != PeerRole.Learner)
+                && !stores.IsSilent(p.StoreId)
+                && (options.ReplicaRead != ReplicaRead.Follower || p.Id != leader.Id)
+            )
             .ToList();
         if (peers.Count == 0)
             return leader;
-        var nearest = site is null || peers.Exists(p => stores.SiteOf(p.StoreId) == site) ? site
+        var nearest =
+            site is null || peers.Exists(p => stores.SiteOf(p.StoreId) == site) ? site
             : random() < ProbeShare ? null
             : stores.SiteOf(peers.Select(p => p.StoreId).MinBy(stores.RoundTripTo));
         if (peers.FindAll(p => stores.SiteOf(p.StoreId) == nearest) is [_, ..] near)

@@ -55,7 +55,14 @@ internal sealed class Committer
     /// </param>
     /// <param name="keys">The keys to write, lock or check; at least one.</param>
     /// <param name="deadline">The commit timestamp must be below this one.</param>
-    public Committer(TxnCluster cluster, ulong startTs, ulong minCommitTs, List<BufferedKey> keys, ByteString primary, ulong deadline)
+    public Committer(
+        TxnCluster cluster,
+        ulong startTs,
+        ulong minCommitTs,
+        List<BufferedKey> keys,
+        ByteString primary,
+        ulong deadline
+    )
     {
         _cluster = cluster;
         _startTs = startTs;
@@ -67,7 +74,11 @@ internal sealed class Committer
         var keyBytes = 0L;
         foreach (var own in keys)
         {
-            var item = new ShareItem(_items.Count, own.RequestKey, own.RequestKey.Length + own.Value.Length + MutationOverheadBytes);
+            var item = new ShareItem(
+                _items.Count,
+                own.RequestKey,
+                own.RequestKey.Length + own.Value.Length + MutationOverheadBytes
+            );
             _items.Add(item);
             _bytes += item.Bytes;
             keyBytes += own.RequestKey.Length;
@@ -92,8 +103,11 @@ internal sealed class Committer
     {
         using var heartBeat = !IsPessimistic && IsLarge ? new HeartBeat(_cluster, _primary, _startTs) : null;
         var prewrite = _cluster.Start(
-            new Operation("commit of", Count: _keys.Count), _fitsAsyncCommit ? CallKind.IdempotentWrite : CallKind.Read,
-            cancellation, Timeout);
+            new Operation("commit of", Count: _keys.Count),
+            _fitsAsyncCommit ? CallKind.IdempotentWrite : CallKind.Read,
+            cancellation,
+            Timeout
+        );
         try
         {
             // The stores choose the commit timestamp. It must be above every commit that this transaction may have seen.
@@ -106,8 +120,15 @@ internal sealed class Committer
             // none, the client finally rolls the transaction back.
             var isPrimaryFirst = heartBeat is not null && _items.Count > 1;
             if (isPrimaryFirst)
-                await _cluster.Shares.RunAsync(prewrite, _items.FindAll(IsPrimary), PrewriteAsync).ConfigureAwait(false);
-            await _cluster.Shares.RunAsync(prewrite, isPrimaryFirst ? _items.FindAll(item => !IsPrimary(item)) : _items, PrewriteAsync)
+                await _cluster
+                    .Shares.RunAsync(prewrite, _items.FindAll(IsPrimary), PrewriteAsync)
+                    .ConfigureAwait(false);
+            await _cluster
+                .Shares.RunAsync(
+                    prewrite,
+                    isPrimaryFirst ? _items.FindAll(item => !IsPrimary(item)) : _items,
+                    PrewriteAsync
+                )
                 .ConfigureAwait(false);
         }
         catch (Exception e)
@@ -123,16 +144,21 @@ internal sealed class Committer
     }
 
     /// <summary>The timeout of a step: the call timeout, plus the same time again for every 10,000 keys and for every 8 MiB.</summary>
-    private TimeSpan Timeout =>
-        _cluster.Options.CallTimeout * (1 + _items.Count / 10_000 + _bytes / (8 << 20));
+    private TimeSpan Timeout => _cluster.Options.CallTimeout * (1 + _items.Count / 10_000 + _bytes / (8 << 20));
 
-    private async Task<IReadOnlyList<ShareItem>> PrewriteAsync(Call call, CachedRegion region, IReadOnlyList<ShareItem> share)
+    private async Task<IReadOnlyList<ShareItem>> PrewriteAsync(
+        Call call,
+        CachedRegion region,
+        IReadOnlyList<ShareItem> share
+    )
     {
         var isWhole = _fitsAsyncCommit && share.Count == _items.Count;
         if (_triedOnePhase && !isWhole && call.MayHaveHappened)
             throw call.Refused("the region of its keys was split in the meantime");
         _triedOnePhase |= isWhole;
-        var response = await _cluster.Router.TryAsync<PrewriteResponse>(call, region, () => Prewrite(share, isWhole)).ConfigureAwait(false);
+        var response = await _cluster
+            .Router.TryAsync<PrewriteResponse>(call, region, () => Prewrite(share, isWhole))
+            .ConfigureAwait(false);
         if (response is null)
             return share;
         if (response.Errors.Count == 0)
@@ -161,7 +187,10 @@ internal sealed class Committer
             AssertionLevel = AssertionLevel.Fast,
             PrimaryLock = _primary,
             StartVersion = _startTs,
-            LockTtl = _cluster.LockTtl(_startTs, !IsPessimistic && !IsLarge ? _cluster.Options.ShortLockTtl : _cluster.Options.LockTtl),
+            LockTtl = _cluster.LockTtl(
+                _startTs,
+                !IsPessimistic && !IsLarge ? _cluster.Options.ShortLockTtl : _cluster.Options.LockTtl
+            ),
             TxnSize = (ulong)_keys.Count,
             // With 0, reads could not pass the locks until they are committed. ForUpdateTs matters, too: the version that was locked may be
             // one above PD's last timestamp.
@@ -181,7 +210,12 @@ internal sealed class Committer
                 continue;
             request.PessimisticActions.Add(PrewriteRequest.Types.PessimisticAction.DoPessimisticCheck);
             request.ForUpdateTsConstraints.Add(
-                new PrewriteRequest.Types.ForUpdateTSConstraint { Index = (uint)i, ExpectedForUpdateTs = taken.ForUpdateTs });
+                new PrewriteRequest.Types.ForUpdateTSConstraint
+                {
+                    Index = (uint)i,
+                    ExpectedForUpdateTs = taken.ForUpdateTs,
+                }
+            );
         }
 
         return request;
@@ -201,7 +235,11 @@ internal sealed class Committer
 
     private async Task<ulong> CommitPrimaryAsync(CancellationToken cancellation)
     {
-        var call = _cluster.Start(new Operation("commit of", Count: _keys.Count), CallKind.IdempotentWrite, cancellation);
+        var call = _cluster.Start(
+            new Operation("commit of", Count: _keys.Count),
+            CallKind.IdempotentWrite,
+            cancellation
+        );
         try
         {
             while (true)
@@ -210,14 +248,16 @@ internal sealed class Committer
                 // an earlier one.
                 var commitTs = Math.Max(await _cluster.TimestampAsync(call).ConfigureAwait(false), _minCommitTs);
                 ThrowIfLate(commitTs);
-                var response = await _cluster.Router.SendAsync<CommitResponse>(call, _primary, () => new CommitRequest
-                {
-                    Keys = { _primary },
-                    PrimaryKey = _primary,
-                    CommitRole = CommitRole.Primary,
-                    StartVersion = _startTs,
-                    CommitVersion = commitTs,
-                }).ConfigureAwait(false);
+                var response = await _cluster
+                    .Router.SendAsync<CommitResponse>(call, _primary, () => new CommitRequest
+                        {
+                            Keys = { _primary },
+                            PrimaryKey = _primary,
+                            CommitRole = CommitRole.Primary,
+                            StartVersion = _startTs,
+                            CommitVersion = commitTs,
+                        })
+                    .ConfigureAwait(false);
                 if (response.Error is null)
                     return CommitLocksInBackground(Math.Max(commitTs, response.CommitVersion), Secondaries);
                 // CommitTsExpired means that a later read has already passed the lock. Try again with a later commit timestamp.
@@ -234,7 +274,9 @@ internal sealed class Committer
     private void ThrowIfLate(ulong commitTs)
     {
         if (commitTs >= _deadline)
-            throw new CommitTooLateException($"the transaction had to commit before timestamp {_deadline}, but PD has reached {commitTs}");
+            throw new CommitTooLateException(
+                $"the transaction had to commit before timestamp {_deadline}, but PD has reached {commitTs}"
+            );
     }
 
     /// <summary>Called once the transaction is committed. Commits the remaining locks in the background.</summary>
@@ -243,16 +285,16 @@ internal sealed class Committer
         _cluster.Locks.NoteOwnCommit(_startTs, _primary, commitTs);
         var keys = ShareItem.Of(locked);
         if (keys.Count > 0)
-            _cluster.Background.Run(() => _cluster.SendAllAsync(
-                StartBackgroundCall("commit of secondary locks"), keys,
-                share => new CommitRequest
+            _cluster.Background.Run(() =>
+                _cluster.SendAllAsync(StartBackgroundCall("commit of secondary locks"), keys, share => new CommitRequest
                 {
                     Keys = { share },
                     PrimaryKey = _primary,
                     CommitRole = CommitRole.Secondary,
                     StartVersion = _startTs,
                     CommitVersion = commitTs,
-                }));
+                })
+            );
         return commitTs;
     }
 
@@ -281,14 +323,19 @@ internal sealed class Committer
             ExceptionDispatchInfo.Throw(failure);
         throw new TxnAbortedException(
             "the transaction was rolled back, because a response to its commit was lost: run it again. "
-                + $"The first error was: {failure.Message}");
+                + $"The first error was: {failure.Message}"
+        );
     }
 
     /// <summary>Finds out the outcome, even if the commit is cancelled: its caller takes a cancellation for a rollback.</summary>
     private async Task<TxnStatus> DecideAsync(Exception failure)
     {
         var call = _cluster.Start(
-            new Operation("looking up the outcome of a commit"), CallKind.Read, CancellationToken.None, _cluster.Options.AttemptTimeout);
+            new Operation("looking up the outcome of a commit"),
+            CallKind.Read,
+            CancellationToken.None,
+            _cluster.Options.AttemptTimeout
+        );
         try
         {
             return await _cluster.Locks.DecideAsync(call, _primary, _startTs).ConfigureAwait(false);
@@ -299,13 +346,22 @@ internal sealed class Committer
             throw new CommitUndeterminedException(
                 $"transaction {_startTs} with the primary key {KeyText.Brief(primary)} may have committed: find out its outcome before you "
                     + $"run it again. Its commit was not answered, and {e.Message}",
-                _startTs, primary, failure);
+                _startTs,
+                primary,
+                failure
+            );
         }
     }
 
-    private void RollBack() => _cluster.Background.Run(() => _cluster.SendAllAsync(
-        StartBackgroundCall("rollback"), ShareItem.Of(AllKeys),
-        share => new BatchRollbackRequest { StartVersion = _startTs, Keys = { share } }));
+    private void RollBack() =>
+        _cluster.Background.Run(() =>
+            _cluster.SendAllAsync(
+                StartBackgroundCall("rollback"),
+                ShareItem.Of(AllKeys),
+                share => new BatchRollbackRequest { StartVersion = _startTs, Keys = { share } }
+            )
+        );
 
-    private Call StartBackgroundCall(string what) => _cluster.Start(new Operation(what), CallKind.Read, CancellationToken.None, Timeout);
+    private Call StartBackgroundCall(string what) =>
+        _cluster.Start(new Operation(what), CallKind.Read, CancellationToken.None, Timeout);
 }

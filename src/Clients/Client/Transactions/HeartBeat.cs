@@ -51,12 +51,17 @@ internal sealed class HeartBeat : IDisposable
     /// <summary>Sends one heartbeat. A missing lock is not an error: the transaction may still be waiting for its first lock.</summary>
     private Task BeatOnceAsync(CancellationToken end)
     {
-        var call = _cluster.Start(new Operation("heartbeat of a transaction"), CallKind.Read, end, _cluster.Options.LockTtl / 2);
+        var call = _cluster.Start(
+            new Operation("heartbeat of a transaction"),
+            CallKind.Read,
+            end,
+            _cluster.Options.LockTtl / 2
+        );
         return _cluster.Router.SendAsync<TxnHeartBeatResponse>(call, _primary, () => new TxnHeartBeatRequest
-        {
-            PrimaryLock = _primary,
-            StartVersion = _startTs,
-            AdviseLockTtl = _cluster.LockTtl(_startTs, _cluster.Options.LockTtl),
-        });
+            {
+                PrimaryLock = _primary,
+                StartVersion = _startTs,
+                AdviseLockTtl = _cluster.LockTtl(_startTs, _cluster.Options.LockTtl),
+            });
     }
 }

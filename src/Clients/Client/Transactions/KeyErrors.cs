@@ -26,43 +26,58 @@ internal static class KeyErrors
         return locks;
     }
 
-    public static Exception ToException(KeyError error, Call call, KeySpace keys) => error switch
-    {
-        { Conflict: { } conflict } => new WriteConflictException(
-            conflict.Reason == WriteConflict.Types.Reason.SelfRolledBack
-                ? RolledBack
-                : $"another transaction wrote key {Text(conflict.Key, keys)} after this one began at {conflict.StartTs}: "
-                    + "run this one again",
-            UserKey(conflict.Key, keys), conflict.ConflictCommitTs),
-        { AlreadyExist.Key: var key } => Exists(key, keys),
-        // The only assertion that this client makes is that a key is absent.
-        { AssertionFailed.Key: var key } => Exists(key, keys),
-        { Deadlock: { } deadlock } => new DeadlockException(
-            $"deadlock: key {Text(deadlock.LockKey, keys)} is locked by transaction {deadlock.LockTs}, which waits for this one: "
-                + "run this one again, and lock keys in the same order everywhere",
-            [.. deadlock.WaitChain.Select(wait => new LockWait(wait.Txn, wait.WaitForTxn, UserKey(wait.Key, keys)))]),
-        { TxnLockNotFound: not null } or { TxnNotFound: not null } => new TxnAbortedException(RolledBack),
-        // TiKV has no field for this error. Its text contains PessimisticLockNotFound or PessimisticLockRolledBack.
-        _ when error.Abort.Contains("PessimisticLock", StringComparison.Ordinal) => new TxnAbortedException(
-            "a lock of the transaction has expired, and another client removed it: run the transaction again"),
-        _ when BelowSafePoint.Is(error.Abort) => new SnapshotTooOldException(
-            $"the snapshot is too old ({error.Abort}): begin again with a new one"),
-        { Retryable.Length: > 0 } =>
-            new TxnAbortedException($"the store could not carry out the request ({error.Retryable}): run the transaction again"),
-        _ => call.Refused(error.Abort.Length > 0 ? error.Abort : error.ToString()),
-    };
+    public static Exception ToException(KeyError error, Call call, KeySpace keys) =>
+        error switch
+        {
+            { Conflict: { } conflict } => new WriteConflictException(
+                conflict.Reason == WriteConflict.Types.Reason.SelfRolledBack
+                    ? RolledBack
+                    : $"another transaction wrote key {Text(conflict.Key, keys)} after this one began at {conflict.StartTs}: "
+                        + "run this one again",
+                UserKey(conflict.Key, keys),
+                conflict.ConflictCommitTs
+            ),
+            { AlreadyExist.Key: var key } => Exists(key, keys),
+            // The only assertion that this client makes is that a key is absent.
+            { AssertionFailed.Key: var key } => Exists(key, keys),
+            { Deadlock: { } deadlock } => new DeadlockException(
+                $"deadlock: key {Text(deadlock.LockKey, keys)} is locked by transaction {deadlock.LockTs}, which waits for this one: "
+                    + "run this one again, and lock keys in the same order everywhere",
+                [.. deadlock.WaitChain.Select(wait => new LockWait(wait.Txn, wait.WaitForTxn, UserKey(wait.Key, keys)))]
+            ),
+            { TxnLockNotFound: not null } or { TxnNotFound: not null } => new TxnAbortedException(RolledBack),
+            // TiKV has no field for this error. Its text contains PessimisticLockNotFound or PessimisticLockRolledBack.
+            _ when error.Abort.Contains("PessimisticLock", StringComparison.Ordinal) => new TxnAbortedException(
+                "a lock of the transaction has expired, and another client removed it: run the transaction again"
+            ),
+            _ when BelowSafePoint.Is(error.Abort) => new SnapshotTooOldException(
+                $"the snapshot is too old ({error.Abort}): begin again with a new one"
+            ),
+            { Retryable.Length: > 0 } => new TxnAbortedException(
+                $"the store could not carry out the request ({error.Retryable}): run the transaction again"
+            ),
+            _ => call.Refused(error.Abort.Length > 0 ? error.Abort : error.ToString()),
+        };
 
     /// <summary>Returns the conflict of an optimistic transaction that has found the lock of a transaction that began later.</summary>
-    public static WriteConflictException ConflictWithLaterLock(LockInfo held, KeySpace keys) => new(
-        $"{Describe(held, keys)}, which began after this one: run this one again", UserKey(held.Key, keys), conflictTimestamp: 0);
+    public static WriteConflictException ConflictWithLaterLock(LockInfo held, KeySpace keys) =>
+        new(
+            $"{Describe(held, keys)}, which began after this one: run this one again",
+            UserKey(held.Key, keys),
+            conflictTimestamp: 0
+        );
 
     public static KeyExistsException Exists(Google.Protobuf.ByteString key, KeySpace keys) =>
-        new($"key {Text(key, keys)} already exists: use put to overwrite it, or insert another key", UserKey(key, keys));
+        new(
+            $"key {Text(key, keys)} already exists: use put to overwrite it, or insert another key",
+            UserKey(key, keys)
+        );
 
     public static string Describe(LockInfo held, KeySpace keys) =>
         $"key {Text(held.Key, keys)} is locked by transaction {held.LockVersion}";
 
-    private static string Text(Google.Protobuf.ByteString requestKey, KeySpace keys) => KeyText.Brief(UserKey(requestKey, keys));
+    private static string Text(Google.Protobuf.ByteString requestKey, KeySpace keys) =>
+        KeyText.Brief(UserKey(requestKey, keys));
 
     private static byte[] UserKey(Google.Protobuf.ByteString requestKey, KeySpace keys) =>
         keys.Contains(requestKey) ? keys.ToUserKey(requestKey).ToArray() : requestKey.ToByteArray();

@@ -16,7 +16,8 @@ internal sealed class LockResolver
     private readonly TransactionResolver _transactions;
     private readonly ConcurrentDictionary<ulong, byte> _resolving = new();
 
-    public LockResolver(TxnCluster cluster) => (_cluster, _transactions) = (cluster, new TransactionResolver(ResolveInBackground));
+    public LockResolver(TxnCluster cluster) =>
+        (_cluster, _transactions) = (cluster, new TransactionResolver(ResolveInBackground));
 
     /// <summary>
     /// Handles the locks that a read has found. The caller can then try again, with the updated <paramref name="passed"/>.
@@ -26,33 +27,40 @@ internal sealed class LockResolver
         LockInfo? inTheWay = null;
         var requests = new Requests(_cluster, call);
         var now = await _cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
-        await TransactionResolver.ForEachAsync(locks.GroupBy(l => l.LockVersion), async ofOne =>
-        {
-            var status = await _transactions.StatusAsync(requests, ofOne.First(), readTs, now).ConfigureAwait(false);
-            if (status.State == TxnState.Open)
+        await TransactionResolver
+            .ForEachAsync(locks.GroupBy(l => l.LockVersion), async ofOne =>
             {
-                inTheWay = ofOne.First();
-                return;
-            }
+                var status = await _transactions
+                    .StatusAsync(requests, ofOne.First(), readTs, now)
+                    .ConfigureAwait(false);
+                if (status.State == TxnState.Open)
+                {
+                    inTheWay = ofOne.First();
+                    return;
+                }
 
-            passed.Add(ofOne.Key, status, readTs);
-            if (status is { IsDecided: true, IsOwn: false })
-                ResolveInBackground([.. ofOne], status);
-        }).ConfigureAwait(false);
+                passed.Add(ofOne.Key, status, readTs);
+                if (status is { IsDecided: true, IsOwn: false })
+                    ResolveInBackground([.. ofOne], status);
+            })
+            .ConfigureAwait(false);
         NoteLock(call, inTheWay ?? locks[0]);
         if (inTheWay is not null)
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
     }
 
     /// <inheritdoc cref="TransactionResolver.NoteOwnCommit"/>
-    public void NoteOwnCommit(ulong startTs, ByteString primary, ulong commitTs) => _transactions.NoteOwnCommit(startTs, primary, commitTs);
+    public void NoteOwnCommit(ulong startTs, ByteString primary, ulong commitTs) =>
+        _transactions.NoteOwnCommit(startTs, primary, commitTs);
 
     /// <summary>Handles the locks that a write has found: removes the locks of decided transactions.</summary>
     /// <returns>A lock that could not be removed; null if there is none.</returns>
     public async Task<LockInfo?> ClearAsync(Call call, IReadOnlyList<LockInfo> locks)
     {
         var now = await _cluster.ApproximateNowAsync(call.ForAuxiliaryRequests()).ConfigureAwait(false);
-        var inTheWay = (await _transactions.ClearAsync(new Requests(_cluster, call), locks, now).ConfigureAwait(false)).FirstOrDefault();
+        var inTheWay = (
+            await _transactions.ClearAsync(new Requests(_cluster, call), locks, now).ConfigureAwait(false)
+        ).FirstOrDefault();
         NoteLock(call, inTheWay ?? locks[0]);
         return inTheWay;
     }
@@ -61,7 +69,8 @@ internal sealed class LockResolver
     /// Remembers a lock as the reason of a failed attempt. If the call's time is over before the next attempt is answered, its exception
     /// names the lock.
     /// </summary>
-    public void NoteLock(Call call, LockInfo met) => call.Failed(Problem.Locked, KeyErrors.Describe(met, _cluster.Keys));
+    public void NoteLock(Call call, LockInfo met) =>
+        call.Failed(Problem.Locked, KeyErrors.Describe(met, _cluster.Keys));
 
     /// <summary>Finds out whether a transaction is committed. If its records and locks leave that open, rolls it back.</summary>
     /// <exception cref="UndeterminedException">
@@ -70,15 +79,20 @@ internal sealed class LockResolver
     public async Task<TxnStatus> DecideAsync(Call call, ByteString primary, ulong startTs)
     {
         var asked = new LockInfo { PrimaryLock = primary, LockVersion = startTs };
-        var status = await _transactions.CheckAsync(new Requests(_cluster, call), asked, 0, now: ulong.MaxValue, rollBackIfMissing: true)
+        var status = await _transactions
+            .CheckAsync(new Requests(_cluster, call), asked, 0, now: ulong.MaxValue, rollBackIfMissing: true)
             .ConfigureAwait(false);
         // Garbage collection removes the record of a committed transaction once other transactions have written the key. A missing record
         // then proves nothing.
-        if (status.State != TxnState.Committed && _cluster.SafePoints.MayBeCollected(startTs)
-            && startTs < await _cluster.GcSafePointAsync(call).ConfigureAwait(false))
+        if (
+            status.State != TxnState.Committed
+            && _cluster.SafePoints.MayBeCollected(startTs)
+            && startTs < await _cluster.GcSafePointAsync(call).ConfigureAwait(false)
+        )
             throw new UndeterminedException(
                 $"the transaction that began at {startTs} is older than the GC safe point, "
-                    + "so its outcome may no longer be stored: read its keys");
+                    + "so its outcome may no longer be stored: read its keys"
+            );
         return status;
     }
 
@@ -105,12 +119,21 @@ internal sealed class LockResolver
     /// <summary>Sends requests within the deadline of a call.</summary>
     private sealed class Requests(TxnCluster cluster, Call call) : ILockRequests
     {
-        public Task<T> SendAsync<T>(ByteString key, Func<IRegionRequest> build) where T : class, IRegionResponse =>
+        public Task<T> SendAsync<T>(ByteString key, Func<IRegionRequest> build)
+            where T : class, IRegionResponse =>
             cluster.Router.SendAsync<T>(call.ForAuxiliaryRequests(), key, () => InModeOf(key, build()));
 
         public Task SendAllAsync(
-            IEnumerable<ByteString> keys, Func<IEnumerable<ByteString>, IRegionRequest> build, Action<IRegionResponse, int>? take) =>
-            cluster.SendAllAsync(call.ForAuxiliaryRequests(), ShareItem.Of(keys), some => InModeOf(some.First(), build(some)), take);
+            IEnumerable<ByteString> keys,
+            Func<IEnumerable<ByteString>, IRegionRequest> build,
+            Action<IRegionResponse, int>? take
+        ) =>
+            cluster.SendAllAsync(
+                call.ForAuxiliaryRequests(),
+                ShareItem.Of(keys),
+                some => InModeOf(some.First(), build(some)),
+                take
+            );
 
         public Exception ToException(KeyError error) => KeyErrors.ToException(error, call, cluster.Keys);
 

@@ -20,7 +20,13 @@ internal sealed record TakenLock(ByteString? Value, ulong ForUpdateTs);
 /// <summary>Takes the pessimistic locks of one call. If it fails, it may have taken some of them.</summary>
 /// <param name="wait">How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.</param>
 internal sealed class LockStatement(
-    TxnCluster cluster, Call call, ulong startTs, ByteString primary, IReadOnlyList<WantedLock> wanted, TimeSpan? wait)
+    TxnCluster cluster,
+    Call call,
+    ulong startTs,
+    ByteString primary,
+    IReadOnlyList<WantedLock> wanted,
+    TimeSpan? wait
+)
 {
     /// <summary>How long a store lets a request wait for a lock. The client then checks whether the lock's owner is still alive.</summary>
     private static readonly TimeSpan StoreWait = TimeSpan.FromSeconds(1);
@@ -77,13 +83,18 @@ internal sealed class LockStatement(
         return _conflict is null;
     }
 
-    private async Task<IReadOnlyList<ShareItem>> LockAsync(Call part, CachedRegion region, IReadOnlyList<ShareItem> share)
+    private async Task<IReadOnlyList<ShareItem>> LockAsync(
+        Call part,
+        CachedRegion region,
+        IReadOnlyList<ShareItem> share
+    )
     {
         var asked = cluster.Time.GetTimestamp();
         var storeWait = _isBlocked ? StoreWait : FirstStoreWait;
         if (RemainingWait < storeWait)
             storeWait = RemainingWait;
-        var response = await cluster.Router.TryAsync<PessimisticLockResponse>(part, region, () => Request(share, storeWait))
+        var response = await cluster
+            .Router.TryAsync<PessimisticLockResponse>(part, region, () => Request(share, storeWait))
             .ConfigureAwait(false);
         if (response is null)
             return share;
@@ -98,7 +109,10 @@ internal sealed class LockStatement(
             if (conflict.Conflict.ConflictCommitTs <= _forUpdateTs)
             {
                 // The key was released, and this transaction has seen its latest version: try again.
-                cluster.Locks.NoteLock(part, new LockInfo { Key = conflict.Conflict.Key, LockVersion = conflict.Conflict.ConflictTs });
+                cluster.Locks.NoteLock(
+                    part,
+                    new LockInfo { Key = conflict.Conflict.Key, LockVersion = conflict.Conflict.ConflictTs }
+                );
                 return share;
             }
 
@@ -113,7 +127,8 @@ internal sealed class LockStatement(
         if (RemainingWait == TimeSpan.Zero)
             throw new LockTimeoutException(
                 $"{KeyErrors.Describe(inTheWay, cluster.Keys)}, which did not release it within {wait!.Value.TotalSeconds:0.###} s: "
-                    + "try again, or wait longer");
+                    + "try again, or wait longer"
+            );
         // A request that has waited at the store is repeated at once, to keep its place in the queue. If the store answered quickly,
         // pause first, to avoid flooding it.
         if (cluster.Time.GetElapsedTime(asked) < storeWait / 2)
@@ -144,15 +159,18 @@ internal sealed class LockStatement(
         }
     }
 
-    private PessimisticLockRequest Request(IReadOnlyList<ShareItem> share, TimeSpan storeWait) => new()
-    {
-        Mutations = { share.Select(i => new Mutation { Op = Op.PessimisticLock, Key = i.RequestKey }) },
-        PrimaryLock = primary,
-        StartVersion = startTs,
-        LockTtl = cluster.LockTtl(startTs, cluster.Options.LockTtl),
-        ForUpdateTs = _forUpdateTs,
-        WaitTimeout = storeWait == TimeSpan.Zero ? -1 : (long)Math.Max(1, storeWait.TotalMilliseconds),
-        ReturnValues = true,
-        WakeUpMode = _isForced ? PessimisticLockWakeUpMode.WakeUpModeForceLock : PessimisticLockWakeUpMode.WakeUpModeNormal,
-    };
+    private PessimisticLockRequest Request(IReadOnlyList<ShareItem> share, TimeSpan storeWait) =>
+        new()
+        {
+            Mutations = { share.Select(i => new Mutation { Op = Op.PessimisticLock, Key = i.RequestKey }) },
+            PrimaryLock = primary,
+            StartVersion = startTs,
+            LockTtl = cluster.LockTtl(startTs, cluster.Options.LockTtl),
+            ForUpdateTs = _forUpdateTs,
+            WaitTimeout = storeWait == TimeSpan.Zero ? -1 : (long)Math.Max(1, storeWait.TotalMilliseconds),
+            ReturnValues = true,
+            WakeUpMode = _isForced
+                ? PessimisticLockWakeUpMode.WakeUpModeForceLock
+                : PessimisticLockWakeUpMode.WakeUpModeNormal,
+        };
 }

@@ -7,7 +7,11 @@ internal static class OwnWrites
     /// <summary>Merges a scan of the snapshot with the transaction's own keys, which replace those of the snapshot.</summary>
     /// <param name="own">The transaction's own keys, in the order of the scan.</param>
     public static async IAsyncEnumerable<Pair> OverlayAsync(
-        IAsyncEnumerable<Pair> snapshot, IReadOnlyList<OwnValue> own, ScanOptions options, KeySpace keys)
+        IAsyncEnumerable<Pair> snapshot,
+        IReadOnlyList<OwnValue> own,
+        ScanOptions options,
+        KeySpace keys
+    )
     {
         var next = 0;
         await foreach (var pair in snapshot.ConfigureAwait(false))
@@ -35,7 +39,9 @@ internal static class OwnWrites
             return options.Reverse ? -order : order;
         }
 
-        Pair? Read(OwnValue mine) => mine.Value is not { } value ? null
-            : new Pair(keys.ToUserKey(mine.RequestKey).ToArray(), options.KeysOnly ? [] : value.ToByteArray());
+        Pair? Read(OwnValue mine) =>
+            mine.Value is not { } value
+                ? null
+                : new Pair(keys.ToUserKey(mine.RequestKey).ToArray(), options.KeysOnly ? [] : value.ToByteArray());
     }
 }

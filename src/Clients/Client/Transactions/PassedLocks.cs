@@ -12,7 +12,9 @@ internal sealed class PassedLocks
 
     public void Add(ulong startTs, TxnStatus status, ulong readTs)
     {
-        ref var passed = ref status.State == TxnState.Committed && status.CommitTs <= readTs ? ref _readThrough : ref _ignored;
+        ref var passed = ref status.State == TxnState.Committed && status.CommitTs <= readTs
+            ? ref _readThrough
+            : ref _ignored;
         ImmutableInterlocked.Update(ref passed, static (all, one) => all.Add(one), startTs);
     }
 

@@ -36,7 +36,11 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
     /// <returns>The lock of each key, in the order of the keys.</returns>
     /// <exception cref="OperationCanceledException">The token was cancelled, or all locks have been released.</exception>
     public async Task<TakenLock[]> TakeAsync(
-        IReadOnlyList<WantedLock> wanted, ByteString primary, TimeSpan? wait, CancellationToken cancellation)
+        IReadOnlyList<WantedLock> wanted,
+        ByteString primary,
+        TimeSpan? wait,
+        CancellationToken cancellation
+    )
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _end.Token);
         var operation = new Operation("locking", Count: wanted.Count);
@@ -60,7 +64,9 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
         {
             try
             {
-                return await new LockStatement(cluster, call, startTs, primary, wanted, wait).RunAsync().ConfigureAwait(false);
+                return await new LockStatement(cluster, call, startTs, primary, wanted, wait)
+                    .RunAsync()
+                    .ConfigureAwait(false);
             }
             finally
             {
@@ -131,7 +137,15 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
         await SendReleaseAsync(items).ConfigureAwait(false);
     }
 
-    private Task SendReleaseAsync(IReadOnlyList<ShareItem> items) => cluster.SendAllAsync(
-        cluster.Start(new Operation("release of locks"), CallKind.Read, CancellationToken.None), items,
-        share => new PessimisticRollbackRequest { StartVersion = startTs, ForUpdateTs = ulong.MaxValue, Keys = { share } });
+    private Task SendReleaseAsync(IReadOnlyList<ShareItem> items) =>
+        cluster.SendAllAsync(
+            cluster.Start(new Operation("release of locks"), CallKind.Read, CancellationToken.None),
+            items,
+            share => new PessimisticRollbackRequest
+            {
+                StartVersion = startTs,
+                ForUpdateTs = ulong.MaxValue,
+                Keys = { share },
+            }
+        );
 }

@@ -30,7 +30,9 @@ internal sealed class ReadSet(int maxKeys)
     }
 
     public bool Contains(ByteString key) =>
-        HasOverflowed || _keys.Contains(key) || _ranges.Exists(range => RegionKeys.Contains(range.Start.Span, range.End.Span, key.Span));
+        HasOverflowed
+        || _keys.Contains(key)
+        || _ranges.Exists(range => RegionKeys.Contains(range.Start.Span, range.End.Span, key.Span));
 
     public void Clear()
     {

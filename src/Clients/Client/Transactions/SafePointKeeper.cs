@@ -24,13 +24,19 @@ internal sealed class SafePointKeeper
     /// <summary>The id of the barrier. It also tells administrators which client holds garbage collection back.</summary>
     private readonly string _id = string.Create(
         CultureInfo.InvariantCulture,
-        $"client-{Environment.MachineName}-{Environment.ProcessId}-{Interlocked.Increment(ref _count)}-{Random.Shared.Next():x}");
+        $"client-{Environment.MachineName}-{Environment.ProcessId}-{Interlocked.Increment(ref _count)}-{Random.Shared.Next():x}"
+    );
 
     private readonly Lock _lock = new();
     private bool _isWatching;
     private volatile bool _isRegistered;
 
-    public SafePointKeeper(PdClient pd, TimestampClient timestamps, ClientEnvironment environment, CancellationToken closing)
+    public SafePointKeeper(
+        PdClient pd,
+        TimestampClient timestamps,
+        ClientEnvironment environment,
+        CancellationToken closing
+    )
     {
         (_pd, _timestamps, _environment, _closing) = (pd, timestamps, environment, closing);
         _open = new OpenTimestamps(environment.Options.MaxSnapshotIdleTime, environment.Options.MaxTransactionTime);
@@ -69,7 +75,8 @@ internal sealed class SafePointKeeper
     public bool MayBeCollected(ulong timestamp)
     {
         var began = DateTimeOffset.FromUnixTimeMilliseconds(TimestampLayout.Physical((long)timestamp));
-        return AgeOf(timestamp) >= Options.RegisterAfter || _environment.Time.GetUtcNow() - began >= Options.RegisterAfter;
+        return AgeOf(timestamp) >= Options.RegisterAfter
+            || _environment.Time.GetUtcNow() - began >= Options.RegisterAfter;
     }
 
     /// <inheritdoc cref="OpenTimestamps.End"/>
@@ -81,7 +88,8 @@ internal sealed class SafePointKeeper
     private TimeSpan AgeOf(ulong timestamp)
     {
         var now = _timestamps.Estimate is not 0 and var estimate
-            ? TimestampLayout.Physical((long)estimate) : _environment.Time.GetUtcNow().ToUnixTimeMilliseconds();
+            ? TimestampLayout.Physical((long)estimate)
+            : _environment.Time.GetUtcNow().ToUnixTimeMilliseconds();
         return TimeSpan.FromMilliseconds(now - TimestampLayout.Physical((long)timestamp));
     }
 
@@ -106,7 +114,8 @@ internal sealed class SafePointKeeper
     {
         while (true)
         {
-            await Task.Delay(Options.RegisterAfter / 2, _environment.Time, _closing).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            await Task.Delay(Options.RegisterAfter / 2, _environment.Time, _closing)
+                .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             if (_closing.IsCancellationRequested)
                 return;
             if (await RegisterOldestAsync().ConfigureAwait(false))
@@ -135,7 +144,11 @@ internal sealed class SafePointKeeper
     private async Task<bool> RegisterOldestAsync()
     {
         // If PD refuses a timestamp because it is too old, register the next one, even if the client still reads at the refused one.
-        for (var refused = 0ul; _open.Oldest(Now, after: refused) is { } oldest && AgeOf(oldest) >= Options.RegisterAfter; refused = oldest)
+        for (
+            var refused = 0ul;
+            _open.Oldest(Now, after: refused) is { } oldest && AgeOf(oldest) >= Options.RegisterAfter;
+            refused = oldest
+        )
         {
             if (await TryRegisterAsync(oldest).ConfigureAwait(false))
                 return true;
@@ -149,12 +162,15 @@ internal sealed class SafePointKeeper
     {
         try
         {
-            await _pd.AskAsync<SetGCBarrierResponse>(Start("registration of a snapshot", _closing), () => new SetGCBarrierRequest
-            {
-                BarrierId = _id,
-                BarrierTs = timestamp,
-                TtlSeconds = Math.Max(1, (long)Math.Ceiling((3 * Options.RegisterAfter).TotalSeconds)),
-            }).ConfigureAwait(false);
+            await _pd.AskAsync<SetGCBarrierResponse>(Start("registration of a snapshot", _closing), () =>
+                    new SetGCBarrierRequest
+                    {
+                        BarrierId = _id,
+                        BarrierTs = timestamp,
+                        TtlSeconds = Math.Max(1, (long)Math.Ceiling((3 * Options.RegisterAfter).TotalSeconds)),
+                    }
+                )
+                .ConfigureAwait(false);
             _isRegistered = true;
         }
         catch (ServerErrorException)
@@ -177,7 +193,9 @@ internal sealed class SafePointKeeper
         try
         {
             await _pd.AskAsync<DeleteGCBarrierResponse>(
-                Start("end of a snapshot's registration", CancellationToken.None), () => new DeleteGCBarrierRequest { BarrierId = _id })
+                    Start("end of a snapshot's registration", CancellationToken.None),
+                    () => new DeleteGCBarrierRequest { BarrierId = _id }
+                )
                 .ConfigureAwait(false);
         }
         catch (TikvException)

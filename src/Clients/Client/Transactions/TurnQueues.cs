@@ -28,7 +28,8 @@ internal sealed class TurnQueues<TKey>(ICallerQueue callers, TimeProvider time)
             _byKey[key].Enqueue(waiter);
         }
 
-        await waiter.Task.WaitAsync(timeout > TimeSpan.Zero ? timeout : TimeSpan.Zero, time, cancellation)
+        await waiter
+            .Task.WaitAsync(timeout > TimeSpan.Zero ? timeout : TimeSpan.Zero, time, cancellation)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!waiter.TrySetCanceled(CancellationToken.None))
             return new Turn(this, key);

@@ -75,12 +75,16 @@ internal sealed class TxnCluster
             return;
         var now = await TimestampAsync(call).ConfigureAwait(false);
         if (timestamp > now)
-            throw new InvalidRequestException($"timestamp {timestamp} is in the future, because PD is at {now}: use a timestamp from PD");
+            throw new InvalidRequestException(
+                $"timestamp {timestamp} is in the future, because PD is at {now}: use a timestamp from PD"
+            );
     }
 
     /// <summary>Returns the GC safe point. Versions that only older reads need may be gone.</summary>
     public async Task<ulong> GcSafePointAsync(Call call) =>
-        (await _connection.Pd.AskAsync<GetGCStateResponse>(call, () => new GetGCStateRequest()).ConfigureAwait(false)).GcState.GcSafePoint;
+        (await _connection.Pd.AskAsync<GetGCStateResponse>(call, () => new GetGCStateRequest()).ConfigureAwait(false))
+            .GcState
+            .GcSafePoint;
 
     /// <summary>
     /// Returns PD's approximate time, which is only good for computing ages. Asks PD only if the client has no timestamp yet.
@@ -95,27 +99,39 @@ internal sealed class TxnCluster
     /// <returns>The TTL in milliseconds, counted from <paramref name="startTimestamp"/>.</returns>
     public ulong LockTtl(ulong startTimestamp, TimeSpan ttl)
     {
-        var age = TimestampLayout.Physical((long)_connection.Timestamps.Estimate) - TimestampLayout.Physical((long)startTimestamp);
-        return (ulong)Math.Min(Math.Max(0, age) + Math.Ceiling(ttl.TotalMilliseconds), RequestLimits.MaxLockTtl.TotalMilliseconds);
+        var age =
+            TimestampLayout.Physical((long)_connection.Timestamps.Estimate)
+            - TimestampLayout.Physical((long)startTimestamp);
+        return (ulong)
+            Math.Min(
+                Math.Max(0, age) + Math.Ceiling(ttl.TotalMilliseconds),
+                RequestLimits.MaxLockTtl.TotalMilliseconds
+            );
     }
 
     /// <inheritdoc cref="TimestampClient.GetPastAsync"/>
-    public ValueTask<ulong> PastTimestampAsync(TimeSpan age, Call call) => _connection.Timestamps.GetPastAsync(age, call);
+    public ValueTask<ulong> PastTimestampAsync(TimeSpan age, Call call) =>
+        _connection.Timestamps.GetPastAsync(age, call);
 
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     public ByteString RequestKey(TikvBytes key) =>
-        RequestLimits.CheckKey(key.Span) is { } complaint ? throw new InvalidRequestException(complaint) : Keys.ToRequestKey(key.Span);
+        RequestLimits.CheckKey(key.Span) is { } complaint
+            ? throw new InvalidRequestException(complaint)
+            : Keys.ToRequestKey(key.Span);
 
     /// <summary>Sends requests about keys, grouped by region, and repeats each request until it succeeds.</summary>
     /// <param name="build">Creates a request for some of the keys.</param>
     /// <param name="take">Processes a response and the number of keys that it is about.</param>
     /// <exception cref="TikvException">A store refuses a request.</exception>
     public Task SendAllAsync(
-        Call call, IReadOnlyList<ShareItem> items, Func<IEnumerable<ByteString>, IRegionRequest> build,
-        Action<IRegionResponse, int>? take = null) =>
-        Shares.RunAsync(call, items, async (part, region, share) =>
+        Call call,
+        IReadOnlyList<ShareItem> items,
+        Func<IEnumerable<ByteString>, IRegionRequest> build,
+        Action<IRegionResponse, int>? take = null
+    ) => Shares.RunAsync(call, items, async (part, region, share) =>
         {
-            var response = await Router.TryAsync<IRegionResponse>(part, region, () => build(share.Select(i => i.RequestKey)))
+            var response = await Router
+                .TryAsync<IRegionResponse>(part, region, () => build(share.Select(i => i.RequestKey)))
                 .ConfigureAwait(false);
             switch (response)
             {

@@ -29,20 +29,32 @@ internal sealed class BufferedKey(ByteString requestKey)
     public bool IsKnown => IsWritten || Taken is not null;
 
     /// <summary>The value that the transaction reads if <see cref="IsKnown"/>; null if the key is absent.</summary>
-    public ByteString? KnownValue => Op switch
-    {
-        Op.Put or Op.Insert => Value,
-        Op.Lock => Taken?.Value,
-        _ => null,
-    };
+    public ByteString? KnownValue =>
+        Op switch
+        {
+            Op.Put or Op.Insert => Value,
+            Op.Lock => Taken?.Value,
+            _ => null,
+        };
 
     /// <summary>
     /// Returns the mutation for the prewrite. A check becomes a lock with an assertion. Without a lock, another transaction could write the
     /// key between the check and the commit.
     /// </summary>
-    public Mutation ToMutation() => Op == Op.CheckNotExists
-        ? new Mutation { Op = Op.Lock, Key = RequestKey, Assertion = Assertion.NotExist }
-        : new Mutation { Op = Op, Key = RequestKey, Value = Value };
+    public Mutation ToMutation() =>
+        Op == Op.CheckNotExists
+            ? new Mutation
+            {
+                Op = Op.Lock,
+                Key = RequestKey,
+                Assertion = Assertion.NotExist,
+            }
+            : new Mutation
+            {
+                Op = Op,
+                Key = RequestKey,
+                Value = Value,
+            };
 }
 
 /// <summary>A key as its transaction has seen it at one moment.</summary>
@@ -52,8 +64,9 @@ internal readonly record struct OwnValue(ByteString RequestKey, ByteString? Valu
 /// <summary>The keys that a transaction writes or locks, in key order. One caller at a time.</summary>
 internal sealed class WriteBuffer(TikvClientOptions settings)
 {
-    private static readonly Comparer<BufferedKey> KeyOrder =
-        Comparer<BufferedKey>.Create((a, b) => ByteStringOrder.Instance.Compare(a.RequestKey, b.RequestKey));
+    private static readonly Comparer<BufferedKey> KeyOrder = Comparer<BufferedKey>.Create(
+        (a, b) => ByteStringOrder.Instance.Compare(a.RequestKey, b.RequestKey)
+    );
 
     private readonly SortedSet<BufferedKey> _keys = new(KeyOrder);
     private long _bytes;
@@ -64,7 +77,13 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     /// <summary>The valid savepoints, each with the length that the undo log had then.</summary>
     private readonly List<(Savepoint Savepoint, int Mark)> _savepoints = [];
 
-    private readonly record struct UndoRecord(BufferedKey Key, bool IsNew, Op Op, ByteString Value, int PreviousUndoIndex);
+    private readonly record struct UndoRecord(
+        BufferedKey Key,
+        bool IsNew,
+        Op Op,
+        ByteString Value,
+        int PreviousUndoIndex
+    );
 
     public IReadOnlyCollection<BufferedKey> Keys => _keys;
 
@@ -74,7 +93,8 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     /// </summary>
     public ByteString? Primary { get; private set; }
 
-    public BufferedKey? Find(ByteString requestKey) => _keys.TryGetValue(new BufferedKey(requestKey), out var own) ? own : null;
+    public BufferedKey? Find(ByteString requestKey) =>
+        _keys.TryGetValue(new BufferedKey(requestKey), out var own) ? own : null;
 
     /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
     public void Put(ByteString requestKey, ByteString value)
@@ -132,10 +152,14 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     {
         if (_keys.Max is not { } last || ByteStringOrder.Instance.Compare(start, last.RequestKey) > 0)
             return [];
-        return [.. _keys.GetViewBetween(new BufferedKey(start), last)
-            .TakeWhile(own => end.IsEmpty || ByteStringOrder.Instance.Compare(own.RequestKey, end) < 0)
-            .Where(own => own.IsKnown)
-            .Select(own => new OwnValue(own.RequestKey, own.KnownValue))];
+        return
+        [
+            .. _keys
+                .GetViewBetween(new BufferedKey(start), last)
+                .TakeWhile(own => end.IsEmpty || ByteStringOrder.Instance.Compare(own.RequestKey, end) < 0)
+                .Where(own => own.IsKnown)
+                .Select(own => new OwnValue(own.RequestKey, own.KnownValue)),
+        ];
     }
 
     public Savepoint SetSavepoint()
@@ -152,7 +176,8 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         if (index < 0)
             throw new ArgumentException(
                 "the savepoint belongs to another transaction, or the transaction has since returned to an earlier savepoint",
-                nameof(savepoint));
+                nameof(savepoint)
+            );
         _savepoints.RemoveRange(index + 1, _savepoints.Count - index - 1);
         var mark = _savepoints[index].Mark;
         for (var i = _undoLog.Count - 1; i >= mark; i--)
@@ -199,7 +224,8 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         if (count > settings.MaxTransactionKeys || bytes > settings.MaxTransactionBytes)
             throw new TxnTooLargeException(
                 $"the transaction would have {count} keys and {bytes} bytes; the limits are {settings.MaxTransactionKeys} keys and "
-                    + $"{settings.MaxTransactionBytes} bytes: split it into several transactions");
+                    + $"{settings.MaxTransactionBytes} bytes: split it into several transactions"
+            );
     }
 
     private static long Size(BufferedKey own, int valueBytes) => own.RequestKey.Length + valueBytes;

@@ -17,7 +17,10 @@ internal sealed class CallerQueue : ICallerQueue
 
     public void AddCaller(Action resume) =>
         ThreadPool.UnsafeQueueUserWorkItem(
-            static turn => turn.Queue.RunTurn(turn.Resume), (Queue: this, Resume: resume), preferLocal: false);
+            static turn => turn.Queue.RunTurn(turn.Resume),
+            (Queue: this, Resume: resume),
+            preferLocal: false
+        );
 
     public void AddSender(Action send) => ThreadPool.UnsafeQueueUserWorkItem(RunSender, send, preferLocal: false);
 

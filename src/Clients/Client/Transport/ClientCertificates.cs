@@ -20,9 +20,13 @@ internal sealed class ClientCertificates : IDisposable
     public ClientCertificates(TikvTlsOptions files)
     {
         if (files.AuthorityFile is "")
-            throw new InvalidRequestException("AuthorityFile is empty: name a file, or leave it out to trust the machine's authorities");
+            throw new InvalidRequestException(
+                "AuthorityFile is empty: name a file, or leave it out to trust the machine's authorities"
+            );
         if (files.CertificateFile is null != files.KeyFile is null)
-            throw new InvalidRequestException("a client certificate needs two files: the certificate and its private key");
+            throw new InvalidRequestException(
+                "a client certificate needs two files: the certificate and its private key"
+            );
         _files = files with { };
         if (Reload() is { } problem)
             throw new InvalidRequestException(problem);
@@ -38,12 +42,19 @@ internal sealed class ClientCertificates : IDisposable
             var end = _own?.TargetCertificate.NotAfter.ToUniversalTime();
             if (end < DateTime.UtcNow)
             {
-                throw new AuthenticationException(string.Create(
-                    CultureInfo.InvariantCulture,
-                    $"the client's certificate {_files.CertificateFile} expired at {end:u}; {problem ?? "renew it"}"));
+                throw new AuthenticationException(
+                    string.Create(
+                        CultureInfo.InvariantCulture,
+                        $"the client's certificate {_files.CertificateFile} expired at {end:u}; {problem ?? "renew it"}"
+                    )
+                );
             }
 
-            return new SslClientAuthenticationOptions { CertificateChainPolicy = _policy, ClientCertificateContext = _own };
+            return new SslClientAuthenticationOptions
+            {
+                CertificateChainPolicy = _policy,
+                ClientCertificateContext = _own,
+            };
         }
     }
 
@@ -65,7 +76,11 @@ internal sealed class ClientCertificates : IDisposable
         var text = File.ReadAllText(_files.AuthorityFile);
         if (text == _authorityText)
             return;
-        var policy = new X509ChainPolicy { TrustMode = X509ChainTrustMode.CustomRootTrust, RevocationMode = X509RevocationMode.NoCheck };
+        var policy = new X509ChainPolicy
+        {
+            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            RevocationMode = X509RevocationMode.NoCheck,
+        };
         policy.CustomTrustStore.ImportFromPem(text);
         if (policy.CustomTrustStore.Count == 0)
             throw new CryptographicException("it contains no certificate in PEM format");
@@ -97,7 +112,8 @@ internal sealed class ClientCertificates : IDisposable
             load();
             return null;
         }
-        catch (Exception e) when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
+        catch (Exception e)
+            when (e is IOException or UnauthorizedAccessException or CryptographicException or ArgumentException)
         {
             return $"{what} cannot be used for TLS: {e.Message}";
         }

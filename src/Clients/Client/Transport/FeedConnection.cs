@@ -24,7 +24,9 @@ internal sealed class FeedConnection
     private static readonly TimeSpan _longestQuiet = TimeSpan.FromSeconds(3);
 
     private readonly GrpcConnection _connection;
-    private readonly Channel<ChangeDataRequest> _requests = Channel.CreateUnbounded<ChangeDataRequest>(new() { SingleReader = true });
+    private readonly Channel<ChangeDataRequest> _requests = Channel.CreateUnbounded<ChangeDataRequest>(
+        new() { SingleReader = true }
+    );
     private readonly Dictionary<ulong, ISubscriber> _subscribers = [];
     private readonly Lock _gate = new();
     private volatile NodeUnreachableException? _failure;
@@ -70,12 +72,18 @@ internal sealed class FeedConnection
     {
         Exception cause = new IOException("the stream has ended");
         using var silence = new CancellationTokenSource(patience);
-        using var closing = silence.Token.Register(() => _connection.Close($"no answer within {patience.TotalSeconds:0.#} s"));
+        using var closing = silence.Token.Register(() =>
+            _connection.Close($"no answer within {patience.TotalSeconds:0.#} s")
+        );
         try
         {
             using var call = _connection.Invoker.AsyncDuplexStreamingCall(GrpcMethods.EventFeed, null, default);
             _ = WriteAsync(call.RequestStream);
-            for (var unused = 0; unused < MaxUnusedMessages && await call.ResponseStream.MoveNext().ConfigureAwait(false);)
+            for (
+                var unused = 0;
+                unused < MaxUnusedMessages && await call.ResponseStream.MoveNext().ConfigureAwait(false);
+
+            )
             {
                 silence.CancelAfter(patience);
                 unused = Dispatch(call.ResponseStream.Current) ? 0 : unused + 1;

@@ -28,7 +28,12 @@ internal sealed class GrpcConnection : IDisposable
     /// <see cref="RpcException"/>: a write that meets the server's GOAWAY throws what the HTTP handler has thrown.
     /// </summary>
     public static bool IsEndOfStream(Exception e) =>
-        e is RpcException or OperationCanceledException or InvalidOperationException or IOException or HttpRequestException;
+        e
+            is RpcException
+                or OperationCanceledException
+                or InvalidOperationException
+                or IOException
+                or HttpRequestException;
 
     /// <summary>Sends a request as a unary call.</summary>
     /// <exception cref="NodeUnreachableException">The connection failed or broke, or the server refuses the call.</exception>
@@ -37,8 +42,16 @@ internal sealed class GrpcConnection : IDisposable
     {
         try
         {
-            var options = new CallOptions(deadline: DateTime.UtcNow + attempt.Timeout, cancellationToken: attempt.Token);
-            using var call = Invoker.AsyncUnaryCall(GrpcMethods.Of(request), null, options, new UnaryRequest(request, delivery));
+            var options = new CallOptions(
+                deadline: DateTime.UtcNow + attempt.Timeout,
+                cancellationToken: attempt.Token
+            );
+            using var call = Invoker.AsyncUnaryCall(
+                GrpcMethods.Of(request),
+                null,
+                options,
+                new UnaryRequest(request, delivery)
+            );
             return await call.ResponseAsync.ConfigureAwait(false);
         }
         catch (Exception e) when (e is RpcException or ObjectDisposedException)
@@ -55,7 +68,12 @@ internal sealed class GrpcConnection : IDisposable
     {
         try
         {
-            using var call = Invoker.AsyncUnaryCall(GrpcMethods.Health, null, new CallOptions(deadline: DateTime.UtcNow + patience), []);
+            using var call = Invoker.AsyncUnaryCall(
+                GrpcMethods.Health,
+                null,
+                new CallOptions(deadline: DateTime.UtcNow + patience),
+                []
+            );
             await call.ResponseAsync.ConfigureAwait(false);
             return true;
         }
@@ -97,7 +115,11 @@ internal sealed class GrpcConnection : IDisposable
 
     private string? FindTlsProblem(Exception failure)
     {
-        for (var cause = (failure as RpcException)?.Status.DebugException ?? failure; cause is not null; cause = cause.InnerException)
+        for (
+            var cause = (failure as RpcException)?.Status.DebugException ?? failure;
+            cause is not null;
+            cause = cause.InnerException
+        )
         {
             if (cause is AuthenticationException)
                 return $"TLS failed: {cause.GetBaseException().Message}";

@@ -34,22 +34,27 @@ internal sealed class GrpcConnector : IDisposable
 
     /// <param name="address">HOST:PORT. Nothing is sent before the first call.</param>
     /// <param name="connected">Gets null before each attempt to connect, then the TCP connection, and then the TLS connection.</param>
-    public GrpcChannel Open(string address, Action<Stream?> connected) => GrpcChannel.ForAddress(
-        $"{(UsesTls ? "https" : "http")}://{_options.TranslateAddress?.Invoke(address) ?? address}",
-        new GrpcChannelOptions
-        {
-            HttpHandler = NewHandler(connected),
-            DisposeHttpClient = true,
-            MaxReceiveMessageSize = null,
-            MaxSendMessageSize = null,
-        });
+    public GrpcChannel Open(string address, Action<Stream?> connected) =>
+        GrpcChannel.ForAddress(
+            $"{(UsesTls ? "https" : "http")}://{_options.TranslateAddress?.Invoke(address) ?? address}",
+            new GrpcChannelOptions
+            {
+                HttpHandler = NewHandler(connected),
+                DisposeHttpClient = true,
+                MaxReceiveMessageSize = null,
+                MaxSendMessageSize = null,
+            }
+        );
 
     public void Dispose() => _certificates?.Dispose();
 
     /// <summary>Opens a connection for an HTTP handler. The handler's own TLS would keep its first certificates for ever.</summary>
     /// <inheritdoc cref="Open" path="/param[@name='connected']"/>
     public async ValueTask<Stream> ConnectAsync(
-        SocketsHttpConnectionContext context, Action<Stream?> connected, CancellationToken cancellation)
+        SocketsHttpConnectionContext context,
+        Action<Stream?> connected,
+        CancellationToken cancellation
+    )
     {
         connected(null);
         var tls = _certificates?.ForHandshake();
@@ -65,23 +70,28 @@ internal sealed class GrpcConnector : IDisposable
         return stream;
     }
 
-    private SocketsHttpHandler NewHandler(Action<Stream?> connected) => new()
-    {
-        UseProxy = false,
-        ActivityHeadersPropagator = null,
-        ConnectCallback = (context, cancellation) => ConnectAsync(context, connected, cancellation),
-        InitialHttp2StreamWindowSize = StreamWindowBytes,
-        KeepAlivePingDelay = _keepAliveDelay,
-        KeepAlivePingTimeout = _keepAliveTimeout,
-        KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
-        PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
-    };
+    private SocketsHttpHandler NewHandler(Action<Stream?> connected) =>
+        new()
+        {
+            UseProxy = false,
+            ActivityHeadersPropagator = null,
+            ConnectCallback = (context, cancellation) => ConnectAsync(context, connected, cancellation),
+            InitialHttp2StreamWindowSize = StreamWindowBytes,
+            KeepAlivePingDelay = _keepAliveDelay,
+            KeepAlivePingTimeout = _keepAliveTimeout,
+            KeepAlivePingPolicy = HttpKeepAlivePingPolicy.WithActiveRequests,
+            PooledConnectionIdleTimeout = Timeout.InfiniteTimeSpan,
+        };
 
     private async Task<Stream> ConnectAsync(DnsEndPoint endpoint, CancellationToken cancellation)
     {
         // Without lingering, closing the socket discards what it has not delivered. Otherwise the operating system would go on sending the
         // requests of an abandoned connection, and a put could arrive after later ones.
-        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true, LingerState = new LingerOption(true, 0) };
+        var socket = new Socket(SocketType.Stream, ProtocolType.Tcp)
+        {
+            NoDelay = true,
+            LingerState = new LingerOption(true, 0),
+        };
         using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         patience.CancelAfter(_options.SilenceTimeout);
         try
@@ -93,7 +103,12 @@ internal sealed class GrpcConnector : IDisposable
         {
             socket.Dispose();
             throw new TimeoutException(
-                string.Create(CultureInfo.InvariantCulture, $"no connection within {_options.SilenceTimeout.TotalSeconds:0.###} s"), e);
+                string.Create(
+                    CultureInfo.InvariantCulture,
+                    $"no connection within {_options.SilenceTimeout.TotalSeconds:0.###} s"
+                ),
+                e
+            );
         }
         catch
         {

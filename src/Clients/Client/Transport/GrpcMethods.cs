@@ -22,56 +22,90 @@ internal static class GrpcMethods
 {
     private static readonly FrozenDictionary<Type, Method<UnaryRequest, IMessage>> _unary = UnaryMethods();
 
-    public static Method<BatchCommandsRequest, BatchCommandsResponse> BatchCommands { get; } = Stream(
-        TikvpbReflection.Descriptor.Services[0], "BatchCommands", BatchCommandsRequest.Parser, BatchCommandsResponse.Parser);
+    public static Method<BatchCommandsRequest, BatchCommandsResponse> BatchCommands { get; } =
+        Stream(
+            TikvpbReflection.Descriptor.Services[0],
+            "BatchCommands",
+            BatchCommandsRequest.Parser,
+            BatchCommandsResponse.Parser
+        );
 
     public static Method<TsoRequest, TsoResponse> Tso { get; } =
         Stream(PdpbReflection.Descriptor.Services[0], "Tso", TsoRequest.Parser, TsoResponse.Parser);
 
     public static Method<ChangeDataRequest, ChangeDataEvent> EventFeed =>
-        field ??= Stream(CdcpbReflection.Descriptor.Services[0], "EventFeed", ChangeDataRequest.Parser, ChangeDataEvent.Parser);
+        field ??= Stream(
+            CdcpbReflection.Descriptor.Services[0],
+            "EventFeed",
+            ChangeDataRequest.Parser,
+            ChangeDataEvent.Parser
+        );
 
     /// <summary>
     /// gRPC's own health service. The content of the messages does not matter: any answer shows that the server is running.
     /// </summary>
     public static Method<byte[], byte[]> Health { get; } =
-        new(MethodType.Unary, "grpc.health.v1.Health", "Check", Marshallers.Create<byte[]>(b => b, b => b),
-            Marshallers.Create<byte[]>(b => b, b => b));
+        new(
+            MethodType.Unary,
+            "grpc.health.v1.Health",
+            "Check",
+            Marshallers.Create<byte[]>(b => b, b => b),
+            Marshallers.Create<byte[]>(b => b, b => b)
+        );
 
     /// <exception cref="ArgumentException">No service has a method for this message.</exception>
-    public static Method<UnaryRequest, IMessage> Of(IMessage request) => _unary.TryGetValue(request.GetType(), out var method)
-        ? method : throw new ArgumentException($"no gRPC method takes a {request.Descriptor.FullName}", nameof(request));
+    public static Method<UnaryRequest, IMessage> Of(IMessage request) =>
+        _unary.TryGetValue(request.GetType(), out var method)
+            ? method
+            : throw new ArgumentException($"no gRPC method takes a {request.Descriptor.FullName}", nameof(request));
 
     private static FrozenDictionary<Type, Method<UnaryRequest, IMessage>> UnaryMethods()
     {
         var methods = new Dictionary<Type, Method<UnaryRequest, IMessage>>();
         ServiceDescriptor[] services =
         [
-            TikvpbReflection.Descriptor.Services[0], PdpbReflection.Descriptor.Services[0], KeyspacepbReflection.Descriptor.Services[0],
-            AdministrationReflection.Descriptor.Services[0], BulkReflection.Descriptor.Services[0],
+            TikvpbReflection.Descriptor.Services[0],
+            PdpbReflection.Descriptor.Services[0],
+            KeyspacepbReflection.Descriptor.Services[0],
+            AdministrationReflection.Descriptor.Services[0],
+            BulkReflection.Descriptor.Services[0],
         ];
-        foreach (var method in services.SelectMany(s => s.Methods).Where(m => !m.IsClientStreaming && !m.IsServerStreaming))
+        foreach (
+            var method in services.SelectMany(s => s.Methods).Where(m => !m.IsClientStreaming && !m.IsServerStreaming)
+        )
         {
             // Two methods of PD take the same message; the second has a type of its own here, with the same fields.
             var request = method.Name == "GetPrevRegion" ? typeof(GetPrevRegionRequest) : method.InputType.ClrType;
-            methods.Add(request, new Method<UnaryRequest, IMessage>(
-                MethodType.Unary, method.Service.FullName, method.Name,
-                new Marshaller<UnaryRequest>(Serialize, _ => throw new NotSupportedException()),
-                new Marshaller<IMessage>(
-                    (_, _) => throw new NotSupportedException(), context => Deserialize(method.OutputType.Parser, context))));
+            methods.Add(
+                request,
+                new Method<UnaryRequest, IMessage>(
+                    MethodType.Unary,
+                    method.Service.FullName,
+                    method.Name,
+                    new Marshaller<UnaryRequest>(Serialize, _ => throw new NotSupportedException()),
+                    new Marshaller<IMessage>(
+                        (_, _) => throw new NotSupportedException(),
+                        context => Deserialize(method.OutputType.Parser, context)
+                    )
+                )
+            );
         }
 
         return methods.ToFrozenDictionary();
     }
 
     private static Method<TRequest, TResponse> Stream<TRequest, TResponse>(
-        ServiceDescriptor service, string name, MessageParser<TRequest> requests, MessageParser<TResponse> responses)
+        ServiceDescriptor service,
+        string name,
+        MessageParser<TRequest> requests,
+        MessageParser<TResponse> responses
+    )
         where TRequest : class, IMessage<TRequest>
         where TResponse : class, IMessage<TResponse> =>
         new(MethodType.DuplexStreaming, service.FullName, name, MarshallerOf(requests), MarshallerOf(responses));
 
-    private static Marshaller<T> MarshallerOf<T>(MessageParser<T> parser) where T : class, IMessage<T> =>
-        new(Write, context => parser.ParseFrom(context.PayloadAsReadOnlySequence()));
+    private static Marshaller<T> MarshallerOf<T>(MessageParser<T> parser)
+        where T : class, IMessage<T> => new(Write, context => parser.ParseFrom(context.PayloadAsReadOnlySequence()));
 
     private static void Serialize(UnaryRequest request, SerializationContext context)
     {

@@ -22,9 +22,15 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
 
     public bool DiscoversPd => true;
 
-    public FeedConnections Feeds => field ?? LazyInitializer.EnsureInitialized(ref field, () => new(_connector, options.SilenceTimeout));
+    public FeedConnections Feeds =>
+        field ?? LazyInitializer.EnsureInitialized(ref field, () => new(_connector, options.SilenceTimeout));
 
-    public Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt)
+    public Task<IRegionResponse> SendAsync(
+        string address,
+        IRegionRequest request,
+        Delivery delivery,
+        CallAttempt attempt
+    )
     {
         if (_isClosed)
             return Task.FromException<IRegionResponse>(Closed(address));
@@ -61,7 +67,12 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
     }
 
     private static async Task<IRegionResponse> CallAsync(
-        Store store, StoreConnection connection, IRegionRequest request, Delivery delivery, CallAttempt attempt)
+        Store store,
+        StoreConnection connection,
+        IRegionRequest request,
+        Delivery delivery,
+        CallAttempt attempt
+    )
     {
         try
         {
@@ -73,8 +84,14 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         }
     }
 
-    private Pd PdAt(string address) => _isClosed ? throw Closed(address) : _pds.GetOrAdd(
-        address, static (address, connector) => new Lazy<Pd>(() => new Pd(new GrpcConnection(connector, address))), _connector).Value;
+    private Pd PdAt(string address) =>
+        _isClosed
+            ? throw Closed(address)
+            : _pds.GetOrAdd(
+                address,
+                static (address, connector) => new Lazy<Pd>(() => new Pd(new GrpcConnection(connector, address))),
+                _connector
+            ).Value;
 
     private static NodeUnreachableException Closed(string address) => new(address, "the client was closed");
 
@@ -97,7 +114,12 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         public Store(string address, GrpcConnector connector, TikvClientOptions options, ICallerQueue callers)
         {
             Pending = new PendingLimit(options.MaxPendingRequests);
-            (_reads, _writes, _scans, _locks) = (NewConnection(isPipelined: true), NewConnection(), NewConnection(), NewConnection());
+            (_reads, _writes, _scans, _locks) = (
+                NewConnection(isPipelined: true),
+                NewConnection(),
+                NewConnection(),
+                NewConnection()
+            );
 
             Lazy<StoreConnection> NewConnection(bool isPipelined = false) =>
                 new(() => new StoreConnection(connector, address, options, callers, isPipelined));
@@ -105,15 +127,25 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
 
         public PendingLimit Pending { get; }
 
-        public StoreConnection ConnectionFor(IMessage request) => (request switch
-        {
-            RawGetRequest or RawBatchGetRequest or GetRequest or BatchGetRequest or RawGetKeyTTLRequest => _reads,
-            RawScanRequest or RawBatchScanRequest or RawDeleteRangeRequest or RawChecksumRequest or ScanRequest or ScanLockRequest
-                or MvccGetByStartTsRequest or Protocol.IBulkRequest => _scans,
-            // A lock request stays unanswered until the lock is free. The commit that frees the lock must not wait behind it.
-            PessimisticLockRequest => _locks,
-            _ => _writes,
-        }).Value;
+        public StoreConnection ConnectionFor(IMessage request) =>
+            (
+                request switch
+                {
+                    RawGetRequest or RawBatchGetRequest or GetRequest or BatchGetRequest or RawGetKeyTTLRequest =>
+                        _reads,
+                    RawScanRequest
+                    or RawBatchScanRequest
+                    or RawDeleteRangeRequest
+                    or RawChecksumRequest
+                    or ScanRequest
+                    or ScanLockRequest
+                    or MvccGetByStartTsRequest
+                    or Protocol.IBulkRequest => _scans,
+                    // A lock request stays unanswered until the lock is free. The commit that frees the lock must not wait behind it.
+                    PessimisticLockRequest => _locks,
+                    _ => _writes,
+                }
+            ).Value;
 
         public async ValueTask DisposeAsync()
         {

@@ -27,8 +27,9 @@ internal sealed class StoreConnection : IAsyncDisposable
     private readonly TikvClientOptions _options;
     private readonly ICallerQueue _callers;
     private readonly bool _isPipelined;
-    private readonly Channel<StreamedRequest> _waiting =
-        Channel.CreateUnbounded<StreamedRequest>(new UnboundedChannelOptions { SingleReader = true, AllowSynchronousContinuations = true });
+    private readonly Channel<StreamedRequest> _waiting = Channel.CreateUnbounded<StreamedRequest>(
+        new UnboundedChannelOptions { SingleReader = true, AllowSynchronousContinuations = true }
+    );
 
     private readonly ConcurrentDictionary<ulong, StreamedRequest> _unanswered = new();
     private readonly NodeSilence _silence = new();
@@ -48,22 +49,37 @@ internal sealed class StoreConnection : IAsyncDisposable
     /// Whether to send several smaller batches, so that the store works on one while the client fills the next. This suits point reads.
     /// Writes are faster in large batches, because the writes of a batch share a log entry.
     /// </param>
-    public StoreConnection(GrpcConnector connector, string address, TikvClientOptions options, ICallerQueue callers, bool isPipelined)
+    public StoreConnection(
+        GrpcConnector connector,
+        string address,
+        TikvClientOptions options,
+        ICallerQueue callers,
+        bool isPipelined
+    )
     {
         (_connector, _address, _options, _callers, _isPipelined) = (connector, address, options, callers, isPipelined);
         _connection = new GrpcConnection(connector, address);
         _watchInterval = options.SilenceTimeout / NodeSilence.ChecksPerTimeout;
         // The stream serves all calls, so it must not inherit the trace of the first one.
         using var detached = ExecutionContext.SuppressFlow();
-        _watch = new Timer(static self => ((StoreConnection)self!).CheckSilence(), this, Timeout.Infinite, Timeout.Infinite);
+        _watch = new Timer(
+            static self => ((StoreConnection)self!).CheckSilence(),
+            this,
+            Timeout.Infinite,
+            Timeout.Infinite
+        );
         _running = Task.Run(RunAsync);
     }
 
-    private bool HasWaitingRequests => Volatile.Read(ref _calls) > 0 || !_unanswered.IsEmpty || _waiting.Reader.TryPeek(out _);
+    private bool HasWaitingRequests =>
+        Volatile.Read(ref _calls) > 0 || !_unanswered.IsEmpty || _waiting.Reader.TryPeek(out _);
 
-    private bool HasFullBatch => Volatile.Read(ref _queued) >= Math.Min(
-        _options.MaxBatchRequests,
-        _isPipelined ? Math.Max(MinPipelinedBatch, Volatile.Read(ref _inProgress) / PipelinedBatches) : int.MaxValue);
+    private bool HasFullBatch =>
+        Volatile.Read(ref _queued)
+        >= Math.Min(
+            _options.MaxBatchRequests,
+            _isPipelined ? Math.Max(MinPipelinedBatch, Volatile.Read(ref _inProgress) / PipelinedBatches) : int.MaxValue
+        );
 
     /// <summary>
     /// Sends a request in a batch. If the request fills the batch, the calling thread starts to write it, without blocking.
@@ -172,8 +188,10 @@ internal sealed class StoreConnection : IAsyncDisposable
             failure = e;
         }
 
-        Fail(_isClosed ? Closed() : connection.Unreachable(failure ?? new IOException("the stream has ended")),
-            includingWaiting: !isConnected);
+        Fail(
+            _isClosed ? Closed() : connection.Unreachable(failure ?? new IOException("the stream has ended")),
+            includingWaiting: !isConnected
+        );
     }
 
     /// <summary>
@@ -191,8 +209,11 @@ internal sealed class StoreConnection : IAsyncDisposable
     {
         var batch = new BatchCommandsRequest();
         var bytes = 0L;
-        while (batch.RequestIds.Count < _options.MaxBatchRequests && bytes < _options.MaxBatchBytes
-            && _waiting.Reader.TryRead(out var next))
+        while (
+            batch.RequestIds.Count < _options.MaxBatchRequests
+            && bytes < _options.MaxBatchBytes
+            && _waiting.Reader.TryRead(out var next)
+        )
         {
             Interlocked.Decrement(ref _queued);
             if (!next.Delivery.TryMarkSent())
@@ -235,9 +256,12 @@ internal sealed class StoreConnection : IAsyncDisposable
             if (batch.Responses[i].Message() is IRegionResponse response)
                 request.Succeed(response);
             else
-                request.Fail(new NodeUnreachableException(
-                    _address,
-                    $"answered {request.Request.Descriptor.Name} with {batch.Responses[i].CmdCase}: does it run another version?"));
+                request.Fail(
+                    new NodeUnreachableException(
+                        _address,
+                        $"answered {request.Request.Descriptor.Name} with {batch.Responses[i].CmdCase}: does it run another version?"
+                    )
+                );
         }
     }
 
@@ -287,7 +311,11 @@ internal sealed class StoreConnection : IAsyncDisposable
         var silent = _connection;
         _connection = new GrpcConnection(_connector, _address);
         silent.Close(
-            string.Create(CultureInfo.InvariantCulture, $"gave no sign of life for {_options.SilenceTimeout.TotalSeconds:0.###} s"));
+            string.Create(
+                CultureInfo.InvariantCulture,
+                $"gave no sign of life for {_options.SilenceTimeout.TotalSeconds:0.###} s"
+            )
+        );
         if (_isClosed)
             _connection.Dispose();
     }

@@ -6,8 +6,12 @@ namespace TiKvActors.Client.Transport;
 /// <summary>A request on the stream of a <see cref="StoreConnection"/>. Thread-safe.</summary>
 /// <param name="pending">The limit that counts this request until its caller resumes.</param>
 internal sealed class StreamedRequest(
-    IRegionRequest request, Delivery delivery, PendingLimit pending, StoreConnection connection, ICallerQueue callers)
-    : QueuedResult<IRegionResponse>(callers)
+    IRegionRequest request,
+    Delivery delivery,
+    PendingLimit pending,
+    StoreConnection connection,
+    ICallerQueue callers
+) : QueuedResult<IRegionResponse>(callers)
 {
     public IRegionRequest Request => request;
 

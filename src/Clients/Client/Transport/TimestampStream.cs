@@ -23,7 +23,9 @@ internal sealed class TimestampStream(GrpcConnection connection)
             _call ??= connection.Invoker.AsyncDuplexStreamingCall(GrpcMethods.Tso, null, default);
             await _call.RequestStream.WriteAsync(request, attempt.Token).ConfigureAwait(false);
             answered = await _call.ResponseStream.MoveNext(attempt.Token).ConfigureAwait(false);
-            return answered ? _call.ResponseStream.Current : throw connection.Unreachable(new IOException("PD ended the stream"));
+            return answered
+                ? _call.ResponseStream.Current
+                : throw connection.Unreachable(new IOException("PD ended the stream"));
         }
         catch (Exception e) when (GrpcConnection.IsEndOfStream(e))
         {

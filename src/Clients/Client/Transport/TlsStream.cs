@@ -11,15 +11,17 @@ internal sealed class TlsStream : SslStream
     private volatile bool _hasReceived;
 
     private TlsStream(Stream inner)
-        : base(inner)
-    {
-    }
+        : base(inner) { }
 
     /// <summary>Whether the server has sent data. One that refuses the client's certificate closes the connection before that.</summary>
     public bool HasReceived => _hasReceived;
 
     /// <summary>Makes the handshake. If that fails, it closes <paramref name="inner"/>.</summary>
-    public static async Task<TlsStream> OpenAsync(Stream inner, SslClientAuthenticationOptions options, CancellationToken cancellation)
+    public static async Task<TlsStream> OpenAsync(
+        Stream inner,
+        SslClientAuthenticationOptions options,
+        CancellationToken cancellation
+    )
     {
         var stream = new TlsStream(inner);
         try
@@ -57,6 +59,9 @@ internal sealed class TlsStream : SslStream
     private void ThrowIfExpired()
     {
         if (DateTime.UtcNow > _expiry)
-            throw new IOException("the connection has ended", new AuthenticationException("the server's certificate has expired"));
+            throw new IOException(
+                "the connection has ended",
+                new AuthenticationException("the server's certificate has expired")
+            );
     }
 }

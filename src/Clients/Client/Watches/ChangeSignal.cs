@@ -23,7 +23,8 @@ internal sealed class ChangeSignal(ITikvClient client, WatchRange range, TimePro
         _watch ??= WatchAsync();
         if (_watch.IsFaulted)
             await _watch.ConfigureAwait(false);
-        await _changed.Task.WaitAsync(_isWatching ? RestOf(longest, began) : TimeSpan.Zero, time, cancellation)
+        await _changed
+            .Task.WaitAsync(_isWatching ? RestOf(longest, began) : TimeSpan.Zero, time, cancellation)
             .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         cancellation.ThrowIfCancellationRequested();
         _changed = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -33,7 +34,9 @@ internal sealed class ChangeSignal(ITikvClient client, WatchRange range, TimePro
     public void Dispose() => _end.Cancel();
 
     private TimeSpan RestOf(TimeSpan wait, long since) =>
-        wait == Timeout.InfiniteTimeSpan ? wait : TimeSpan.FromTicks(Math.Max(0, (wait - time.GetElapsedTime(since)).Ticks));
+        wait == Timeout.InfiniteTimeSpan
+            ? wait
+            : TimeSpan.FromTicks(Math.Max(0, (wait - time.GetElapsedTime(since)).Ticks));
 
     private async Task WatchAsync()
     {
@@ -41,7 +44,9 @@ internal sealed class ChangeSignal(ITikvClient client, WatchRange range, TimePro
         {
             try
             {
-                await foreach (var update in client.WatchAsync(range, new() { KeysOnly = true }, _end.Token).ConfigureAwait(false))
+                await foreach (
+                    var update in client.WatchAsync(range, new() { KeysOnly = true }, _end.Token).ConfigureAwait(false)
+                )
                 {
                     if (update.Kind == UpdateKind.Changes)
                         _changed.TrySetResult();

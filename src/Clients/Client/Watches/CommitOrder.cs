@@ -13,7 +13,9 @@ internal sealed class CommitOrder(long maxBytes)
 
     private static readonly ulong _shortestPass = (ulong)TimestampLayout.Compose(1000, 0);
 
-    private readonly SortedSet<Row> _rows = new(Comparer<Row>.Create((a, b) => Position.Of(a).CompareTo(Position.Of(b))));
+    private readonly SortedSet<Row> _rows = new(
+        Comparer<Row>.Create((a, b) => Position.Of(a).CompareTo(Position.Of(b)))
+    );
     private long _bytes;
 
     /// <summary>The lowest commit timestamp of the rows when the ceiling was set.</summary>

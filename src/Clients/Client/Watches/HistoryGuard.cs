@@ -6,7 +6,11 @@ namespace TiKvActors.Client.Watches;
 
 /// <summary>Keeps a watch within one history of its cluster (docs/internals/timeline.md). Not thread-safe.</summary>
 /// <param name="watch">Starts another watch of the same keys.</param>
-internal sealed class HistoryGuard(ClusterConnection cluster, WatchCursor from, Func<WatchOptions, IAsyncEnumerable<WatchUpdate>> watch)
+internal sealed class HistoryGuard(
+    ClusterConnection cluster,
+    WatchCursor from,
+    Func<WatchOptions, IAsyncEnumerable<WatchUpdate>> watch
+)
 {
     private static readonly TimeSpan _retryPause = TimeSpan.FromMilliseconds(250);
 
@@ -54,17 +58,27 @@ internal sealed class HistoryGuard(ClusterConnection cluster, WatchCursor from, 
         // The deletion of a range erases the commits before it, so they prove nothing.
         foreach (var change in update.Changes)
             _lastCommit = change.Kind == ChangeKind.DeleteRange ? 0 : Math.Max(_lastCommit, change.CommitTimestamp);
-        return update.Cursor is { } cursor ? update with { Cursor = cursor with { Era = _era, LastCommit = _lastCommit } } : update;
+        return update.Cursor is { } cursor
+            ? update with
+            {
+                Cursor = cursor with { Era = _era, LastCommit = _lastCommit },
+            }
+            : update;
     }
 
     private async Task<GetTimelineResponse> CheckAsync(ulong timestamp, CancellationToken cancellation)
     {
         var call = cluster.Start(new Operation("reading the timeline"), CallKind.Read, cancellation);
-        var asking = _known is null ? cluster.Timeline.GetAsync(call) : cluster.Timeline.GetCoveringAsync(timestamp, call);
+        var asking = _known is null
+            ? cluster.Timeline.GetAsync(call)
+            : cluster.Timeline.GetCoveringAsync(timestamp, call);
         var response = await asking.ConfigureAwait(false);
         if (response.Timeline.WhyLost(_era, _reached) is { } why)
             throw HistoryLostException.After(_reached, why);
-        if (response.Timeline.IsInDoubt(_era, _lastCommit) && !await HasLastCommitAsync(cancellation).ConfigureAwait(false))
+        if (
+            response.Timeline.IsInDoubt(_era, _lastCommit)
+            && !await HasLastCommitAsync(cancellation).ConfigureAwait(false)
+        )
             throw HistoryLostException.After(_reached, Timeline.SetBack);
         _era = response.Timeline.Eras[^1].Id;
         return response;
@@ -73,8 +87,16 @@ internal sealed class HistoryGuard(ClusterConnection cluster, WatchCursor from, 
     private async Task<bool> HasLastCommitAsync(CancellationToken cancellation)
     {
         var before = WatchCursor.At(_lastCommit - 1) with { Era = _era };
-        var decisive = await watch(new WatchOptions { From = before, KeysOnly = true, MaxBufferBytes = 0 })
-            .FirstAsync(update => HasIt(update) || update.Cursor?.Timestamp >= _lastCommit, cancellation).ConfigureAwait(false);
+        var decisive = await watch(
+                new WatchOptions
+                {
+                    From = before,
+                    KeysOnly = true,
+                    MaxBufferBytes = 0,
+                }
+            )
+            .FirstAsync(update => HasIt(update) || update.Cursor?.Timestamp >= _lastCommit, cancellation)
+            .ConfigureAwait(false);
         return HasIt(decisive);
 
         bool HasIt(WatchUpdate update) => update.Changes.Any(change => change.CommitTimestamp == _lastCommit);

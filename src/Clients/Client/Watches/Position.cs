@@ -7,7 +7,8 @@ namespace TiKvActors.Client.Watches;
 /// <summary>A place in the order of all changes: by commit timestamp, then by transaction, then by key.</summary>
 /// <param name="StartTs">2^64-1 is after all transactions with the commit timestamp.</param>
 /// <param name="Key">Null is after all keys of the transaction.</param>
-internal readonly record struct Position(ulong CommitTs, ulong StartTs = ulong.MaxValue, ByteString? Key = null) : IComparable<Position>
+internal readonly record struct Position(ulong CommitTs, ulong StartTs = ulong.MaxValue, ByteString? Key = null)
+    : IComparable<Position>
 {
     public Position EndOfTransaction() => this with { Key = null };
 
@@ -23,8 +24,9 @@ internal readonly record struct Position(ulong CommitTs, ulong StartTs = ulong.M
     public bool IsAfter(Position other) => CompareTo(other) > 0;
 
     public int CompareTo(Position other) =>
-        (CommitTs, StartTs, Key is null).CompareTo((other.CommitTs, other.StartTs, other.Key is null)) is var order && order != 0
-            || Key is null
+        (CommitTs, StartTs, Key is null).CompareTo((other.CommitTs, other.StartTs, other.Key is null)) is var order
+            && order != 0
+        || Key is null
             ? order
             : KeyRanges.Compare(Key, other.Key!);
 }

@@ -62,7 +62,8 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
         try
         {
             var environment = cluster.Environment;
-            var pause = failures < 2 ? 0 : Math.Min(1000, 5 << Math.Min(failures, 10)) * (0.5 + (environment.NextRandom() / 2));
+            var pause =
+                failures < 2 ? 0 : Math.Min(1000, 5 << Math.Min(failures, 10)) * (0.5 + (environment.NextRandom() / 2));
             await Task.Delay(TimeSpan.FromMilliseconds(pause), environment.Time, _end.Token).ConfigureAwait(false);
             await cluster.Feeds.Searches.WaitAsync(_end.Token).ConfigureAwait(false);
             try
@@ -93,8 +94,13 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
         while (true)
         {
             var region = await router.LocateAsync(call, span.Start).ConfigureAwait(false);
-            if (await router.TryAsync<ReadIndexResponse>(call, region, () => new ReadIndexRequest()).ConfigureAwait(false) is { } answer
-                && await router.AddressOfAsync(call, region.Target.StoreId).ConfigureAwait(false) is { } address)
+            if (
+                await router
+                    .TryAsync<ReadIndexResponse>(call, region, () => new ReadIndexRequest())
+                    .ConfigureAwait(false)
+                    is { } answer
+                && await router.AddressOfAsync(call, region.Target.StoreId).ConfigureAwait(false) is { } address
+            )
                 return (region, address, answer.ReadIndex);
         }
     }
@@ -103,7 +109,12 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
     {
         if (span.State == SpanState.Gone)
             return;
-        var subscription = new Subscription(this, span, cluster.Feeds.To(address), state.Subscribe(span, region.Region, readIndex));
+        var subscription = new Subscription(
+            this,
+            span,
+            cluster.Feeds.To(address),
+            state.Subscribe(span, region.Region, readIndex)
+        );
         subscription.Request.Options.WindowId = _windowId;
         _open.Add(subscription);
         _unacknowledgedBytes.TryAdd(subscription.Connection, 0);
@@ -132,8 +143,12 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
         state.Fail(subscription.Span, $"the store at {failure.Message}");
     }
 
-    private sealed class Subscription(Subscriptions owner, WatchSpan span, FeedConnection connection, ChangeDataRequest request)
-        : ISubscriber
+    private sealed class Subscription(
+        Subscriptions owner,
+        WatchSpan span,
+        FeedConnection connection,
+        ChangeDataRequest request
+    ) : ISubscriber
     {
         public WatchSpan Span => span;
 

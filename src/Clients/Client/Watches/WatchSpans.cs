@@ -89,9 +89,12 @@ internal sealed class WatchSpans
         }
 
         // Going back before a range deletion would lose the history.
-        while (!span.End.IsEmpty && _byStart.GetValueOrDefault(span.End) is { State: SpanState.Unsubscribed } next
+        while (
+            !span.End.IsEmpty
+            && _byStart.GetValueOrDefault(span.End) is { State: SpanState.Unsubscribed } next
             && RegionKeys.CompareEnds(next.End.Span, regionEnd.Span) <= 0
-            && Math.Max(span.ErasureTs, next.ErasureTs) <= Math.Min(span.ResolvedTs, next.ResolvedTs))
+            && Math.Max(span.ErasureTs, next.ErasureTs) <= Math.Min(span.ResolvedTs, next.ResolvedTs)
+        )
         {
             _byStart.Remove(next.Start);
             next.State = SpanState.Gone;

@@ -32,7 +32,10 @@ internal sealed class WatchState
     {
         (_keys, _options, _clusterId) = (keys, options, clusterId);
         (_order, _deliveredKeys) = (new CommitOrder(options.MaxBufferBytes), new DeliveredKeys(options.MaxBufferBytes));
-        (_hasBegun, _owesMark) = (options.From is not null || options is { Raw: true, CurrentValues: true }, options.Raw);
+        (_hasBegun, _owesMark) = (
+            options.From is not null || options is { Raw: true, CurrentValues: true },
+            options.Raw
+        );
         if (options.From is { } from)
             MoveTo(Position.Of(from));
         Spans.Reset(keys.Ranges, options.From is null ? 0 : _position.Checkpoint);
@@ -161,12 +164,13 @@ internal sealed class WatchState
         var keys = _keys.UserKeyOf(last.Start) is { IsEmpty: false } first
             ? $"the keys from {KeyText.Brief(first.Span)}"
             : "the first keys";
-        var obstacle = last.Obstacle ?? last.State switch
-        {
-            SpanState.Unsubscribed => $"the leader of {keys}",
-            SpanState.Live => $"a safe timestamp of {keys}, which needs PD and most of their replicas",
-            _ => $"a store to read the past changes of {keys}",
-        };
+        var obstacle = last.Obstacle
+            ?? last.State switch
+            {
+                SpanState.Unsubscribed => $"the leader of {keys}",
+                SpanState.Live => $"a safe timestamp of {keys}, which needs PD and most of their replicas",
+                _ => $"a store to read the past changes of {keys}",
+            };
         return new WatchUpdate(UpdateKind.Waiting, [], _cursor) { WaitingFor = obstacle };
     }
 
@@ -175,7 +179,12 @@ internal sealed class WatchState
         if (span.State == SpanState.Requested)
         {
             if (span.NeedsReset)
-                _changes.Add(new KeyChange(ChangeKind.Reset, _keys.UserKeyOf(span.Start), default) { EndKey = _keys.UserKeyOf(span.End) });
+                _changes.Add(
+                    new KeyChange(ChangeKind.Reset, _keys.UserKeyOf(span.Start), default)
+                    {
+                        EndKey = _keys.UserKeyOf(span.End),
+                    }
+                );
             (span.State, span.NeedsReset, span.Obstacle) = (SpanState.CatchingUp, false, null);
             Accepted++;
         }
@@ -207,7 +216,12 @@ internal sealed class WatchState
         while (_order.TakeTransaction(resolvedTs) is var (rows, end))
         {
             MoveTo(end);
-            updates.Add(new WatchUpdate(UpdateKind.Changes, rows.ConvertAll(_keys.ToChange), _cursor) { IsPartial = end.Key is not null });
+            updates.Add(
+                new WatchUpdate(UpdateKind.Changes, rows.ConvertAll(_keys.ToChange), _cursor)
+                {
+                    IsPartial = end.Key is not null,
+                }
+            );
         }
 
         if (_order.Ceiling is { } ceiling && resolvedTs >= ceiling.CommitTs)
@@ -234,17 +248,23 @@ internal sealed class WatchState
     {
         (_position, _hasProgressed) = (position, true);
         if (position.Key is null)
-            _cursor = new WatchCursor(_clusterId, position.CommitTs, position.StartTs == ulong.MaxValue ? 0 : position.StartTs);
+            _cursor = new WatchCursor(
+                _clusterId,
+                position.CommitTs,
+                position.StartTs == ulong.MaxValue ? 0 : position.StartTs
+            );
     }
 
-    private string Explain(Error error) => error switch
-    {
-        { HistoryLost.Length: > 0 } => throw HistoryLostException.After(_position.CommitTs, error.HistoryLost),
-        _ when Protocol.Errors.PermissionDenied.Is(error.Refusal) =>
-            throw new PermissionDeniedException($"the watch was refused: {error.Refusal}"),
-        { Refusal.Length: > 0 } => throw new InvalidRequestException($"the watch was refused: {error.Refusal}"),
-        { ServerIsBusy: { } busy } => busy.Reason,
-        { Congested: not null } => "the watcher has fallen behind, and catches up",
-        _ => "its range or its leader has changed",
-    };
+    private string Explain(Error error) =>
+        error switch
+        {
+            { HistoryLost.Length: > 0 } => throw HistoryLostException.After(_position.CommitTs, error.HistoryLost),
+            _ when Protocol.Errors.PermissionDenied.Is(error.Refusal) => throw new PermissionDeniedException(
+                $"the watch was refused: {error.Refusal}"
+            ),
+            { Refusal.Length: > 0 } => throw new InvalidRequestException($"the watch was refused: {error.Refusal}"),
+            { ServerIsBusy: { } busy } => busy.Reason,
+            { Congested: not null } => "the watcher has fallen behind, and catches up",
+            _ => "its range or its leader has changed",
+        };
 }

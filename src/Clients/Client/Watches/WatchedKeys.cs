@@ -7,13 +7,22 @@ namespace TiKvActors.Client.Watches;
 /// <summary>The keys of a watch, and how its changes name them.</summary>
 /// <param name="Prefix">The beginning of all request keys, which changes leave out.</param>
 /// <param name="Ranges">Ranges of request keys that don't overlap.</param>
-internal sealed record WatchedKeys(KeySpace Space, ByteString Prefix, IReadOnlyList<(ByteString Start, ByteString End)> Ranges)
+internal sealed record WatchedKeys(
+    KeySpace Space,
+    ByteString Prefix,
+    IReadOnlyList<(ByteString Start, ByteString End)> Ranges
+)
 {
     public static WatchedKeys Of(KeySpace space, WatchRange range) =>
-        new(space, space.ToRequestStart([]), [(space.ToRequestStart(range.Start.Span), space.ToRequestEnd(range.End.Span))]);
+        new(
+            space,
+            space.ToRequestStart([]),
+            [(space.ToRequestStart(range.Start.Span), space.ToRequestEnd(range.End.Span))]
+        );
 
     /// <summary>Returns a key or bound without the prefix. The end of the keyspace becomes empty.</summary>
-    public TikvBytes UserKeyOf(ByteString key) => key.Span.StartsWith(Prefix.Span) ? key.Memory[Prefix.Length..] : default;
+    public TikvBytes UserKeyOf(ByteString key) =>
+        key.Span.StartsWith(Prefix.Span) ? key.Memory[Prefix.Length..] : default;
 
     public KeyChange ToChange(Row row)
     {

@@ -7,21 +7,29 @@ namespace TiKvActors.Client.Watches;
 
 /// <summary>Runs a watch: its subscriptions, the scan of its current values, and the calls to PD.</summary>
 /// <param name="getKeys">Is called once the client has connected.</param>
-internal sealed class Watcher(ClusterConnection cluster, ITransactionClient transactions, Func<WatchedKeys> getKeys, WatchOptions options)
+internal sealed class Watcher(
+    ClusterConnection cluster,
+    ITransactionClient transactions,
+    Func<WatchedKeys> getKeys,
+    WatchOptions options
+)
 {
     private const int ValuesPerUpdate = 1024;
     private const int BytesPerUpdate = 1 << 20;
 
     private static readonly TimeSpan _checkInterval = TimeSpan.FromSeconds(2.5);
 
-    public async IAsyncEnumerable<WatchUpdate> RunAsync([EnumeratorCancellation] CancellationToken cancellation = default)
+    public async IAsyncEnumerable<WatchUpdate> RunAsync(
+        [EnumeratorCancellation] CancellationToken cancellation = default
+    )
     {
         await cluster.OpenAsync(cancellation).ConfigureAwait(false);
         if (cluster.Pd.IsTikv)
             throw new InvalidRequestException("watches need a cluster of TiKvActors, but this is one of TiKV");
         var state = new WatchState(getKeys(), options, cluster.Pd.ClusterId);
-        var guard = new HistoryGuard(
-            cluster, options.From ?? default, other => new Watcher(cluster, transactions, getKeys, other).RunAsync(cancellation));
+        var guard = new HistoryGuard(cluster, options.From ?? default, other =>
+            new Watcher(cluster, transactions, getKeys, other).RunAsync(cancellation)
+        );
         var accepted = 0L;
         var cursor = options.From;
         using var end = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
@@ -36,7 +44,10 @@ internal sealed class Watcher(ClusterConnection cluster, ITransactionClient tran
                     accepted = state.Accepted;
                     var admitting = guard.AdmitAsync(HistoryGuard.EndOf(update), end.Token);
                     while (!await EndsSoonAsync(admitting).ConfigureAwait(false))
-                        yield return new WatchUpdate(UpdateKind.Waiting, [], cursor) { WaitingFor = "PD to confirm the cluster's history" };
+                        yield return new WatchUpdate(UpdateKind.Waiting, [], cursor)
+                        {
+                            WaitingFor = "PD to confirm the cluster's history",
+                        };
                     await admitting.ConfigureAwait(false);
                 }
 
@@ -53,12 +64,16 @@ internal sealed class Watcher(ClusterConnection cluster, ITransactionClient tran
 
     private async Task<bool> EndsSoonAsync(Task task)
     {
-        await task.WaitAsync(_checkInterval, cluster.Environment.Time).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        await task.WaitAsync(_checkInterval, cluster.Environment.Time)
+            .ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         return task.IsCompleted;
     }
 
     private async IAsyncEnumerable<WatchUpdate> ReceiveAsync(
-        WatchState state, HistoryGuard guard, [EnumeratorCancellation] CancellationToken cancellation)
+        WatchState state,
+        HistoryGuard guard,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
     {
         if (options.From is { } from)
         {
@@ -73,9 +88,18 @@ internal sealed class Watcher(ClusterConnection cluster, ITransactionClient tran
         while (true)
         {
             var isCheckDue = false;
-            using var subscriptions = new Subscriptions(cluster, options.Raw ? cluster.Router : cluster.TxnRouter, state);
-            using var timer = cluster.Environment.Time.CreateTimer(_ => RequestCheck(), null, _checkInterval, Timeout.InfiniteTimeSpan);
-            for (var pass = state.Pass; pass == state.Pass;)
+            using var subscriptions = new Subscriptions(
+                cluster,
+                options.Raw ? cluster.Router : cluster.TxnRouter,
+                state
+            );
+            using var timer = cluster.Environment.Time.CreateTimer(
+                _ => RequestCheck(),
+                null,
+                _checkInterval,
+                Timeout.InfiniteTimeSpan
+            );
+            for (var pass = state.Pass; pass == state.Pass; )
             {
                 await subscriptions.ReceiveAsync(cancellation).ConfigureAwait(false);
                 if (state.NeedsTimestamp)
@@ -115,7 +139,9 @@ internal sealed class Watcher(ClusterConnection cluster, ITransactionClient tran
     {
         if (from.ClusterId != 0 && from.ClusterId != cluster.Pd.ClusterId)
             throw HistoryLostException.After(
-                from.Timestamp, $"the cursor is from cluster {from.ClusterId}, but this is {cluster.Pd.ClusterId}");
+                from.Timestamp,
+                $"the cursor is from cluster {from.ClusterId}, but this is {cluster.Pd.ClusterId}"
+            );
         var now = await cluster.GetTimestampsAsync(1, cancellation).ConfigureAwait(false);
         var call = cluster.Start(new Operation("reading the timeline"), CallKind.Read, cancellation);
         var timeline = (await cluster.Timeline.GetAsync(call).ConfigureAwait(false)).Timeline;
@@ -123,19 +149,29 @@ internal sealed class Watcher(ClusterConnection cluster, ITransactionClient tran
             throw HistoryLostException.After(from.Timestamp, why);
         // A caller's "now" may be slightly ahead of PD's clock, but nothing can be read there.
         if (from.Timestamp > now + (options.CurrentValues ? 0 : (ulong)TimestampLayout.Compose(2000, 0)))
-            throw new InvalidRequestException($"the watch would begin in the future: at timestamp {from.Timestamp}, but it is only {now}");
+            throw new InvalidRequestException(
+                $"the watch would begin in the future: at timestamp {from.Timestamp}, but it is only {now}"
+            );
     }
 
     /// <summary>Returns the current values, if they are wanted, and the first progress mark.</summary>
     private async IAsyncEnumerable<WatchUpdate> BeginAsync(
-        WatchState state, ulong timestamp, [EnumeratorCancellation] CancellationToken cancellation)
+        WatchState state,
+        ulong timestamp,
+        [EnumeratorCancellation] CancellationToken cancellation
+    )
     {
         var keys = getKeys();
         foreach (var (start, end) in options.CurrentValues && timestamp > 0 ? keys.Ranges : [])
         {
             using var snapshot = transactions.SnapshotAt(timestamp);
             var (values, bytes) = (new List<KeyChange>(), 0);
-            var pairs = snapshot.ScanAsync(keys.UserKeyOf(start), keys.UserKeyOf(end), new() { KeysOnly = options.KeysOnly }, cancellation);
+            var pairs = snapshot.ScanAsync(
+                keys.UserKeyOf(start),
+                keys.UserKeyOf(end),
+                new() { KeysOnly = options.KeysOnly },
+                cancellation
+            );
             await foreach (var pair in pairs.ConfigureAwait(false))
             {
                 values.Add(new KeyChange(ChangeKind.Put, pair.Key, pair.Value));

@@ -39,7 +39,12 @@ internal sealed class AccessKeeper(NodeAccess access) : UntypedActor, IWithTimer
     protected override void PreStart()
     {
         Timers.StartPeriodicTimer(Signal.Poll, Signal.Poll, TimeSpan.Zero, _firstPollInterval);
-        Timers.StartPeriodicTimer(Signal.CheckCertificate, Signal.CheckCertificate, TimeSpan.Zero, _certificateInterval);
+        Timers.StartPeriodicTimer(
+            Signal.CheckCertificate,
+            Signal.CheckCertificate,
+            TimeSpan.Zero,
+            _certificateInterval
+        );
     }
 
     protected override void OnReceive(object message)
@@ -85,12 +90,26 @@ internal sealed class AccessKeeper(NodeAccess access) : UntypedActor, IWithTimer
         _hasAnswer = true;
         access.LearnSizes(response.Sizes);
         if (response.Policy is { } older && IsOlder(older))
-            _pd.Tell(new RestoreAccessRequest { Header = new RequestHeader { ClusterId = older.ClusterId }, Policy = Known }, Self);
+            _pd.Tell(
+                new RestoreAccessRequest
+                {
+                    Header = new RequestHeader { ClusterId = older.ClusterId },
+                    Policy = Known,
+                },
+                Self
+            );
         else if (response.Policy is { } policy)
             access.Learn(policy);
         // A PD that is cut off may still answer from its memory, but it issues no timestamps.
         if (Known.IsEnabled)
-            _pd.Tell(new TsoRequest { Header = new RequestHeader { ClusterId = Known.ClusterId }, Count = 1 }, Self);
+            _pd.Tell(
+                new TsoRequest
+                {
+                    Header = new RequestHeader { ClusterId = Known.ClusterId },
+                    Count = 1,
+                },
+                Self
+            );
         else
             access.Confirm();
         // This also repeats a write that has failed.

@@ -59,7 +59,15 @@ internal sealed partial class AuditLog(Func<ActorSystem> system, string director
         if (request is not null)
             request = Shorten(UrlAfterScheme().Replace(request, url => WithoutSecrets(url.Value)));
         var text = $"{action}: requested by {caller}; {outcome}";
-        Record(Kind.Action, "changes", NewEntry(caller, action, outcome) with { Request = request }, $"{text} {request}".TrimEnd());
+        Record(
+            Kind.Action,
+            "changes",
+            NewEntry(caller, action, outcome) with
+            {
+                Request = request,
+            },
+            $"{text} {request}".TrimEnd()
+        );
     }
 
     /// <summary>Records some refusals of each caller in a second. The next record says how many were left out.</summary>
@@ -79,8 +87,15 @@ internal sealed partial class AuditLog(Func<ActorSystem> system, string director
         Record(Kind.Refusal, "refusals", entry, $"{action} from {caller.Address}: {denial}");
     }
 
-    private Entry NewEntry(Caller caller, string action, string outcome) => new(
-        time.GetUtcNow().UtcDateTime, caller.Kind.ToString().ToLowerInvariant(), caller.Name, caller.Address?.ToString(), action, outcome);
+    private Entry NewEntry(Caller caller, string action, string outcome) =>
+        new(
+            time.GetUtcNow().UtcDateTime,
+            caller.Kind.ToString().ToLowerInvariant(),
+            caller.Name,
+            caller.Address?.ToString(),
+            action,
+            outcome
+        );
 
     private void Record(Kind kind, string name, Entry entry, string text)
     {
@@ -111,9 +126,10 @@ internal sealed partial class AuditLog(Func<ActorSystem> system, string director
             DurableFile.Sync(file);
     }
 
-    private static string Shorten(string request) => request.Length <= MaxRequestLength
-        ? request
-        : $"{request[..MaxRequestLength]}… ({request.Length - MaxRequestLength} more characters)";
+    private static string Shorten(string request) =>
+        request.Length <= MaxRequestLength
+            ? request
+            : $"{request[..MaxRequestLength]}… ({request.Length - MaxRequestLength} more characters)";
 
     /// <summary>Removes the user, the password and the parameters of a URL.</summary>
     private static string WithoutSecrets(string url)
@@ -130,7 +146,14 @@ internal sealed partial class AuditLog(Func<ActorSystem> system, string director
     [GeneratedRegex(@"(?<=://)[^""\s]+")]
     private static partial Regex UrlAfterScheme();
 
-    private sealed record Entry(DateTime Time, string Caller, string Name, string? Address, string Action, string Outcome)
+    private sealed record Entry(
+        DateTime Time,
+        string Caller,
+        string Name,
+        string? Address,
+        string Action,
+        string Outcome
+    )
     {
         public string? Request { get; init; }
 

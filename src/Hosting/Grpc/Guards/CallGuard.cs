@@ -12,14 +12,19 @@ internal sealed class CallGuard(NodeAccess access)
     private const string Done = "done";
     private const string Unknown = "its outcome is unknown";
 
-    public UnaryServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(string method, UnaryServerMethod<TRequest, TResponse> handler)
+    public UnaryServerMethod<TRequest, TResponse> Wrap<TRequest, TResponse>(
+        string method,
+        UnaryServerMethod<TRequest, TResponse> handler
+    )
         where TRequest : class
-        where TResponse : class => async (request, call) =>
+        where TResponse : class =>
+        async (request, call) =>
         {
             var caller = Callers.Of(call.GetHttpContext());
             await access.WaitForRulesAsync(caller).ConfigureAwait(false);
             if (request is IRegionRequest toRegion)
-                return (TResponse?)access.Screen(caller, toRegion) ?? await handler(request, call).ConfigureAwait(false);
+                return (TResponse?)access.Screen(caller, toRegion)
+                    ?? await handler(request, call).ConfigureAwait(false);
             var rule = Check(caller, method, request);
             await access.PaceAsync(caller, request, call.CancellationToken).ConfigureAwait(false);
             if (!rule.IsAudited)
@@ -32,7 +37,9 @@ internal sealed class CallGuard(NodeAccess access)
                 outcome = FailureIn(response) is { Length: > 0 } failure ? $"failed: {failure}" : Done;
                 return response;
             }
-            catch (RpcException e) when (e.StatusCode is StatusCode.FailedPrecondition or StatusCode.InvalidArgument or StatusCode.NotFound)
+            catch (RpcException e)
+                when (e.StatusCode is StatusCode.FailedPrecondition or StatusCode.InvalidArgument or StatusCode.NotFound
+                )
             {
                 outcome = $"failed: {e.Status.Detail}";
                 throw;
@@ -40,7 +47,8 @@ internal sealed class CallGuard(NodeAccess access)
             finally
             {
                 // PD refuses a backup that has credentials in its location, or a key in place of the key's source.
-                var mayHaveSecret = request is CreateFeedRequest or AddBackupScheduleRequest && outcome is not (Done or Unknown);
+                var mayHaveSecret =
+                    request is CreateFeedRequest or AddBackupScheduleRequest && outcome is not (Done or Unknown);
                 access.Audit.RecordChange(caller, ActionOf(method), mayHaveSecret ? null : request.ToString(), outcome);
             }
         };
@@ -67,8 +75,13 @@ internal sealed class CallGuard(NodeAccess access)
     private CallRule Check(Caller caller, string method, object request)
     {
         var (rules, rule) = (access.Rules, CallRules.Of(method, request));
-        if ((rules.WhyDenied(caller, new Need(rule.Level)) ?? UserBarriers.Confine(rules, caller, request, TimeProvider.System.GetUtcNow()))
-            is not { } denial)
+        if (
+            (
+                rules.WhyDenied(caller, new Need(rule.Level))
+                ?? UserBarriers.Confine(rules, caller, request, TimeProvider.System.GetUtcNow())
+            )
+            is not { } denial
+        )
             return rule;
         access.Audit.RecordRefusal(caller, ActionOf(method), denial);
         throw Denied(denial);
@@ -76,12 +89,14 @@ internal sealed class CallGuard(NodeAccess access)
 
     private static string ActionOf(string method) => method.TrimStart('/');
 
-    private static string? FailureIn(object response) => response switch
-    {
-        IPdResponse pd => pd.Header?.Error?.Message,
-        ClusterChangeResponse cluster => cluster.Error,
-        SetLogLevelResponse level => level.Error,
-        MetaMembersResponse { Verdict: not MetaMembersResponse.Types.Verdict.Accepted } members => $"{members.Verdict}",
-        _ => null,
-    };
+    private static string? FailureIn(object response) =>
+        response switch
+        {
+            IPdResponse pd => pd.Header?.Error?.Message,
+            ClusterChangeResponse cluster => cluster.Error,
+            SetLogLevelResponse level => level.Error,
+            MetaMembersResponse { Verdict: not MetaMembersResponse.Types.Verdict.Accepted } members =>
+                $"{members.Verdict}",
+            _ => null,
+        };
 }

@@ -10,8 +10,11 @@ internal sealed class FileWrites
 
     private static readonly TimeSpan _closeTimeout = TimeSpan.FromSeconds(2);
 
-    private readonly Channel<(string File, Action Write, TaskCompletionSource Ended)> _waiting =
-        Channel.CreateBounded<(string, Action, TaskCompletionSource)>(MaxWaiting);
+    private readonly Channel<(string File, Action Write, TaskCompletionSource Ended)> _waiting = Channel.CreateBounded<(
+        string,
+        Action,
+        TaskCompletionSource
+    )>(MaxWaiting);
     private readonly ConcurrentDictionary<string, string> _failures = new();
     private readonly Action<string, Exception> _report;
     private readonly Task _writing;
@@ -24,7 +27,8 @@ internal sealed class FileWrites
     }
 
     /// <summary>Describes the files whose last write has failed.</summary>
-    public IEnumerable<string> Failures => _failures.Select(failure => $"the node cannot write {failure.Key}: {failure.Value}");
+    public IEnumerable<string> Failures =>
+        _failures.Select(failure => $"the node cannot write {failure.Key}: {failure.Value}");
 
     /// <returns>A task that completes when the write has ended, even if it has failed.</returns>
     public Task AddAsync(string file, Action write)

@@ -13,13 +13,20 @@ internal static class LogMessages
     public static void CertificateExpires(this ILoggingAdapter log, string warning) =>
         log.Warning("TKA912 Renew a certificate: {Warning}", warning);
 
-    public static void UserHasNodeCertificate(this ILoggingAdapter log, string user) => log.Warning(
-        "TKA913 The certificate of user {User} is also valid for servers. So it is a node's, and may do everything, whatever the grants. "
-            + "Issue one with extendedKeyUsage = clientAuth", user);
+    public static void UserHasNodeCertificate(this ILoggingAdapter log, string user) =>
+        log.Warning(
+            "TKA913 The certificate of user {User} is also valid for servers. So it is a node's, and may do everything, whatever the grants. "
+                + "Issue one with extendedKeyUsage = clientAuth",
+            user
+        );
 
     public static void AccessNotEnforced(this ILoggingAdapter log, string reason) =>
         log.Warning("TKA914 Grants have no effect: {Reason}", reason);
 
     public static void AccessPolicyLearned(this ILoggingAdapter log, ulong version, bool isEnabled) =>
-        log.Info("TKA915 Version {Version} of the access policy is in force; access control is {State}", version, isEnabled ? "on" : "off");
+        log.Info(
+            "TKA915 Version {Version} of the access policy is in force; access control is {State}",
+            version,
+            isEnabled ? "on" : "off"
+        );
 }

@@ -18,8 +18,10 @@ namespace TiKvActors.Hosting.Grpc.Guards;
 /// </summary>
 internal sealed class NodeAccess : IAsyncDisposable
 {
-    private const string NotEnforced = "access control is on, but the node has no TLS, so it lets every client do everything. Set tikv.tls";
-    private const string Stale = "the node refuses all users, because PD has not confirmed their grants within tikv.access.max-staleness. "
+    private const string NotEnforced =
+        "access control is on, but the node has no TLS, so it lets every client do everything. Set tikv.tls";
+    private const string Stale =
+        "the node refuses all users, because PD has not confirmed their grants within tikv.access.max-staleness. "
         + "Until PD answers, use another node, or a node's certificate";
 
     /// <summary>How long a user's call waits for the rules at a node that has just started.</summary>
@@ -89,7 +91,8 @@ internal sealed class NodeAccess : IAsyncDisposable
     public bool IsAdmin(HttpContext http) => Rules.Allow(Callers.Of(http), Level.Admin);
 
     /// <summary>Returns the name of the user who has sent a request; null for a node's certificate, and without TLS.</summary>
-    public static string? UserOf(HttpContext http) => Callers.Of(http) is { Kind: CallerKind.User } user ? user.Name : null;
+    public static string? UserOf(HttpContext http) =>
+        Callers.Of(http) is { Kind: CallerKind.User } user ? user.Name : null;
 
     /// <summary>Records a change that an HTTP request has asked for.</summary>
     /// <param name="action">What was to be changed, without keys or values.</param>
@@ -136,16 +139,22 @@ internal sealed class NodeAccess : IAsyncDisposable
     internal async Task<ulong> SaveAsync()
     {
         var policy = Rules.Policy;
-        if (_policyFile is not { } file || !_known.Task.IsCompleted || (!policy.IsEnabled && ReferenceEquals(policy, _saved)))
+        if (
+            _policyFile is not { } file
+            || !_known.Task.IsCompleted
+            || (!policy.IsEnabled && ReferenceEquals(policy, _saved))
+        )
             return policy.Version;
         var confirmedAt = _time.GetUtcNow().UtcDateTime - _age.At(Now);
-        await _files.AddAsync(file.Path, () =>
-        {
-            if (!ReferenceEquals(policy, _saved) || !File.Exists(file.Path))
-                file.Write(policy);
-            _saved = policy;
-            file.ConfirmedAt = confirmedAt;
-        }).ConfigureAwait(false);
+        await _files
+            .AddAsync(file.Path, () =>
+            {
+                if (!ReferenceEquals(policy, _saved) || !File.Exists(file.Path))
+                    file.Write(policy);
+                _saved = policy;
+                file.ConfirmedAt = confirmedAt;
+            })
+            .ConfigureAwait(false);
         return _saved?.Version ?? 0;
     }
 
@@ -160,7 +169,9 @@ internal sealed class NodeAccess : IAsyncDisposable
             return;
         await _confirmed.Task.WaitAsync(_rulesTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (!_known.Task.IsCompleted)
-            throw new RpcException(new Status(StatusCode.Unavailable, "the node has not learned the users' grants: PD does not answer"));
+            throw new RpcException(
+                new Status(StatusCode.Unavailable, "the node has not learned the users' grants: PD does not answer")
+            );
         if (IsStale)
             throw new RpcException(new Status(StatusCode.Unavailable, Stale));
     }
@@ -194,7 +205,11 @@ internal sealed class NodeAccess : IAsyncDisposable
             Audit.RecordRefusal(caller, request.Descriptor.Name, denial);
         else if (answer is null && StoreRequest.IsAudited(request))
             Audit.RecordChange(caller, request.Descriptor.Name, request.ToString(), "passed to the store");
-        if (answer is not null && Tikv.Get(_system()).RequestMonitor is var monitor && monitor.Begin(request, arrivedAt) is { } watched)
+        if (
+            answer is not null
+            && Tikv.Get(_system()).RequestMonitor is var monitor
+            && monitor.Begin(request, arrivedAt) is { } watched
+        )
             monitor.End(watched, answer);
         return answer;
     }
@@ -217,7 +232,10 @@ internal sealed class NodeAccess : IAsyncDisposable
             if (Rules.Policy.IsEnabled && Rules.HasGrants(caller.Name) && _warnings.TryAdd(certificate.Thumbprint, 0))
                 Log.UserHasNodeCertificate(caller.Name);
         }
-        else if (CertificateExpiry.Describe(certificate, _time.GetUtcNow()) is { } expiry && _warnings.TryAdd(certificate.Thumbprint, 0))
+        else if (
+            CertificateExpiry.Describe(certificate, _time.GetUtcNow()) is { } expiry
+            && _warnings.TryAdd(certificate.Thumbprint, 0)
+        )
         {
             Log.CertificateExpires($"that of {caller} {expiry}");
         }

@@ -24,9 +24,11 @@ internal sealed class PageGuard(NodeAccess access)
             return;
         }
 
-        await (access.WhyDenied(access.Rules, caller, new Need(level), Shorten(ActionOf(http))) is { } denial
-            ? RefuseAsync(http, StatusCodes.Status403Forbidden, denial)
-            : next(http)).ConfigureAwait(false);
+        await (
+            access.WhyDenied(access.Rules, caller, new Need(level), Shorten(ActionOf(http))) is { } denial
+                ? RefuseAsync(http, StatusCodes.Status403Forbidden, denial)
+                : next(http)
+        ).ConfigureAwait(false);
     }
 
     /// <summary>Passes a request on, and records it if it asks for a change. Its URL and body must have no values of keys.</summary>

@@ -36,7 +36,8 @@ internal sealed class StreamPermit(NodeAccess access, Caller caller, string meth
     }
 
     /// <inheritdoc cref="NodeAccess.PaceAsync"/>
-    public ValueTask PaceAsync(object request, CancellationToken cancellation) => access.PaceAsync(caller, request, cancellation);
+    public ValueTask PaceAsync(object request, CancellationToken cancellation) =>
+        access.PaceAsync(caller, request, cancellation);
 
     /// <summary>Checks all needs again, after a change of the rules.</summary>
     public void Review()

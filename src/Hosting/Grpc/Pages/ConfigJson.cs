@@ -9,8 +9,11 @@ internal static class ConfigJson
 {
     public const string ContentType = "application/json";
 
-    private static readonly JsonSerializerOptions _options =
-        new() { WriteIndented = true, Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
+    private static readonly JsonSerializerOptions _options = new()
+    {
+        WriteIndented = true,
+        Encoder = System.Text.Encodings.Web.JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+    };
 
     /// <param name="sections">Settings that TiKV's tools look for, under TiKV's names.</param>
     public static string Text(ActorSystem system, params IEnumerable<(string Name, object Settings)> sections)

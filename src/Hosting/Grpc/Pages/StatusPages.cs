@@ -13,9 +13,11 @@ internal static class StatusPages
     public static void Map(IEndpointRouteBuilder routes, NodeActors actors)
     {
         routes.MapGet("/status", () => actors.Node.Health is null ? NotServing() : Results.Ok());
-        routes.MapGet("/config", () => ModeOf(actors) is { } mode
-            ? Results.Text(Settings(actors.System, mode) + "\n", ConfigJson.ContentType)
-            : NotServing());
+        routes.MapGet("/config", () =>
+            ModeOf(actors) is { } mode
+                ? Results.Text(Settings(actors.System, mode) + "\n", ConfigJson.ContentType)
+                : NotServing()
+        );
         actors.System.Settings.Setup.Get<StatusPagesSetup>().Value?.Map(routes);
     }
 
@@ -25,21 +27,31 @@ internal static class StatusPages
         var region = system.Settings.Config.GetConfig("tikv.region");
         return ConfigJson.Text(
             system,
-            ("storage", new Dictionary<string, object>
-            {
-                ["api-version"] = mode == APIVersion.V2 ? 2 : 1,
-                ["enable-ttl"] = mode != APIVersion.V1,
-            }),
-            ("pessimistic-txn", new Dictionary<string, object>
-            {
-                ["in-memory"] = region.GetByteSize("max-lock-memory") > 0,
-                ["wait-for-lock-timeout"] = region.GetString("max-lock-wait"),
-            }));
+            (
+                "storage",
+                new Dictionary<string, object>
+                {
+                    ["api-version"] = mode == APIVersion.V2 ? 2 : 1,
+                    ["enable-ttl"] = mode != APIVersion.V1,
+                }
+            ),
+            (
+                "pessimistic-txn",
+                new Dictionary<string, object>
+                {
+                    ["in-memory"] = region.GetByteSize("max-lock-memory") > 0,
+                    ["wait-for-lock-timeout"] = region.GetString("max-lock-wait"),
+                }
+            )
+        );
     }
 
     /// <returns>Null while the store is closed or doesn't belong to a cluster yet.</returns>
     private static APIVersion? ModeOf(NodeActors actors) => actors.Node.Engines?.Ident?.ApiVersion;
 
     private static IResult NotServing() =>
-        Results.Text("the store does not serve requests at the moment\n", statusCode: StatusCodes.Status503ServiceUnavailable);
+        Results.Text(
+            "the store does not serve requests at the moment\n",
+            statusCode: StatusCodes.Status503ServiceUnavailable
+        );
 }

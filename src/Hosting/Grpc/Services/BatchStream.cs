@@ -21,8 +21,10 @@ internal sealed class BatchStream
 
     private const string Stopped = "the store has stopped or is restarting";
 
-    private readonly Channel<(MeteredResponses Responses, int Bytes)> _answers =
-        Channel.CreateUnbounded<(MeteredResponses, int)>(new UnboundedChannelOptions { SingleReader = true, SingleWriter = true });
+    private readonly Channel<(MeteredResponses Responses, int Bytes)> _answers = Channel.CreateUnbounded<(
+        MeteredResponses,
+        int
+    )>(new UnboundedChannelOptions { SingleReader = true, SingleWriter = true });
     private readonly SemaphoreSlim _room = new(0);
     private readonly ResponseBacklog _backlog = new();
     private readonly MemoryAccount _memory;
@@ -48,7 +50,11 @@ internal sealed class BatchStream
     }
 
     /// <param name="refusals">The answers to further requests, which don't go to the gateway.</param>
-    public async Task SubmitAsync(BatchCommandsRequest batch, CancellationToken cancellation, BatchCommandsResponse? refusals = null)
+    public async Task SubmitAsync(
+        BatchCommandsRequest batch,
+        CancellationToken cancellation,
+        BatchCommandsResponse? refusals = null
+    )
     {
         while (!HasRoom)
             await _room.WaitAsync(cancellation);
@@ -136,7 +142,7 @@ internal sealed class BatchStream
         }
 
         /// <summary>Completes the answers. This also runs when the actor system stops.</summary>
-        protected override void PostStop() => stream._answers.Writer.TryComplete(
-            IsDone ? null : RpcErrors.Unavailable(Stopped));
+        protected override void PostStop() =>
+            stream._answers.Writer.TryComplete(IsDone ? null : RpcErrors.Unavailable(Stopped));
     }
 }

@@ -6,9 +6,13 @@ namespace TiKvActors.Hosting.Grpc.Services;
 /// <param name="Left">The time left, never negative. Null if the caller has set no deadline.</param>
 internal readonly record struct CallTime(TimeSpan? Left, CancellationToken Cancellation)
 {
-    public static CallTime Of(ServerCallContext call) => new(
-        call.Deadline == DateTime.MaxValue ? null : TimeSpan.FromTicks(Math.Max(0, (call.Deadline - DateTime.UtcNow).Ticks)),
-        call.CancellationToken);
+    public static CallTime Of(ServerCallContext call) =>
+        new(
+            call.Deadline == DateTime.MaxValue
+                ? null
+                : TimeSpan.FromTicks(Math.Max(0, (call.Deadline - DateTime.UtcNow).Ticks)),
+            call.CancellationToken
+        );
 
     public CallTime AtMost(TimeSpan limit) => Left < limit ? this : this with { Left = limit };
 }

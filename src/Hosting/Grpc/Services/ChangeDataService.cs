@@ -13,15 +13,26 @@ namespace TiKvActors.Hosting.Grpc.Services;
 internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDataBase
 {
     public override Task EventFeed(
-        IAsyncStreamReader<ChangeDataRequest> requestStream, IServerStreamWriter<ChangeDataEvent> responseStream,
-        ServerCallContext context) =>
-        new Connection(actors.Feeds, StreamPermit.Of(context)).RunAsync(requestStream, responseStream, context.CancellationToken);
+        IAsyncStreamReader<ChangeDataRequest> requestStream,
+        IServerStreamWriter<ChangeDataEvent> responseStream,
+        ServerCallContext context
+    ) =>
+        new Connection(actors.Feeds, StreamPermit.Of(context)).RunAsync(
+            requestStream,
+            responseStream,
+            context.CancellationToken
+        );
 
     public override Task EventFeedV2(
-        IAsyncStreamReader<ChangeDataRequest> requestStream, IServerStreamWriter<ChangeDataEvent> responseStream, ServerCallContext context)
+        IAsyncStreamReader<ChangeDataRequest> requestStream,
+        IServerStreamWriter<ChangeDataEvent> responseStream,
+        ServerCallContext context
+    )
     {
-        var features = (context.RequestHeaders.GetValue("features") ?? "")
-            .Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
+        var features = (context.RequestHeaders.GetValue("features") ?? "").Split(
+            ',',
+            StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries
+        );
         return features.FirstOrDefault(feature => feature != "stream-multiplexing") is { } unknown
             ? throw RpcErrors.Of(StatusCode.Unimplemented, $"the feature {unknown} is unknown")
             : EventFeed(requestStream, responseStream, context);
@@ -47,12 +58,19 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
         }
 
         public async Task RunAsync(
-            IAsyncStreamReader<ChangeDataRequest> requests, IServerStreamWriter<ChangeDataEvent> responses, CancellationToken cancellation)
+            IAsyncStreamReader<ChangeDataRequest> requests,
+            IServerStreamWriter<ChangeDataEvent> responses,
+            CancellationToken cancellation
+        )
         {
             feeds.Tell(new FeedMessage.Open(this));
             try
             {
-                await Duplex.RunAsync(cancellation, token => ReadAsync(requests, token), token => WriteAsync(responses, token));
+                await Duplex.RunAsync(
+                    cancellation,
+                    token => ReadAsync(requests, token),
+                    token => WriteAsync(responses, token)
+                );
             }
             finally
             {
@@ -64,18 +82,28 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
         {
             for (var isFirst = true; await requests.MoveNext(cancellation); isFirst = false)
             {
-                if (isFirst && Version.TryParse(requests.Current.Header?.TicdcVersion.TrimStart('v').Split('-')[0], out var version))
+                if (
+                    isFirst
+                    && Version.TryParse(
+                        requests.Current.Header?.TicdcVersion.TrimStart('v').Split('-')[0],
+                        out var version
+                    )
+                )
                     _batchesResolved = version >= _firstWithBatches;
                 await _room.WaitAsync(cancellation);
-                feeds.Tell(new FeedMessage.Request(this, requests.Current, () => _room.Release(), WhyDenied(requests.Current)));
+                feeds.Tell(
+                    new FeedMessage.Request(this, requests.Current, () => _room.Release(), WhyDenied(requests.Current))
+                );
             }
         }
 
         private string? WhyDenied(ChangeDataRequest request) =>
             request is { WindowUpdate: null, Deregister: null, NotifyTxnStatus: null }
-                ? permit?.Require(rules => KeyspaceFinder.OfRegionKeys(request.StartKey, request.EndKey, rules.HasKeyspaces) is { } keyspace
-                    ? new Need(Level.Read, keyspace)
-                    : new Need(Level.Admin))
+                ? permit?.Require(rules =>
+                    KeyspaceFinder.OfRegionKeys(request.StartKey, request.EndKey, rules.HasKeyspaces) is { } keyspace
+                        ? new Need(Level.Read, keyspace)
+                        : new Need(Level.Admin)
+                )
                 : null;
 
         private async Task WriteAsync(IServerStreamWriter<ChangeDataEvent> responses, CancellationToken cancellation)
@@ -93,16 +121,24 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
         /// <summary>Moves resolved timestamps to messages of their own, after the rows that they cover and before the next error.</summary>
         private static IEnumerable<ChangeDataEvent> BatchResolved(ChangeDataEvent message)
         {
-            for (var from = 0; from < message.Events.Count;)
+            for (var from = 0; from < message.Events.Count; )
             {
                 var run = message.Events.Skip(from).TakeWhile((e, i) => i == 0 || e.Error is null).ToList();
                 from += run.Count;
                 if (run.Exists(e => e.ResolvedTs == 0))
                     yield return new ChangeDataEvent { Events = { run.Where(e => e.ResolvedTs == 0) } };
-                foreach (var same in run.Where(e => e.ResolvedTs != 0).GroupBy(e => (e.ResolvedTs, e.RequestId), e => e.RegionId)
-                    .OrderBy(g => g.Key))
+                foreach (
+                    var same in run.Where(e => e.ResolvedTs != 0)
+                        .GroupBy(e => (e.ResolvedTs, e.RequestId), e => e.RegionId)
+                        .OrderBy(g => g.Key)
+                )
                 {
-                    var resolved = new ResolvedTs { Ts = same.Key.ResolvedTs, RequestId = same.Key.RequestId, Regions = { same } };
+                    var resolved = new ResolvedTs
+                    {
+                        Ts = same.Key.ResolvedTs,
+                        RequestId = same.Key.RequestId,
+                        Regions = { same },
+                    };
                     yield return new ChangeDataEvent { ResolvedTs = resolved };
                 }
             }

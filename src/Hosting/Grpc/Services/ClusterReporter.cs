@@ -29,9 +29,16 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
 
     /// <param name="CheckedAt">When PD was asked for <paramref name="Regions"/>, as a timestamp of the clock.</param>
     private sealed record PdAnswer(
-        GetClusterIdentityResponse Identity, GetStoreStatusResponse Status, CheckRegionsResponse Regions, long CheckedAt,
-        ListBackupSchedulesResponse Schedules, ListImportsResponse Imports, ListFeedsResponse Feeds, GetAccessResponse Access,
-        Timeline Timeline);
+        GetClusterIdentityResponse Identity,
+        GetStoreStatusResponse Status,
+        CheckRegionsResponse Regions,
+        long CheckedAt,
+        ListBackupSchedulesResponse Schedules,
+        ListImportsResponse Imports,
+        ListFeedsResponse Feeds,
+        GetAccessResponse Access,
+        Timeline Timeline
+    );
 
     /// <summary>Returns what has answered within 1.5 s. The report says what is missing.</summary>
     public async Task<ClusterReport> GatherAsync(NodeReportRequest parts, CallTime time)
@@ -42,7 +49,10 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             ? new ClusterStateResponse { Self = new ClusterMember { Address = node.Address } }
             : ClusterAdministration.State(Cluster.Get(actors.System));
         var now = clock.GetTimestamp();
-        if (clock.GetElapsedTime(Interlocked.Exchange(ref _gatheredAt, now), now) > _maxPause && node.KnownStores.Count > 0)
+        if (
+            clock.GetElapsedTime(Interlocked.Exchange(ref _gatheredAt, now), now) > _maxPause
+            && node.KnownStores.Count > 0
+        )
             _last = null;
 
         // A node outside of the cluster doesn't know which nodes are away, so it has to ask them all.
@@ -50,7 +60,9 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         var addresses = isMember
             ? cluster.Members.Select(m => m.Address)
             : StoresWithoutPd(node).Select(s => s.Address).Concat(node.Membership?.PdNodes ?? []).Append(node.Address);
-        var askingNodes = Task.WhenAll(addresses.Distinct().Select(address => AskNodeAsync(address, cluster, parts, time)));
+        var askingNodes = Task.WhenAll(
+            addresses.Distinct().Select(address => AskNodeAsync(address, cluster, parts, time))
+        );
         var askingMeta = AskMetaAsync(time);
         var (pd, pdError) = await AskPdAsync(node, cluster, time).ConfigureAwait(false);
         var (nodes, meta) = (await askingNodes.ConfigureAwait(false), await askingMeta.ConfigureAwait(false));
@@ -64,18 +76,27 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         };
         if (pd is not null)
         {
-            (report.Identity, report.Replication, report.Regions) = (pd.Identity, pd.Status.Replication, pd.Regions.Clone());
+            (report.Identity, report.Replication, report.Regions) = (
+                pd.Identity,
+                pd.Status.Replication,
+                pd.Regions.Clone()
+            );
             report.Regions.VoterSets.Clear();
             (report.BackupSchedules, report.Imports, report.Feeds) = (pd.Schedules, pd.Imports, pd.Feeds);
             report.Timeline = pd.Timeline;
-            report.Limits = new() { Policy = new() { Limits = { pd.Access.Policy?.Limits ?? [] } }, Sizes = { pd.Access.Sizes } };
+            report.Limits = new()
+            {
+                Policy = new() { Limits = { pd.Access.Policy?.Limits ?? [] } },
+                Sizes = { pd.Access.Sizes },
+            };
             report.Stores.AddRange(WithoutTombstones(pd));
         }
 
         var layout = new ClusterLayout(
             pd is null ? StoresWithoutPd(node) : [.. report.Stores.Select(s => s.Store)],
             meta is null ? node.Membership?.PdNodes ?? [] : ClusterLayout.VotersOf(meta),
-            (pd ?? _last)?.Regions.VoterSets);
+            (pd ?? _last)?.Regions.VoterSets
+        );
         report.Nodes.AddRange(layout.Complete(nodes, cluster));
         ClusterDiagnosis.AddFindings(report, layout);
         return report;
@@ -86,9 +107,18 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
 
     /// <summary>Returns the stores that PD has last reported, to this node's store or for a report.</summary>
     private List<Protocol.Metapb.Store> StoresWithoutPd(TikvExtension node) =>
-        [.. (_last is { } last ? WithoutTombstones(last).Select(s => s.Store) : []).Concat(node.KnownStores).DistinctBy(s => s.Id)];
+        [
+            .. (_last is { } last ? WithoutTombstones(last).Select(s => s.Store) : [])
+                .Concat(node.KnownStores)
+                .DistinctBy(s => s.Id),
+        ];
 
-    private async Task<NodeReport> AskNodeAsync(string address, ClusterStateResponse cluster, NodeReportRequest parts, CallTime time)
+    private async Task<NodeReport> AskNodeAsync(
+        string address,
+        ClusterStateResponse cluster,
+        NodeReportRequest parts,
+        CallTime time
+    )
     {
         var isSelf = address == cluster.Self.Address;
         if (!isSelf && IsAway(address, cluster))
@@ -112,19 +142,25 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
     private async Task<MetaMembersResponse?> AskMetaAsync(CallTime time)
     {
         var list = new MetaMembersRequest { List = new MetaMembersRequest.Types.List() };
-        var response = await TryAskAsync<MetaMembersResponse>(actors.Local("members"), list, time).ConfigureAwait(false);
+        var response = await TryAskAsync<MetaMembersResponse>(actors.Local("members"), list, time)
+            .ConfigureAwait(false);
         return response?.Verdict == MetaMembersResponse.Types.Verdict.Accepted ? response : null;
     }
 
     /// <returns>PD's answer, or why there is none.</returns>
-    private async Task<(PdAnswer? Answer, string Error)> AskPdAsync(TikvExtension node, ClusterStateResponse cluster, CallTime time)
+    private async Task<(PdAnswer? Answer, string Error)> AskPdAsync(
+        TikvExtension node,
+        ClusterStateResponse cluster,
+        CallTime time
+    )
     {
         if (node.Membership is not null && cluster.Members.Count == 0)
             return (null, $"the node that reports, {node.Address}, is not a member of the cluster");
         if (cluster.Pd != node.Address && IsAway(cluster.Pd, cluster))
             return (null, $"its node, {cluster.Pd}, is unreachable");
         var began = clock.GetTimestamp();
-        var identity = await AskAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest(), clusterId: 0).ConfigureAwait(false);
+        var identity = await AskAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest(), clusterId: 0)
+            .ConfigureAwait(false);
         if (identity is not { Header: { Error: null, ClusterId: var clusterId } })
             return Failed(identity);
 
@@ -136,9 +172,13 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         var askingAccess = AskAsync<GetAccessResponse>(new GetAccessRequest(), clusterId);
         var askingTimeline = AskAsync<GetTimelineResponse>(new GetTimelineRequest(), clusterId);
         var regions = recent?.Regions
-            ?? await AskAsync<CheckRegionsResponse>(new CheckRegionsRequest { WithVoterSets = true }, clusterId).ConfigureAwait(false);
+            ?? await AskAsync<CheckRegionsResponse>(new CheckRegionsRequest { WithVoterSets = true }, clusterId)
+                .ConfigureAwait(false);
         var status = await askingStatus.ConfigureAwait(false);
-        var (schedules, imports) = (await askingSchedules.ConfigureAwait(false), await askingImports.ConfigureAwait(false));
+        var (schedules, imports) = (
+            await askingSchedules.ConfigureAwait(false),
+            await askingImports.ConfigureAwait(false)
+        );
         var (feeds, access) = (await askingFeeds.ConfigureAwait(false), await askingAccess.ConfigureAwait(false));
         if (status is not { Header.Error: null })
             return Failed(status);
@@ -156,13 +196,33 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         if (timeline is not { Header.Error: null })
             return Failed(timeline);
         var checkedAt = recent?.CheckedAt ?? began;
-        return (_last = new PdAnswer(identity, status, regions, checkedAt, schedules, imports, feeds, access, timeline.Timeline), "");
+        return (
+            _last = new PdAnswer(
+                identity,
+                status,
+                regions,
+                checkedAt,
+                schedules,
+                imports,
+                feeds,
+                access,
+                timeline.Timeline
+            ),
+            ""
+        );
 
         Task<T?> AskAsync<T>(IPdRequest request, ulong clusterId)
             where T : class
         {
             request.Header = new RequestHeader { ClusterId = clusterId };
-            return TryAskAsync<T>(actors.Local("pd"), request, time with { Left = time.Left - clock.GetElapsedTime(began) });
+            return TryAskAsync<T>(
+                actors.Local("pd"),
+                request,
+                time with
+                {
+                    Left = time.Left - clock.GetElapsedTime(began),
+                }
+            );
         }
 
         (PdAnswer?, string) Failed(IPdResponse? response) =>
@@ -189,5 +249,6 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         }
     }
 
-    private static string Seconds(CallTime time) => string.Create(CultureInfo.InvariantCulture, $"{time.Left?.TotalSeconds:0.#} s");
+    private static string Seconds(CallTime time) =>
+        string.Create(CultureInfo.InvariantCulture, $"{time.Left?.TotalSeconds:0.#} s");
 }

@@ -5,7 +5,10 @@ internal static class Duplex
 {
     /// <summary>Completes when both directions have ended. If one fails, the other is cancelled, and the first failure is thrown.</summary>
     public static async Task RunAsync(
-        CancellationToken cancellation, Func<CancellationToken, Task> reading, Func<CancellationToken, Task> writing)
+        CancellationToken cancellation,
+        Func<CancellationToken, Task> reading,
+        Func<CancellationToken, Task> writing
+    )
     {
         using var either = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         await Task.WhenAll(CancelOtherAsync(reading, either), CancelOtherAsync(writing, either));

@@ -28,14 +28,18 @@ internal sealed class EtcdCalls(NodeActors actors)
     {
         Check(request);
         var isRepeatable = RequestRules.IsRepeatable(request);
-        var timeout = !isRepeatable ? _writeTimeout : request.Poll is { WaitId: not 0 } ? EventPoll.MaxWait + _readTimeout : _readTimeout;
+        var timeout =
+            !isRepeatable ? _writeTimeout
+            : request.Poll is { WaitId: not 0 } ? EventPoll.MaxWait + _readTimeout
+            : _readTimeout;
         var began = Stopwatch.GetTimestamp();
         while (true)
         {
             var response = await AttemptAsync(request, timeout, cancellation);
             if (response.Error == EtcdError.None)
                 return response;
-            var repeats = response.Error == EtcdError.NotServing
+            var repeats =
+                response.Error == EtcdError.NotServing
                 || (isRepeatable && response.Error is EtcdError.Undetermined or EtcdError.Busy);
             if (!repeats || Stopwatch.GetElapsedTime(began) > _patience)
                 throw ToException(repeats ? EtcdError.NotServing : response.Error);
@@ -66,7 +70,10 @@ internal sealed class EtcdCalls(NodeActors actors)
         try
         {
             // The question outlives a cancelled call. Otherwise the answer to each abandoned poll would be a dead letter.
-            return await actors.Local("pd").Ask<EtcdResponse>(request, timeout, CancellationToken.None).WaitAsync(cancellation);
+            return await actors
+                .Local("pd")
+                .Ask<EtcdResponse>(request, timeout, CancellationToken.None)
+                .WaitAsync(cancellation);
         }
         catch (AskTimeoutException)
         {
@@ -75,25 +82,52 @@ internal sealed class EtcdCalls(NodeActors actors)
     }
 
     /// <summary>Translates an error. The texts that begin with "etcdserver" are part of the protocol: clients compare them.</summary>
-    private static RpcException ToException(EtcdError error) => new(error switch
-    {
-        EtcdError.NotServing or EtcdError.Undetermined => new(StatusCode.Unavailable, "etcdserver: request timed out"),
-        EtcdError.Busy => new(StatusCode.ResourceExhausted, "etcdserver: too many requests"),
-        EtcdError.RequestTooLarge => new(StatusCode.InvalidArgument, "etcdserver: request is too large"),
-        EtcdError.NoSpace => new(StatusCode.ResourceExhausted, "etcdserver: mvcc: database space exceeded"),
-        EtcdError.EmptyKey => new(StatusCode.InvalidArgument, "etcdserver: key is not provided"),
-        EtcdError.KeyNotFound => new(StatusCode.InvalidArgument, "etcdserver: key not found"),
-        EtcdError.ValueProvided => new(StatusCode.InvalidArgument, "etcdserver: value is provided"),
-        EtcdError.LeaseProvided => new(StatusCode.InvalidArgument, "etcdserver: lease is provided"),
-        EtcdError.TooManyOperations => new(StatusCode.InvalidArgument, "etcdserver: too many operations in txn request"),
-        EtcdError.DuplicateKey => new(StatusCode.InvalidArgument, "etcdserver: duplicate key given in txn request"),
-        EtcdError.Compacted => new(StatusCode.OutOfRange, "etcdserver: mvcc: required revision has been compacted"),
-        EtcdError.FutureRevision => new(StatusCode.OutOfRange, "etcdserver: mvcc: required revision is a future revision"),
-        EtcdError.LeaseNotFound => new(StatusCode.NotFound, "etcdserver: requested lease not found"),
-        EtcdError.LeaseExists => new(StatusCode.FailedPrecondition, "etcdserver: lease already exists"),
-        EtcdError.TtlTooLarge => new(StatusCode.OutOfRange, "etcdserver: too large lease TTL"),
-        EtcdError.ReadsTooMuch => new(StatusCode.ResourceExhausted, "the transaction reads too much: divide it into smaller ones"),
-        EtcdError.UnknownRequest => new(StatusCode.InvalidArgument, "the request has an unknown operation, comparison or sort order"),
-        _ => new global::Grpc.Core.Status(StatusCode.Unknown, $"PD sent the unknown error {error}: it may be newer than this node"),
-    });
+    private static RpcException ToException(EtcdError error) =>
+        new(
+            error switch
+            {
+                EtcdError.NotServing or EtcdError.Undetermined => new(
+                    StatusCode.Unavailable,
+                    "etcdserver: request timed out"
+                ),
+                EtcdError.Busy => new(StatusCode.ResourceExhausted, "etcdserver: too many requests"),
+                EtcdError.RequestTooLarge => new(StatusCode.InvalidArgument, "etcdserver: request is too large"),
+                EtcdError.NoSpace => new(StatusCode.ResourceExhausted, "etcdserver: mvcc: database space exceeded"),
+                EtcdError.EmptyKey => new(StatusCode.InvalidArgument, "etcdserver: key is not provided"),
+                EtcdError.KeyNotFound => new(StatusCode.InvalidArgument, "etcdserver: key not found"),
+                EtcdError.ValueProvided => new(StatusCode.InvalidArgument, "etcdserver: value is provided"),
+                EtcdError.LeaseProvided => new(StatusCode.InvalidArgument, "etcdserver: lease is provided"),
+                EtcdError.TooManyOperations => new(
+                    StatusCode.InvalidArgument,
+                    "etcdserver: too many operations in txn request"
+                ),
+                EtcdError.DuplicateKey => new(
+                    StatusCode.InvalidArgument,
+                    "etcdserver: duplicate key given in txn request"
+                ),
+                EtcdError.Compacted => new(
+                    StatusCode.OutOfRange,
+                    "etcdserver: mvcc: required revision has been compacted"
+                ),
+                EtcdError.FutureRevision => new(
+                    StatusCode.OutOfRange,
+                    "etcdserver: mvcc: required revision is a future revision"
+                ),
+                EtcdError.LeaseNotFound => new(StatusCode.NotFound, "etcdserver: requested lease not found"),
+                EtcdError.LeaseExists => new(StatusCode.FailedPrecondition, "etcdserver: lease already exists"),
+                EtcdError.TtlTooLarge => new(StatusCode.OutOfRange, "etcdserver: too large lease TTL"),
+                EtcdError.ReadsTooMuch => new(
+                    StatusCode.ResourceExhausted,
+                    "the transaction reads too much: divide it into smaller ones"
+                ),
+                EtcdError.UnknownRequest => new(
+                    StatusCode.InvalidArgument,
+                    "the request has an unknown operation, comparison or sort order"
+                ),
+                _ => new global::Grpc.Core.Status(
+                    StatusCode.Unknown,
+                    $"PD sent the unknown error {error}: it may be newer than this node"
+                ),
+            }
+        );
 }

@@ -14,8 +14,21 @@ internal sealed class EtcdClusterService(PdMembers members) : Cluster.ClusterBas
         var now = await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false);
         return new MemberListResponse
         {
-            Header = new ResponseHeader { ClusterId = now.Header.ClusterId, MemberId = now.Leader.MemberId, RaftTerm = 1 },
-            Members = { now.Members.Select(m => new Member { ID = m.MemberId, Name = m.Name, ClientURLs = { m.ClientUrls } }) },
+            Header = new ResponseHeader
+            {
+                ClusterId = now.Header.ClusterId,
+                MemberId = now.Leader.MemberId,
+                RaftTerm = 1,
+            },
+            Members =
+            {
+                now.Members.Select(m => new Member
+                {
+                    ID = m.MemberId,
+                    Name = m.Name,
+                    ClientURLs = { m.ClientUrls },
+                }),
+            },
         };
     }
 }

@@ -36,7 +36,10 @@ internal sealed class EtcdKvService(EtcdCalls calls, SafePointKey safePoint) : K
     }
 
     public override async Task<CompactionResponse> Compact(CompactionRequest request, ServerCallContext context) =>
-        new() { Header = (await calls.AskAsync(new EtcdRequest { Compact = request }, context.CancellationToken)).Header };
+        new()
+        {
+            Header = (await calls.AskAsync(new EtcdRequest { Compact = request }, context.CancellationToken)).Header,
+        };
 
     private Task<EtcdResponse> ExecuteAsync(RequestOp operation, ServerCallContext context) =>
         calls.AskAsync(new EtcdRequest { Operation = operation }, context.CancellationToken);

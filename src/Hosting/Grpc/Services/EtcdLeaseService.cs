@@ -13,21 +13,35 @@ internal sealed class EtcdLeaseService(EtcdCalls calls) : Lease.LeaseBase
         return new LeaseGrantResponse(answer.Grant) { Header = answer.Header };
     }
 
-    public override async Task<LeaseRevokeResponse> LeaseRevoke(LeaseRevokeRequest request, ServerCallContext context) =>
-        new() { Header = (await calls.AskAsync(new EtcdRequest { Revoke = request }, context.CancellationToken)).Header };
+    public override async Task<LeaseRevokeResponse> LeaseRevoke(
+        LeaseRevokeRequest request,
+        ServerCallContext context
+    ) =>
+        new()
+        {
+            Header = (await calls.AskAsync(new EtcdRequest { Revoke = request }, context.CancellationToken)).Header,
+        };
 
     public override async Task LeaseKeepAlive(
-        IAsyncStreamReader<LeaseKeepAliveRequest> requestStream, IServerStreamWriter<LeaseKeepAliveResponse> responseStream,
-        ServerCallContext context)
+        IAsyncStreamReader<LeaseKeepAliveRequest> requestStream,
+        IServerStreamWriter<LeaseKeepAliveResponse> responseStream,
+        ServerCallContext context
+    )
     {
         while (await requestStream.MoveNext(context.CancellationToken))
         {
-            var answer = await calls.AskAsync(new EtcdRequest { KeepAlive = requestStream.Current }, context.CancellationToken);
+            var answer = await calls.AskAsync(
+                new EtcdRequest { KeepAlive = requestStream.Current },
+                context.CancellationToken
+            );
             await responseStream.WriteAsync(new LeaseKeepAliveResponse(answer.KeepAlive) { Header = answer.Header });
         }
     }
 
-    public override async Task<LeaseTimeToLiveResponse> LeaseTimeToLive(LeaseTimeToLiveRequest request, ServerCallContext context)
+    public override async Task<LeaseTimeToLiveResponse> LeaseTimeToLive(
+        LeaseTimeToLiveRequest request,
+        ServerCallContext context
+    )
     {
         var answer = await calls.AskAsync(new EtcdRequest { TimeToLive = request }, context.CancellationToken);
         return new LeaseTimeToLiveResponse(answer.TimeToLive) { Header = answer.Header };

@@ -13,7 +13,10 @@ namespace TiKvActors.Hosting.Grpc.Services;
 internal sealed class EtcdWatchService(EtcdCalls calls) : Watch.WatchBase
 {
     public override Task Watch(
-        IAsyncStreamReader<WatchRequest> requestStream, IServerStreamWriter<WatchResponse> responseStream, ServerCallContext context)
+        IAsyncStreamReader<WatchRequest> requestStream,
+        IServerStreamWriter<WatchResponse> responseStream,
+        ServerCallContext context
+    )
     {
         // The channel is never completed: watches go on after the client has sent its last request.
         var requests = Channel.CreateBounded<WatchRequest>(1);
@@ -24,11 +27,15 @@ internal sealed class EtcdWatchService(EtcdCalls calls) : Watch.WatchBase
                 while (await requestStream.MoveNext(cancellation))
                     await requests.Writer.WriteAsync(requestStream.Current, cancellation);
             },
-            cancellation => ServeAsync(requests.Reader, responseStream, cancellation));
+            cancellation => ServeAsync(requests.Reader, responseStream, cancellation)
+        );
     }
 
     private async Task ServeAsync(
-        ChannelReader<WatchRequest> requests, IServerStreamWriter<WatchResponse> responses, CancellationToken cancellation)
+        ChannelReader<WatchRequest> requests,
+        IServerStreamWriter<WatchResponse> responses,
+        CancellationToken cancellation
+    )
     {
         var (watches, age) = (new WatchSet(Random.Shared.NextInt64(1, long.MaxValue)), Stopwatch.StartNew());
         while (true)
@@ -37,7 +44,9 @@ internal sealed class EtcdWatchService(EtcdCalls calls) : Watch.WatchBase
             // Poll at least once between two requests, so that a client with many requests still gets its events.
             while (watches.NeedsPoll)
             {
-                foreach (var events in watches.Deliver(await PollAsync(watches.NextPoll(), next, cancellation), age.Elapsed))
+                foreach (
+                    var events in watches.Deliver(await PollAsync(watches.NextPoll(), next, cancellation), age.Elapsed)
+                )
                     await responses.WriteAsync(events, CancellationToken.None);
                 if (next.IsCompleted)
                     break;

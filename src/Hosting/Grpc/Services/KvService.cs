@@ -34,14 +34,18 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
     public override Task<RawDeleteResponse> RawDelete(RawDeleteRequest request, ServerCallContext context) =>
         AskAsync<RawDeleteResponse>(request, context);
 
-    public override Task<RawBatchDeleteResponse> RawBatchDelete(RawBatchDeleteRequest request, ServerCallContext context) =>
-        AskAsync<RawBatchDeleteResponse>(request, context);
+    public override Task<RawBatchDeleteResponse> RawBatchDelete(
+        RawBatchDeleteRequest request,
+        ServerCallContext context
+    ) => AskAsync<RawBatchDeleteResponse>(request, context);
 
     public override Task<RawScanResponse> RawScan(RawScanRequest request, ServerCallContext context) =>
         AskAsync<RawScanResponse>(request, context);
 
-    public override Task<RawDeleteRangeResponse> RawDeleteRange(RawDeleteRangeRequest request, ServerCallContext context) =>
-        AskAsync<RawDeleteRangeResponse>(request, context);
+    public override Task<RawDeleteRangeResponse> RawDeleteRange(
+        RawDeleteRangeRequest request,
+        ServerCallContext context
+    ) => AskAsync<RawDeleteRangeResponse>(request, context);
 
     public override Task<RawBatchScanResponse> RawBatchScan(RawBatchScanRequest request, ServerCallContext context) =>
         AskAsync<RawBatchScanResponse>(request, context);
@@ -70,31 +74,41 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
     public override Task<CommitResponse> KvCommit(CommitRequest request, ServerCallContext context) =>
         AskAsync<CommitResponse>(request, context);
 
-    public override Task<BatchRollbackResponse> KvBatchRollback(BatchRollbackRequest request, ServerCallContext context) =>
-        AskAsync<BatchRollbackResponse>(request, context);
+    public override Task<BatchRollbackResponse> KvBatchRollback(
+        BatchRollbackRequest request,
+        ServerCallContext context
+    ) => AskAsync<BatchRollbackResponse>(request, context);
 
     public override Task<CleanupResponse> KvCleanup(CleanupRequest request, ServerCallContext context) =>
         AskAsync<CleanupResponse>(request, context);
 
-    public override Task<PessimisticLockResponse> KvPessimisticLock(PessimisticLockRequest request, ServerCallContext context) =>
-        AskAsync<PessimisticLockResponse>(request, context);
+    public override Task<PessimisticLockResponse> KvPessimisticLock(
+        PessimisticLockRequest request,
+        ServerCallContext context
+    ) => AskAsync<PessimisticLockResponse>(request, context);
 
     public override Task<PessimisticRollbackResponse> KVPessimisticRollback(
-        PessimisticRollbackRequest request, ServerCallContext context) =>
-        AskAsync<PessimisticRollbackResponse>(request, context);
+        PessimisticRollbackRequest request,
+        ServerCallContext context
+    ) => AskAsync<PessimisticRollbackResponse>(request, context);
 
     public override Task<TxnHeartBeatResponse> KvTxnHeartBeat(TxnHeartBeatRequest request, ServerCallContext context) =>
         AskAsync<TxnHeartBeatResponse>(request, context);
 
-    public override Task<CheckTxnStatusResponse> KvCheckTxnStatus(CheckTxnStatusRequest request, ServerCallContext context) =>
-        AskAsync<CheckTxnStatusResponse>(request, context);
+    public override Task<CheckTxnStatusResponse> KvCheckTxnStatus(
+        CheckTxnStatusRequest request,
+        ServerCallContext context
+    ) => AskAsync<CheckTxnStatusResponse>(request, context);
 
     public override Task<CheckSecondaryLocksResponse> KvCheckSecondaryLocks(
-        CheckSecondaryLocksRequest request, ServerCallContext context) =>
-        AskAsync<CheckSecondaryLocksResponse>(request, context);
+        CheckSecondaryLocksRequest request,
+        ServerCallContext context
+    ) => AskAsync<CheckSecondaryLocksResponse>(request, context);
 
-    public override Task<Protocol.Coprocessorpb.Response> Coprocessor(Protocol.Coprocessorpb.Request request, ServerCallContext context) =>
-        AskAsync<Protocol.Coprocessorpb.Response>(request, context);
+    public override Task<Protocol.Coprocessorpb.Response> Coprocessor(
+        Protocol.Coprocessorpb.Request request,
+        ServerCallContext context
+    ) => AskAsync<Protocol.Coprocessorpb.Response>(request, context);
 
     public override Task<ScanLockResponse> KvScanLock(ScanLockRequest request, ServerCallContext context) =>
         AskAsync<ScanLockResponse>(request, context);
@@ -108,24 +122,33 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
     public override Task<DeleteRangeResponse> KvDeleteRange(DeleteRangeRequest request, ServerCallContext context) =>
         AskAsync<DeleteRangeResponse>(request, context);
 
-    public override Task<UnsafeDestroyRangeResponse> UnsafeDestroyRange(UnsafeDestroyRangeRequest request, ServerCallContext context) =>
-        AskAsync<UnsafeDestroyRangeResponse>(request, context);
+    public override Task<UnsafeDestroyRangeResponse> UnsafeDestroyRange(
+        UnsafeDestroyRangeRequest request,
+        ServerCallContext context
+    ) => AskAsync<UnsafeDestroyRangeResponse>(request, context);
 
     public override Task<PrepareFlashbackToVersionResponse> KvPrepareFlashbackToVersion(
-        PrepareFlashbackToVersionRequest request, ServerCallContext context) =>
-        AskAsync<PrepareFlashbackToVersionResponse>(request, context);
+        PrepareFlashbackToVersionRequest request,
+        ServerCallContext context
+    ) => AskAsync<PrepareFlashbackToVersionResponse>(request, context);
 
-    public override Task<FlashbackToVersionResponse> KvFlashbackToVersion(FlashbackToVersionRequest request, ServerCallContext context) =>
-        AskAsync<FlashbackToVersionResponse>(request, context);
+    public override Task<FlashbackToVersionResponse> KvFlashbackToVersion(
+        FlashbackToVersionRequest request,
+        ServerCallContext context
+    ) => AskAsync<FlashbackToVersionResponse>(request, context);
 
-    public override Task<GetLockWaitInfoResponse> GetLockWaitInfo(GetLockWaitInfoRequest request, ServerCallContext context) =>
-        AskAsync<GetLockWaitInfoResponse>(request, context);
+    public override Task<GetLockWaitInfoResponse> GetLockWaitInfo(
+        GetLockWaitInfoRequest request,
+        ServerCallContext context
+    ) => AskAsync<GetLockWaitInfoResponse>(request, context);
 
     public override Task<MvccGetByKeyResponse> MvccGetByKey(MvccGetByKeyRequest request, ServerCallContext context) =>
         AskAsync<MvccGetByKeyResponse>(request, context);
 
-    public override Task<MvccGetByStartTsResponse> MvccGetByStartTs(MvccGetByStartTsRequest request, ServerCallContext context) =>
-        AskAsync<MvccGetByStartTsResponse>(request, context);
+    public override Task<MvccGetByStartTsResponse> MvccGetByStartTs(
+        MvccGetByStartTsRequest request,
+        ServerCallContext context
+    ) => AskAsync<MvccGetByStartTsResponse>(request, context);
 
     public override Task<SplitRegionResponse> SplitRegion(SplitRegionRequest request, ServerCallContext context) =>
         AskAsync<SplitRegionResponse>(request, context);
@@ -133,8 +156,10 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
     public override Task<ReadIndexResponse> ReadIndex(ReadIndexRequest request, ServerCallContext context) =>
         AskAsync<ReadIndexResponse>(request, context);
 
-    public override Task<GetHealthFeedbackResponse> GetHealthFeedback(GetHealthFeedbackRequest request, ServerCallContext context) =>
-        AskAsync<GetHealthFeedbackResponse>(request, context);
+    public override Task<GetHealthFeedbackResponse> GetHealthFeedback(
+        GetHealthFeedbackRequest request,
+        ServerCallContext context
+    ) => AskAsync<GetHealthFeedbackResponse>(request, context);
 
     public override Task<CheckLeaderResponse> CheckLeader(CheckLeaderRequest request, ServerCallContext context) =>
         AskStoreAsync<CheckLeaderResponse>(request, context);
@@ -143,16 +168,21 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
         AskStoreAsync<StoreSafeTSResponse>(request, context);
 
     public override async Task BatchCommands(
-        IAsyncStreamReader<BatchCommandsRequest> requestStream, IServerStreamWriter<BatchCommandsResponse> responseStream,
-        ServerCallContext context)
+        IAsyncStreamReader<BatchCommandsRequest> requestStream,
+        IServerStreamWriter<BatchCommandsResponse> responseStream,
+        ServerCallContext context
+    )
     {
         var stream = new BatchStream(actors.System, actors.Kv, MemoryOf(context));
         try
         {
-            await Duplex.RunAsync(
-                context.CancellationToken,
-                cancellation => SubmitAllAsync(requestStream, stream, context, cancellation),
-                cancellation => stream.TakeAllAsync(CreateBatchWriter(responseStream), cancellation)).ConfigureAwait(false);
+            await Duplex
+                .RunAsync(
+                    context.CancellationToken,
+                    cancellation => SubmitAllAsync(requestStream, stream, context, cancellation),
+                    cancellation => stream.TakeAllAsync(CreateBatchWriter(responseStream), cancellation)
+                )
+                .ConfigureAwait(false);
         }
         finally
         {
@@ -185,7 +215,11 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
         NodeActors.AskAsync<TResponse>(actors.Kv, request, CallTime.Of(context));
 
     private async Task SubmitAllAsync(
-        IAsyncStreamReader<BatchCommandsRequest> requests, BatchStream stream, ServerCallContext context, CancellationToken cancellation)
+        IAsyncStreamReader<BatchCommandsRequest> requests,
+        BatchStream stream,
+        ServerCallContext context,
+        CancellationToken cancellation
+    )
     {
         var caller = Callers.Of(context.GetHttpContext());
         while (await requests.MoveNext(cancellation).ConfigureAwait(false))
@@ -205,7 +239,10 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
     }
 
     /// <summary>Divides a batch into the admitted requests and the answers to the refused ones (null if none is refused).</summary>
-    private (BatchCommandsRequest Admitted, BatchCommandsResponse? Refusals) Screen(Caller caller, BatchCommandsRequest batch)
+    private (BatchCommandsRequest Admitted, BatchCommandsResponse? Refusals) Screen(
+        Caller caller,
+        BatchCommandsRequest batch
+    )
     {
         var (admitted, refusals) = (batch, default(BatchCommandsResponse));
         for (var i = 0; i < batch.RequestIds.Count; i++)
@@ -214,11 +251,18 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
             if (request.Message() is IRegionRequest message && access?.Screen(caller, message) is { } answer)
             {
                 if (refusals is null)
-                    admitted = new() { Requests = { batch.Requests.Take(i) }, RequestIds = { batch.RequestIds.Take(i) } };
+                    admitted = new()
+                    {
+                        Requests = { batch.Requests.Take(i) },
+                        RequestIds = { batch.RequestIds.Take(i) },
+                    };
                 (refusals ??= new()).Responses.Add(BatchCommandsCases.ToResponse(answer));
                 refusals.RequestIds.Add(batch.RequestIds[i]);
                 if (refusals.RequestIds.Count > MaxRefusals)
-                    throw RpcErrors.Of(StatusCode.ResourceExhausted, $"more than {MaxRefusals} requests of one batch were refused");
+                    throw RpcErrors.Of(
+                        StatusCode.ResourceExhausted,
+                        $"more than {MaxRefusals} requests of one batch were refused"
+                    );
             }
             else if (refusals is not null)
             {

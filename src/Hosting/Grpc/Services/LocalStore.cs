@@ -13,7 +13,13 @@ namespace TiKvActors.Hosting.Grpc.Services;
 /// copied, so the store and its client never share a message or its bytes. Thread-safe.
 /// </summary>
 /// <param name="address">host:port under which PD lists the store.</param>
-internal sealed class LocalStore(NodeActors actors, StoreCallRules rules, NodeAccess access, string address, int maxRequestBytes)
+internal sealed class LocalStore(
+    NodeActors actors,
+    StoreCallRules rules,
+    NodeAccess access,
+    string address,
+    int maxRequestBytes
+)
 {
     private volatile WatchedGateway? _gateway;
 
@@ -24,12 +30,19 @@ internal sealed class LocalStore(NodeActors actors, StoreCallRules rules, NodeAc
     /// <exception cref="RpcException">The store does not serve, has stopped without an answer, or the request is too large.</exception>
     /// <exception cref="OperationCanceledException">The caller has given up.</exception>
     public async Task<IRegionResponse> SendAsync(
-        IRegionRequest request, TimeSpan timeout, Func<bool> mayBeSent, CancellationToken cancellationToken)
+        IRegionRequest request,
+        TimeSpan timeout,
+        Func<bool> mayBeSent,
+        CancellationToken cancellationToken
+    )
     {
         var gateway = CurrentGateway();
         var bytes = request.ToByteArray();
         if (bytes.Length > maxRequestBytes)
-            throw RpcErrors.Of(StatusCode.ResourceExhausted, $"a request of {bytes.Length} bytes exceeds tikv.grpc.max-receive-size");
+            throw RpcErrors.Of(
+                StatusCode.ResourceExhausted,
+                $"a request of {bytes.Length} bytes exceeds tikv.grpc.max-receive-size"
+            );
         var copy = (IRegionRequest)request.Descriptor.Parser.ParseFrom(bytes);
         if (access.Screen(Callers.InProcess, copy) is { } refusal)
             return refusal;
@@ -41,7 +54,8 @@ internal sealed class LocalStore(NodeActors actors, StoreCallRules rules, NodeAc
         {
             if (end.IsCancellationRequested || !mayBeSent())
                 throw new OperationCanceledException(cancellationToken);
-            var response = await gateway.Actor.Ask<IRegionResponse>(new MeteredRequest(copy, memory), Timeout.InfiniteTimeSpan, end.Token)
+            var response = await gateway
+                .Actor.Ask<IRegionResponse>(new MeteredRequest(copy, memory), Timeout.InfiniteTimeSpan, end.Token)
                 .ConfigureAwait(false);
             rules.Inspect(response);
             return (IRegionResponse)response.Descriptor.Parser.ParseFrom(response.ToByteArray());

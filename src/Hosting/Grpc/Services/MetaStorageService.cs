@@ -9,15 +9,19 @@ namespace TiKvActors.Hosting.Grpc.Services;
 /// </summary>
 internal sealed class MetaStorageService(PdMembers members) : MetaStorage.MetaStorageBase
 {
-    public override async Task<GetResponse> Get(GetRequest request, ServerCallContext context) => new()
-    {
-        Header = new ResponseHeader
+    public override async Task<GetResponse> Get(GetRequest request, ServerCallContext context) =>
+        new()
         {
-            ClusterId = (await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false)).Header.ClusterId,
-            Revision = 1,
-        },
-    };
+            Header = new ResponseHeader
+            {
+                ClusterId = (await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false)).Header.ClusterId,
+                Revision = 1,
+            },
+        };
 
-    public override Task Watch(WatchRequest request, IServerStreamWriter<WatchResponse> responseStream, ServerCallContext context) =>
-        Task.Delay(Timeout.Infinite, context.CancellationToken);
+    public override Task Watch(
+        WatchRequest request,
+        IServerStreamWriter<WatchResponse> responseStream,
+        ServerCallContext context
+    ) => Task.Delay(Timeout.Infinite, context.CancellationToken);
 }

@@ -55,8 +55,10 @@ internal sealed class NodeActors(Func<ActorSystem> system)
         ThrowIfClosed();
         request.Header ??= new RequestHeader();
         var response = await AskAsync<T>(Local("pd"), request, time).ConfigureAwait(false);
-        if (response.Header.Error is { Type: ErrorType.Unknown, Message: var message }
-            && message.StartsWith("mismatch cluster id", StringComparison.Ordinal))
+        if (
+            response.Header.Error is { Type: ErrorType.Unknown, Message: var message }
+            && message.StartsWith("mismatch cluster id", StringComparison.Ordinal)
+        )
             throw RpcErrors.Of(StatusCode.FailedPrecondition, message);
         return response;
     }

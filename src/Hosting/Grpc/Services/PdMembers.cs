@@ -45,7 +45,8 @@ internal sealed class PdMembers(NodeActors actors)
     }
 
     /// <returns>Null if this node doesn't serve PD's calls.</returns>
-    private Member? Self() => actors.Node is { KeepsData: true, Clients.PdUrl: { Length: > 0 } url } node
-        ? new Member { PeerUrls = { Member.PeerUrlOf(node.Address) }, ClientUrls = { url } }
-        : null;
+    private Member? Self() =>
+        actors.Node is { KeepsData: true, Clients.PdUrl: { Length: > 0 } url } node
+            ? new Member { PeerUrls = { Member.PeerUrlOf(node.Address) }, ClientUrls = { url } }
+            : null;
 }

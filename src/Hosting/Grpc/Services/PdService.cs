@@ -27,62 +27,87 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     public override Task<GetMembersResponse> GetMembers(GetMembersRequest request, ServerCallContext context) =>
         members.AskAsync(CallTime.Of(context));
 
-    public override async Task<GetClusterInfoResponse> GetClusterInfo(GetClusterInfoRequest request, ServerCallContext context) => new()
-    {
-        Header = (await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false)).Header,
-        ServiceModes = { ServiceMode.PdSvcMode },
-    };
+    public override async Task<GetClusterInfoResponse> GetClusterInfo(
+        GetClusterInfoRequest request,
+        ServerCallContext context
+    ) =>
+        new()
+        {
+            Header = (await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false)).Header,
+            ServiceModes = { ServiceMode.PdSvcMode },
+        };
 
-    public override Task<GetClusterConfigResponse> GetClusterConfig(GetClusterConfigRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<GetClusterConfigResponse>(request, context);
+    public override Task<GetClusterConfigResponse> GetClusterConfig(
+        GetClusterConfigRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<GetClusterConfigResponse>(request, context);
 
-    public override Task<IsBootstrappedResponse> IsBootstrapped(IsBootstrappedRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<IsBootstrappedResponse>(request, context);
+    public override Task<IsBootstrappedResponse> IsBootstrapped(
+        IsBootstrappedRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<IsBootstrappedResponse>(request, context);
 
     public override Task<AllocIDResponse> AllocID(AllocIDRequest request, ServerCallContext context) =>
         actors.AskPdAsync<AllocIDResponse>(request, context);
 
-    public override Task<ScatterRegionResponse> ScatterRegion(ScatterRegionRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<ScatterRegionResponse>(request, context);
+    public override Task<ScatterRegionResponse> ScatterRegion(
+        ScatterRegionRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<ScatterRegionResponse>(request, context);
 
     public override Task<GetOperatorResponse> GetOperator(GetOperatorRequest request, ServerCallContext context) =>
         actors.AskPdAsync<GetOperatorResponse>(request, context);
 
-    public override Task<GetGCSafePointResponse> GetGCSafePoint(GetGCSafePointRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<GetGCSafePointResponse>(request, context);
+    public override Task<GetGCSafePointResponse> GetGCSafePoint(
+        GetGCSafePointRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<GetGCSafePointResponse>(request, context);
 
-    public override Task<UpdateGCSafePointResponse> UpdateGCSafePoint(UpdateGCSafePointRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<UpdateGCSafePointResponse>(request, context);
+    public override Task<UpdateGCSafePointResponse> UpdateGCSafePoint(
+        UpdateGCSafePointRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<UpdateGCSafePointResponse>(request, context);
 
     public override Task<UpdateServiceGCSafePointResponse> UpdateServiceGCSafePoint(
-        UpdateServiceGCSafePointRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<UpdateServiceGCSafePointResponse>(request, context);
+        UpdateServiceGCSafePointRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<UpdateServiceGCSafePointResponse>(request, context);
 
     public override Task<GetGCStateResponse> GetGCState(GetGCStateRequest request, ServerCallContext context) =>
         actors.AskPdAsync<GetGCStateResponse>(request, context);
 
-    public override Task<AdvanceTxnSafePointResponse> AdvanceTxnSafePoint(AdvanceTxnSafePointRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<AdvanceTxnSafePointResponse>(request, context);
+    public override Task<AdvanceTxnSafePointResponse> AdvanceTxnSafePoint(
+        AdvanceTxnSafePointRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<AdvanceTxnSafePointResponse>(request, context);
 
-    public override Task<AdvanceGCSafePointResponse> AdvanceGCSafePoint(AdvanceGCSafePointRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<AdvanceGCSafePointResponse>(request, context);
+    public override Task<AdvanceGCSafePointResponse> AdvanceGCSafePoint(
+        AdvanceGCSafePointRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<AdvanceGCSafePointResponse>(request, context);
 
     public override Task<SetGCBarrierResponse> SetGCBarrier(SetGCBarrierRequest request, ServerCallContext context) =>
         actors.AskPdAsync<SetGCBarrierResponse>(request, context);
 
-    public override Task<DeleteGCBarrierResponse> DeleteGCBarrier(DeleteGCBarrierRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<DeleteGCBarrierResponse>(request, context);
+    public override Task<DeleteGCBarrierResponse> DeleteGCBarrier(
+        DeleteGCBarrierRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<DeleteGCBarrierResponse>(request, context);
 
     public override Task<GetAllKeyspacesGCStatesResponse> GetAllKeyspacesGCStates(
-        GetAllKeyspacesGCStatesRequest request, ServerCallContext context) =>
-        actors.AskPdAsync<GetAllKeyspacesGCStatesResponse>(request, context);
+        GetAllKeyspacesGCStatesRequest request,
+        ServerCallContext context
+    ) => actors.AskPdAsync<GetAllKeyspacesGCStatesResponse>(request, context);
 
     public override Task<GetMinTSResponse> GetMinTS(GetMinTSRequest request, ServerCallContext context) =>
         actors.AskPdAsync<GetMinTSResponse>(request, context);
 
     // ---- Global settings that PD stores for its clients: there are none
 
-    public override Task<LoadGlobalConfigResponse> LoadGlobalConfig(LoadGlobalConfigRequest request, ServerCallContext context)
+    public override Task<LoadGlobalConfigResponse> LoadGlobalConfig(
+        LoadGlobalConfigRequest request,
+        ServerCallContext context
+    )
     {
         var missing = request.Names.Select(name => new GlobalConfigItem
         {
@@ -94,12 +119,15 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
 
     /// <summary>Answers 0, which means unset. TiDB reads this timestamp for every <c>SHOW VARIABLES</c>.</summary>
     public override async Task<GetExternalTimestampResponse> GetExternalTimestamp(
-        GetExternalTimestampRequest request, ServerCallContext context) =>
-        new() { Header = (await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false)).Header };
+        GetExternalTimestampRequest request,
+        ServerCallContext context
+    ) => new() { Header = (await members.AskAsync(CallTime.Of(context)).ConfigureAwait(false)).Header };
 
     public override Task WatchGlobalConfig(
-        WatchGlobalConfigRequest request, IServerStreamWriter<WatchGlobalConfigResponse> responseStream, ServerCallContext context) =>
-        Task.Delay(Timeout.Infinite, context.CancellationToken);
+        WatchGlobalConfigRequest request,
+        IServerStreamWriter<WatchGlobalConfigResponse> responseStream,
+        ServerCallContext context
+    ) => Task.Delay(Timeout.Infinite, context.CancellationToken);
 
     // ---- Stores
 
@@ -111,15 +139,23 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         return response;
     }
 
-    public override async Task<GetAllStoresResponse> GetAllStores(GetAllStoresRequest request, ServerCallContext context)
+    public override async Task<GetAllStoresResponse> GetAllStores(
+        GetAllStoresRequest request,
+        ServerCallContext context
+    )
     {
         var response = await actors.AskPdAsync<GetAllStoresResponse>(request, context).ConfigureAwait(false);
-        return new GetAllStoresResponse { Header = response.Header, Stores = { response.Stores.Select(s => s.ForClients()) } };
+        return new GetAllStoresResponse
+        {
+            Header = response.Header,
+            Stores = { response.Stores.Select(s => s.ForClients()) },
+        };
     }
 
     // ---- Regions
 
-    public override Task<GetRegionResponse> GetRegion(GetRegionRequest request, ServerCallContext context) => RegionAsync(request, context);
+    public override Task<GetRegionResponse> GetRegion(GetRegionRequest request, ServerCallContext context) =>
+        RegionAsync(request, context);
 
     public override Task<GetRegionResponse> GetPrevRegion(GetRegionRequest request, ServerCallContext context) =>
         RegionAsync(new GetPrevRegionRequest { Header = request.Header, RegionKey = request.RegionKey }, context);
@@ -136,7 +172,10 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         return response;
     }
 
-    public override async Task<BatchScanRegionsResponse> BatchScanRegions(BatchScanRegionsRequest request, ServerCallContext context)
+    public override async Task<BatchScanRegionsResponse> BatchScanRegions(
+        BatchScanRegionsRequest request,
+        ServerCallContext context
+    )
     {
         var response = await actors.AskPdAsync<BatchScanRegionsResponse>(request, context).ConfigureAwait(false);
         FillMissingLeaders(response.Regions);
@@ -147,7 +186,9 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         _splitter.SplitAsync(request, CallTime.Of(context));
 
     public override Task<SplitAndScatterRegionsResponse> SplitAndScatterRegions(
-        SplitAndScatterRegionsRequest request, ServerCallContext context) => _splitter.SplitAsync(request, CallTime.Of(context));
+        SplitAndScatterRegionsRequest request,
+        ServerCallContext context
+    ) => _splitter.SplitAsync(request, CallTime.Of(context));
 
     private async Task<GetRegionResponse> RegionAsync(IPdRequest request, ServerCallContext context)
     {
@@ -167,23 +208,29 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     /// Returns a peer to report as leader while a new PD has not heard from the region's leader yet. Clients need a peer to ask, and a peer
     /// that doesn't lead tells them the leader.
     /// </summary>
-    private static Peer FirstVoter(Protocol.Metapb.Region region) => region.Peers.First(p => p.Role != PeerRole.Learner);
+    private static Peer FirstVoter(Protocol.Metapb.Region region) =>
+        region.Peers.First(p => p.Role != PeerRole.Learner);
 
     // ---- Streams
 
     public override Task Tso(
-        IAsyncStreamReader<TsoRequest> requestStream, IServerStreamWriter<TsoResponse> responseStream, ServerCallContext context) =>
-        AnswerAllAsync(requestStream, responseStream, context, response =>
+        IAsyncStreamReader<TsoRequest> requestStream,
+        IServerStreamWriter<TsoResponse> responseStream,
+        ServerCallContext context
+    ) => AnswerAllAsync(requestStream, responseStream, context, response =>
         {
             if (response.Header.Error is { } error)
                 throw RpcErrors.Of(
-                    error.Type == ErrorType.InvalidValue ? StatusCode.InvalidArgument : StatusCode.Unavailable, error.Message);
+                    error.Type == ErrorType.InvalidValue ? StatusCode.InvalidArgument : StatusCode.Unavailable,
+                    error.Message
+                );
         });
 
     public override Task QueryRegion(
-        IAsyncStreamReader<QueryRegionRequest> requestStream, IServerStreamWriter<QueryRegionResponse> responseStream,
-        ServerCallContext context) =>
-        AnswerAllAsync(requestStream, responseStream, context, response =>
+        IAsyncStreamReader<QueryRegionRequest> requestStream,
+        IServerStreamWriter<QueryRegionResponse> responseStream,
+        ServerCallContext context
+    ) => AnswerAllAsync(requestStream, responseStream, context, response =>
         {
             foreach (var found in response.RegionsById.Values)
             {
@@ -195,12 +242,17 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     /// <summary>Answers the requests of a stream in their order. Many of them may be under way at the same time.</summary>
     /// <param name="complete">Completes a response before it is sent, or throws the status that ends the stream.</param>
     private async Task AnswerAllAsync<TRequest, TResponse>(
-        IAsyncStreamReader<TRequest> requests, IServerStreamWriter<TResponse> responses, ServerCallContext context,
-        Action<TResponse> complete)
+        IAsyncStreamReader<TRequest> requests,
+        IServerStreamWriter<TResponse> responses,
+        ServerCallContext context,
+        Action<TResponse> complete
+    )
         where TRequest : class, IPdRequest
         where TResponse : class, IPdResponse
     {
-        var open = Channel.CreateBounded<Task<TResponse>>(new BoundedChannelOptions(MaxOpen) { AllowSynchronousContinuations = true });
+        var open = Channel.CreateBounded<Task<TResponse>>(
+            new BoundedChannelOptions(MaxOpen) { AllowSynchronousContinuations = true }
+        );
         await Duplex.RunAsync(context.CancellationToken, ReadAsync, WriteAsync).ConfigureAwait(false);
 
         async Task ReadAsync(CancellationToken cancellation)

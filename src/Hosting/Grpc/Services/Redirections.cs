@@ -27,8 +27,11 @@ internal sealed class Redirections(TimeProvider time)
     public async Task EndAsync()
     {
         var start = time.GetTimestamp();
-        while (time.GetElapsedTime(start) < _maxWait
-            && _quietPeriod - time.GetElapsedTime(Volatile.Read(ref _last)) is var left && left > TimeSpan.Zero)
+        while (
+            time.GetElapsedTime(start) < _maxWait
+            && _quietPeriod - time.GetElapsedTime(Volatile.Read(ref _last)) is var left
+            && left > TimeSpan.Zero
+        )
             await Task.Delay(left, time).ConfigureAwait(false);
     }
 }

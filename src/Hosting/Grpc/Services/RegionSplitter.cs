@@ -22,15 +22,25 @@ internal sealed class RegionSplitter(NodeActors actors)
     public async Task<SplitRegionsResponse> SplitAsync(SplitRegionsRequest request, CallTime time)
     {
         var (header, regions, percentage) = await SplitAsync(request.Header, request.SplitKeys, time);
-        return new SplitRegionsResponse { Header = header, FinishedPercentage = percentage, RegionsId = { regions } };
+        return new SplitRegionsResponse
+        {
+            Header = header,
+            FinishedPercentage = percentage,
+            RegionsId = { regions },
+        };
     }
 
     /// <summary>Splits regions, and has PD begin to spread the new ones over the stores.</summary>
     public async Task<SplitAndScatterRegionsResponse> SplitAsync(SplitAndScatterRegionsRequest request, CallTime time)
     {
         var (header, regions, percentage) = await SplitAsync(request.Header, request.SplitKeys, time);
-        var scattered = regions.Count == 0 ? null : await actors.AskPdAsync<ScatterRegionResponse>(
-            new ScatterRegionRequest { Header = request.Header, RegionsId = { regions } }, time);
+        var scattered =
+            regions.Count == 0
+                ? null
+                : await actors.AskPdAsync<ScatterRegionResponse>(
+                    new ScatterRegionRequest { Header = request.Header, RegionsId = { regions } },
+                    time
+                );
         return new SplitAndScatterRegionsResponse
         {
             Header = header,
@@ -44,13 +54,19 @@ internal sealed class RegionSplitter(NodeActors actors)
     /// The regions that begin with the keys, once PD knows all of them. Fewer if a split failed, or if PD didn't hear of it in time.
     /// </returns>
     private async Task<(ResponseHeader Header, IReadOnlyList<ulong> Regions, ulong Percentage)> SplitAsync(
-        RequestHeader? header, IEnumerable<ByteString> splitKeys, CallTime time)
+        RequestHeader? header,
+        IEnumerable<ByteString> splitKeys,
+        CallTime time
+    )
     {
         var keys = splitKeys.Where(k => !k.IsEmpty).Distinct().ToList();
         var identity = await actors.AskPdAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest(), time);
         if (keys.Count == 0)
             return (identity.Header, [], 100);
-        var found = await actors.AskPdAsync<GetRegionResponse>(new GetRegionRequest { Header = header, RegionKey = keys[0] }, time);
+        var found = await actors.AskPdAsync<GetRegionResponse>(
+            new GetRegionRequest { Header = header, RegionKey = keys[0] },
+            time
+        );
         if (found.Header.Error is not null)
             return (found.Header, [], 0);
         var isSplit = found.Region is not null && await SplitAsync(identity, found, keys, time);
@@ -65,21 +81,44 @@ internal sealed class RegionSplitter(NodeActors actors)
 
         async Task<IReadOnlyList<ulong>> BeginningWithAsync(IReadOnlyList<ByteString> starts)
         {
-            var answer = await actors.AskPdAsync<QueryRegionResponse>(new QueryRegionRequest { Header = header, Keys = { starts } }, time);
+            var answer = await actors.AskPdAsync<QueryRegionResponse>(
+                new QueryRegionRequest { Header = header, Keys = { starts } },
+                time
+            );
             // PD may still know the region as it was before the split: then it begins before the key.
-            return [.. answer.KeyIdMap.Zip(starts, (id, start) => id != 0 && answer.RegionsById[id].Region.StartKey == start ? id : 0)
-                .Where(id => id != 0)];
+            return
+            [
+                .. answer
+                    .KeyIdMap.Zip(starts, (id, start) =>
+                        id != 0 && answer.RegionsById[id].Region.StartKey == start ? id : 0
+                    )
+                    .Where(id => id != 0),
+            ];
         }
     }
 
     /// <summary>Asks the store that is likely to lead the first region. That store finds the current leaders of all regions.</summary>
     private async Task<bool> SplitAsync(
-        GetClusterIdentityResponse identity, GetRegionResponse first, IReadOnlyList<ByteString> keys, CallTime time)
+        GetClusterIdentityResponse identity,
+        GetRegionResponse first,
+        IReadOnlyList<ByteString> keys,
+        CallTime time
+    )
     {
         var storeId = (first.Leader ?? first.Region.Peers[0]).StoreId;
         var store = await actors.AskPdAsync<GetStoreResponse>(
-            new GetStoreRequest { Header = new RequestHeader { ClusterId = identity.Header.ClusterId }, StoreId = storeId }, time);
-        var response = await NodeActors.AskAsync<SplitRegionResponse>(actors.At(store.Store.Address, "kv"), Request(identity, keys), time);
+            new GetStoreRequest
+            {
+                Header = new RequestHeader { ClusterId = identity.Header.ClusterId },
+                StoreId = storeId,
+            },
+            time
+        );
+        var response = await NodeActors.AskAsync<SplitRegionResponse>(
+            actors.At(store.Store.Address, "kv"),
+            Request(identity, keys),
+            time
+        );
         return response is { RegionError: null, Errors.Count: 0 };
     }
 
@@ -92,12 +131,18 @@ internal sealed class RegionSplitter(NodeActors actors)
         var isRaw = cluster.ApiVersion switch
         {
             APIVersion.V2 => false,
-            APIVersion.V1 when cluster.KeyKind == KeyKind.Unknown => regionKeys.Any(k => !Memcomparable.TryDecode(k.Span, out _, out _)),
+            APIVersion.V1 when cluster.KeyKind == KeyKind.Unknown => regionKeys.Any(k =>
+                !Memcomparable.TryDecode(k.Span, out _, out _)
+            ),
             _ => cluster.KeyKind != KeyKind.Transactional,
         };
         try
         {
-            return new SplitRegionRequest { SplitKeys = { regionKeys.Select(k => isRaw ? k : RegionKeys.ToTxnKey(k)) }, IsRawKv = isRaw };
+            return new SplitRegionRequest
+            {
+                SplitKeys = { regionKeys.Select(k => isRaw ? k : RegionKeys.ToTxnKey(k)) },
+                IsRawKv = isRaw,
+            };
         }
         catch (FormatException e)
         {

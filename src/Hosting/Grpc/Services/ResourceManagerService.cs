@@ -12,7 +12,10 @@ internal sealed class ResourceManagerService : ResourceManager.ResourceManagerBa
     private const uint MediumPriority = 8;
 
     /// <summary>A negative burst limit means that there is no limit.</summary>
-    private static readonly TokenBucket _unlimited = new() { Settings = new() { FillRate = int.MaxValue, BurstLimit = -1 } };
+    private static readonly TokenBucket _unlimited = new()
+    {
+        Settings = new() { FillRate = int.MaxValue, BurstLimit = -1 },
+    };
 
     private static readonly ResourceGroup _default = new()
     {
@@ -28,25 +31,39 @@ internal sealed class ResourceManagerService : ResourceManager.ResourceManagerBa
         Message = "resource control is not supported: the only resource group is default, and it cannot be changed",
     };
 
-    public override Task<ListResourceGroupsResponse> ListResourceGroups(ListResourceGroupsRequest request, ServerCallContext context) =>
-        Task.FromResult(new ListResourceGroupsResponse { Groups = { _default } });
+    public override Task<ListResourceGroupsResponse> ListResourceGroups(
+        ListResourceGroupsRequest request,
+        ServerCallContext context
+    ) => Task.FromResult(new ListResourceGroupsResponse { Groups = { _default } });
 
-    public override Task<GetResourceGroupResponse> GetResourceGroup(GetResourceGroupRequest request, ServerCallContext context) =>
+    public override Task<GetResourceGroupResponse> GetResourceGroup(
+        GetResourceGroupRequest request,
+        ServerCallContext context
+    ) =>
         Task.FromResult<GetResourceGroupResponse>(
-            request.ResourceGroupName == _default.Name ? new() { Group = _default } : new() { Error = _unsupported });
+            request.ResourceGroupName == _default.Name ? new() { Group = _default } : new() { Error = _unsupported }
+        );
 
-    public override Task<PutResourceGroupResponse> AddResourceGroup(PutResourceGroupRequest request, ServerCallContext context) =>
-        Task.FromResult(new PutResourceGroupResponse { Error = _unsupported });
+    public override Task<PutResourceGroupResponse> AddResourceGroup(
+        PutResourceGroupRequest request,
+        ServerCallContext context
+    ) => Task.FromResult(new PutResourceGroupResponse { Error = _unsupported });
 
-    public override Task<PutResourceGroupResponse> ModifyResourceGroup(PutResourceGroupRequest request, ServerCallContext context) =>
-        Task.FromResult(new PutResourceGroupResponse { Error = _unsupported });
+    public override Task<PutResourceGroupResponse> ModifyResourceGroup(
+        PutResourceGroupRequest request,
+        ServerCallContext context
+    ) => Task.FromResult(new PutResourceGroupResponse { Error = _unsupported });
 
-    public override Task<DeleteResourceGroupResponse> DeleteResourceGroup(DeleteResourceGroupRequest request, ServerCallContext context) =>
-        Task.FromResult(new DeleteResourceGroupResponse { Error = _unsupported });
+    public override Task<DeleteResourceGroupResponse> DeleteResourceGroup(
+        DeleteResourceGroupRequest request,
+        ServerCallContext context
+    ) => Task.FromResult(new DeleteResourceGroupResponse { Error = _unsupported });
 
     public override async Task AcquireTokenBuckets(
-        IAsyncStreamReader<TokenBucketsRequest> requestStream, IServerStreamWriter<TokenBucketsResponse> responseStream,
-        ServerCallContext context)
+        IAsyncStreamReader<TokenBucketsRequest> requestStream,
+        IServerStreamWriter<TokenBucketsResponse> responseStream,
+        ServerCallContext context
+    )
     {
         while (await requestStream.MoveNext(context.CancellationToken))
         {

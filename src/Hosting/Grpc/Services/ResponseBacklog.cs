@@ -47,7 +47,10 @@ internal sealed class ResponseBacklog
         if (response.Message() is not { } message || message is not (IPairsResponse or RawGetResponse or GetResponse))
             return response;
         var refused = (IRegionResponse)message.Descriptor.Parser.ParseFrom(ByteString.Empty);
-        refused.RegionError = RegionErrors.ServerIsBusy($"the client has not read {MaxBytes >> 20} MiB of earlier responses yet", _backoff);
+        refused.RegionError = RegionErrors.ServerIsBusy(
+            $"the client has not read {MaxBytes >> 20} MiB of earlier responses yet",
+            _backoff
+        );
         return BatchCommandsCases.ToResponse(refused);
     }
 }

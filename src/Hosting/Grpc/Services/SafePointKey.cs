@@ -21,7 +21,16 @@ internal sealed class SafePointKey(NodeActors actors)
         if (await CurrentAsync(header, context) is > 0 and var safePoint)
         {
             var value = ByteString.CopyFromUtf8(safePoint.ToString(CultureInfo.InvariantCulture));
-            response.Kvs.Add(new KeyValue { Key = request.Key, Value = value, CreateRevision = 1, ModRevision = 1, Version = 1 });
+            response.Kvs.Add(
+                new KeyValue
+                {
+                    Key = request.Key,
+                    Value = value,
+                    CreateRevision = 1,
+                    ModRevision = 1,
+                    Version = 1,
+                }
+            );
             response.Count = 1;
         }
 
@@ -32,12 +41,19 @@ internal sealed class SafePointKey(NodeActors actors)
     public async Task<PutResponse> WriteAsync(PutRequest request, ResponseHeader header, ServerCallContext context)
     {
         if (request.Key.Length != SavedSafePoint.Key.Length)
-            throw RpcErrors.Of(StatusCode.FailedPrecondition, "a keyspace has no safe point of its own: all keyspaces share one");
+            throw RpcErrors.Of(
+                StatusCode.FailedPrecondition,
+                "a keyspace has no safe point of its own: all keyspaces share one"
+            );
         if (!ulong.TryParse(request.Value.Span, NumberStyles.None, CultureInfo.InvariantCulture, out var target))
             throw RpcErrors.Of(StatusCode.InvalidArgument, $"\"{request.Value.ToStringUtf8()}\" is not a timestamp");
         if (target > await CurrentAsync(header, context))
         {
-            var advance = new AdvanceTxnSafePointRequest { Header = new RequestHeader { ClusterId = header.ClusterId }, Target = target };
+            var advance = new AdvanceTxnSafePointRequest
+            {
+                Header = new RequestHeader { ClusterId = header.ClusterId },
+                Target = target,
+            };
             var moved = await actors.AskPdAsync<AdvanceTxnSafePointResponse>(advance, context);
             if ((moved.Header.Error?.Message ?? moved.BlockerDescription) is { Length: > 0 } why)
                 throw RpcErrors.Of(StatusCode.FailedPrecondition, $"the safe point cannot advance to {target}: {why}");
@@ -48,8 +64,14 @@ internal sealed class SafePointKey(NodeActors actors)
 
     private async Task<ulong> CurrentAsync(ResponseHeader header, ServerCallContext context)
     {
-        var request = new GetGCStateRequest { Header = new RequestHeader { ClusterId = header.ClusterId }, ExcludeGcBarriers = true };
+        var request = new GetGCStateRequest
+        {
+            Header = new RequestHeader { ClusterId = header.ClusterId },
+            ExcludeGcBarriers = true,
+        };
         var state = await actors.AskPdAsync<GetGCStateResponse>(request, context);
-        return state.Header.Error is { } error ? throw RpcErrors.Unavailable(error.Message) : state.GcState.TxnSafePoint;
+        return state.Header.Error is { } error
+            ? throw RpcErrors.Unavailable(error.Message)
+            : state.GcState.TxnSafePoint;
     }
 }

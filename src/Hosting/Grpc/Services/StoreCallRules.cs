@@ -55,5 +55,8 @@ internal sealed class StoreCallRules(uint maxResponseBytes, Redirections redirec
     }
 
     private static Protocol.Errorpb.Error Busy() =>
-        RegionErrors.ServerIsBusy("the response exceeds tikv.grpc.max-response-size: request fewer keys at a time", _backoff);
+        RegionErrors.ServerIsBusy(
+            "the response exceeds tikv.grpc.max-response-size: request fewer keys at a time",
+            _backoff
+        );
 }

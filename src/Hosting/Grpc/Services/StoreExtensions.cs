@@ -9,7 +9,11 @@ internal static class StoreExtensions
     /// answers with.
     /// </summary>
     public static Store ForClients(this Store store) =>
-        new(store) { Address = store.ClientAddress.Length > 0 ? store.ClientAddress : Unreachable(store.Address), ClientAddress = "" };
+        new(store)
+        {
+            Address = store.ClientAddress.Length > 0 ? store.ClientAddress : Unreachable(store.Address),
+            ClientAddress = "",
+        };
 
     /// <summary>
     /// Returns an address that takes no connections, for a store that serves no clients or has not told its address yet. With an empty

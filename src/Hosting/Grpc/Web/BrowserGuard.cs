@@ -16,7 +16,10 @@ internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
 
     private static readonly string[] _hostSettings =
     [
-        "akka.remote.dot-netty.tcp.hostname", "akka.remote.dot-netty.tcp.public-hostname", "tikv.grpc.host", "tikv.grpc.advertised-host",
+        "akka.remote.dot-netty.tcp.hostname",
+        "akka.remote.dot-netty.tcp.public-hostname",
+        "tikv.grpc.host",
+        "tikv.grpc.advertised-host",
         "tikv.management.host",
     ];
 
@@ -35,24 +38,32 @@ internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
         _probes.Contains(http.Request.Path.Value) ? next(http) : CheckAsync(http, next);
 
     /// <summary>Answers a request with 403 if it may come from another site, and passes it on otherwise.</summary>
-    public Task CheckAsync(HttpContext http, RequestDelegate next) => WhyRefused(http.Request) is { } why
-        ? Results.Text(why + "\n", statusCode: StatusCodes.Status403Forbidden).ExecuteAsync(http)
-        : next(http);
+    public Task CheckAsync(HttpContext http, RequestDelegate next) =>
+        WhyRefused(http.Request) is { } why
+            ? Results.Text(why + "\n", statusCode: StatusCodes.Status403Forbidden).ExecuteAsync(http)
+            : next(http);
 
     private string? WhyRefused(HttpRequest request)
     {
         // Request.Host would decode an international name, and throw for a malformed one.
         var authority = new HostString($"{request.Headers.Host}");
         var host = authority.Host;
-        if (!IPAddress.TryParse(host, out _) && !names.Contains("*")
-            && !names.Append("localhost").Contains(host, StringComparer.OrdinalIgnoreCase))
+        if (
+            !IPAddress.TryParse(host, out _)
+            && !names.Contains("*")
+            && !names.Append("localhost").Contains(host, StringComparer.OrdinalIgnoreCase)
+        )
             return $"this port does not answer to \"{host}\": use its IP address, or add the name to tikv.allowed-hosts";
         // The scheme is not compared, because a reverse proxy may have ended TLS.
-        var isForeign = request.Headers.Origin is { Count: > 0 } origin
-            && !(Uri.TryCreate(origin, UriKind.Absolute, out var site)
-                && site.Authority.Equals(authority.Value, StringComparison.OrdinalIgnoreCase));
+        var isForeign =
+            request.Headers.Origin is { Count: > 0 } origin
+            && !(
+                Uri.TryCreate(origin, UriKind.Absolute, out var site)
+                && site.Authority.Equals(authority.Value, StringComparison.OrdinalIgnoreCase)
+            );
         // Another site may link to a page, but may not load it as a script or an image. Browsers send no Origin for those.
-        var isEmbedded = $"{request.Headers["Sec-Fetch-Site"]}" is "cross-site" or "same-site"
+        var isEmbedded =
+            $"{request.Headers["Sec-Fetch-Site"]}" is "cross-site" or "same-site"
             && !(HttpMethods.IsGet(request.Method) && request.Headers["Sec-Fetch-Dest"] == "document");
         return isForeign || isEmbedded ? "requests from other web sites are refused" : null;
     }

@@ -15,7 +15,9 @@ namespace TiKvActors.Hosting.Grpc.Web;
 /// </summary>
 /// <param name="firstBytesTimeout">How long a new connection may stay silent.</param>
 internal sealed class CleartextProtocols(TimeSpan firstBytesTimeout)
-    : IConnectionListenerFactory, IConnectionListenerFactorySelector, IConnectionListener
+    : IConnectionListenerFactory,
+        IConnectionListenerFactorySelector,
+        IConnectionListener
 {
     private static readonly byte[] _preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8.ToArray();
 
@@ -26,10 +28,13 @@ internal sealed class CleartextProtocols(TimeSpan firstBytesTimeout)
 
     public bool CanBind(EndPoint endpoint) => endpoint == EndPoint;
 
-    public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) => new(this);
+    public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
+        new(this);
 
     public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default) =>
-        await _http1.Reader.WaitToReadAsync(cancellationToken) && _http1.Reader.TryRead(out var connection) ? connection : null;
+        await _http1.Reader.WaitToReadAsync(cancellationToken) && _http1.Reader.TryRead(out var connection)
+            ? connection
+            : null;
 
     public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => DisposeAsync();
 
@@ -39,27 +44,29 @@ internal sealed class CleartextProtocols(TimeSpan firstBytesTimeout)
         return ValueTask.CompletedTask;
     }
 
-    public ConnectionDelegate Middleware(ConnectionDelegate http2) => async connection =>
-    {
-        switch (await BeginsAsHttp2Async(connection))
+    public ConnectionDelegate Middleware(ConnectionDelegate http2) =>
+        async connection =>
         {
-            case true:
-                IdleResets.Ignore(connection);
-                await http2(connection);
-                break;
-            case false:
-                ZeroEscapes.Allow(connection);
-                var http1 = new Http1Connection(connection);
-                if (_http1.Writer.TryWrite(http1))
-                    await http1.Disposed;
-                break;
-        }
-    };
+            switch (await BeginsAsHttp2Async(connection))
+            {
+                case true:
+                    IdleResets.Ignore(connection);
+                    await http2(connection);
+                    break;
+                case false:
+                    ZeroEscapes.Allow(connection);
+                    var http1 = new Http1Connection(connection);
+                    if (_http1.Writer.TryWrite(http1))
+                        await http1.Disposed;
+                    break;
+            }
+        };
 
     /// <returns>Null if the connection has ended, or stayed silent for too long.</returns>
     private async Task<bool?> BeginsAsHttp2Async(ConnectionContext connection)
     {
-        var stopping = connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested ?? default;
+        var stopping = connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested
+            ?? default;
         using var end = CancellationTokenSource.CreateLinkedTokenSource(connection.ConnectionClosed, stopping);
         end.CancelAfter(firstBytesTimeout);
         var input = connection.Transport.Input;

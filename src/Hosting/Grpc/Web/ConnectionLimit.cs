@@ -16,7 +16,8 @@ namespace TiKvActors.Hosting.Grpc.Web;
 /// process's connections that have never made a request, so that the refused client finds room when it tries again.
 /// </summary>
 internal sealed class ConnectionLimit(SocketTransportFactory sockets, ConnectionKind kind)
-    : IConnectionListenerFactory, IConnectionListenerFactorySelector
+    : IConnectionListenerFactory,
+        IConnectionListenerFactorySelector
 {
     /// <summary>The time that a connection has for its first request, in milliseconds, while descriptors are short.</summary>
     private const long GraceMilliseconds = 1000;
@@ -30,16 +31,21 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
     private static readonly LinkedList<Unused> _unused = [];
 
     /// <summary>Replaces Kestrel's transport by one with the limit.</summary>
-    public static void Add(IServiceCollection services, ConnectionKind kind) => services
-        .RemoveAll<IConnectionListenerFactory>()
-        .AddSingleton<IConnectionListenerFactory>(
-            provider => new ConnectionLimit(ActivatorUtilities.CreateInstance<SocketTransportFactory>(provider), kind))
-        .AddSingleton<IStartupFilter, RequestNotes>();
+    public static void Add(IServiceCollection services, ConnectionKind kind) =>
+        services
+            .RemoveAll<IConnectionListenerFactory>()
+            .AddSingleton<IConnectionListenerFactory>(provider => new ConnectionLimit(
+                ActivatorUtilities.CreateInstance<SocketTransportFactory>(provider),
+                kind
+            ))
+            .AddSingleton<IStartupFilter, RequestNotes>();
 
     public bool CanBind(EndPoint endpoint) => sockets.CanBind(endpoint);
 
-    public async ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
-        new Listener(await sockets.BindAsync(endpoint, cancellationToken), kind);
+    public async ValueTask<IConnectionListener> BindAsync(
+        EndPoint endpoint,
+        CancellationToken cancellationToken = default
+    ) => new Listener(await sockets.BindAsync(endpoint, cancellationToken), kind);
 
     private static void CloseUnused()
     {
@@ -52,8 +58,10 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
     {
         lock (_gate)
         {
-            if (_unused.First?.Value is not { } oldest
-                || (_unused.Count <= spared && Environment.TickCount64 - oldest.AcceptedAt < GraceMilliseconds))
+            if (
+                _unused.First?.Value is not { } oldest
+                || (_unused.Count <= spared && Environment.TickCount64 - oldest.AcceptedAt < GraceMilliseconds)
+            )
                 return null;
             oldest.Remove();
             return oldest;
@@ -91,12 +99,17 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
 
     private sealed class RequestNotes : IStartupFilter
     {
-        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) => application => next(application.Use(
-            serve => context =>
-            {
-                context.Features.Get<Unused>()?.Remove();
-                return serve(context);
-            }));
+        public Action<IApplicationBuilder> Configure(Action<IApplicationBuilder> next) =>
+            application =>
+                next(
+                    application.Use(serve =>
+                        context =>
+                        {
+                            context.Features.Get<Unused>()?.Remove();
+                            return serve(context);
+                        }
+                    )
+                );
     }
 
     private sealed class Listener(IConnectionListener inner, ConnectionKind kind) : IConnectionListener
@@ -124,7 +137,8 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
             return null;
         }
 
-        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => inner.UnbindAsync(cancellationToken);
+        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) =>
+            inner.UnbindAsync(cancellationToken);
 
         public ValueTask DisposeAsync() => inner.DisposeAsync();
     }

@@ -10,7 +10,10 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
     /// How Kestrel's errors begin if another thread completes a response in the middle of a write. They have no type of their own.
     /// </summary>
     private static readonly string[] _endedAnswers =
-        ["Invalid ordering of calling StartAsync or CompleteAsync and Advance", "Writing is not allowed after writer was completed"];
+    [
+        "Invalid ordering of calling StartAsync or CompleteAsync and Advance",
+        "Writing is not allowed after writer was completed",
+    ];
 
     /// <summary>
     /// The gRPC package logs this event if it cannot set the status of a call whose deadline has passed, because the answer has just begun.
@@ -25,18 +28,29 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
     public bool IsEnabled(LogLevel logLevel) => logLevel >= LogLevel.Error;
 
     public void Log<TState>(
-        LogLevel logLevel, EventId eventId, TState state, Exception? exception, Func<TState, Exception?, string> formatter)
+        LogLevel logLevel,
+        EventId eventId,
+        TState state,
+        Exception? exception,
+        Func<TState, Exception?, string> formatter
+    )
     {
-        if (IsEnabled(logLevel) && exception is not (IOException or OperationCanceledException) && !IsFromEndedCall(eventId, exception))
+        if (
+            IsEnabled(logLevel)
+            && exception is not (IOException or OperationCanceledException)
+            && !IsFromEndedCall(eventId, exception)
+        )
             report(formatter(state, exception), exception);
     }
 
-    public void Dispose()
-    {
-    }
+    public void Dispose() { }
 
     /// <summary>The call was reset, or its deadline passed, while its answer was being written.</summary>
-    private static bool IsFromEndedCall(EventId eventId, Exception? exception) => exception is InvalidOperationException
-        && (eventId.Name == DeadlineEvent || exception.Source == "System.IO.Pipelines"
-            || _endedAnswers.Any(start => exception.Message.StartsWith(start, StringComparison.Ordinal)));
+    private static bool IsFromEndedCall(EventId eventId, Exception? exception) =>
+        exception is InvalidOperationException
+        && (
+            eventId.Name == DeadlineEvent
+            || exception.Source == "System.IO.Pipelines"
+            || _endedAnswers.Any(start => exception.Message.StartsWith(start, StringComparison.Ordinal))
+        );
 }

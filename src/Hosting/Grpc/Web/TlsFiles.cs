@@ -48,14 +48,16 @@ internal sealed class TlsFiles
             ServerCertificateContext = loaded.Own,
             ClientCertificateRequired = loaded.ClientPolicy is not null,
             CertificateChainPolicy = loaded.ClientPolicy,
-            RemoteCertificateValidationCallback = loaded.ClientPolicy is null ? null : (_, shown, sent, errors) =>
-            {
-                if (errors != SslPolicyErrors.None || shown is not X509Certificate2 certificate)
-                    return false;
-                var peer = new PeerCertificate(certificate, sent);
-                accepted(certificate, peer, peer.WhyNotOfNode(loaded) is null);
-                return true;
-            },
+            RemoteCertificateValidationCallback = loaded.ClientPolicy is null
+                ? null
+                : (_, shown, sent, errors) =>
+                {
+                    if (errors != SslPolicyErrors.None || shown is not X509Certificate2 certificate)
+                        return false;
+                    var peer = new PeerCertificate(certificate, sent);
+                    accepted(certificate, peer, peer.WhyNotOfNode(loaded) is null);
+                    return true;
+                },
             // With a resumed session, the client's certificate would not be checked against authorities that have changed.
             AllowTlsResume = false,
             EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
@@ -92,10 +94,12 @@ internal sealed class TlsFiles
         }
     }
 
-    private static Contents Read(TlsSettings settings) => new(
-        File.ReadAllText(settings.CertificateFile),
-        File.ReadAllText(settings.KeyFile),
-        settings.ClientAuthorityFile is { } file ? File.ReadAllText(file) : null);
+    private static Contents Read(TlsSettings settings) =>
+        new(
+            File.ReadAllText(settings.CertificateFile),
+            File.ReadAllText(settings.KeyFile),
+            settings.ClientAuthorityFile is { } file ? File.ReadAllText(file) : null
+        );
 
     private static NodeCertificates Load(Contents contents)
     {
@@ -121,7 +125,9 @@ internal sealed class TlsFiles
         };
         policy.CustomTrustStore.ImportFromPem(pem);
         policy.ApplicationPolicy.Add(new Oid(ClientAuthOid));
-        return policy.CustomTrustStore.Count > 0 ? policy : throw new CryptographicException("the authority file contains no certificate");
+        return policy.CustomTrustStore.Count > 0
+            ? policy
+            : throw new CryptographicException("the authority file contains no certificate");
     }
 
     private static bool IsFileError(Exception e) =>

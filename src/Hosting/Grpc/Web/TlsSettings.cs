@@ -33,6 +33,8 @@ internal sealed record TlsSettings(string CertificateFile, string KeyFile, strin
             return null;
         return missing.Count == 0
             ? new TlsSettings(files["certificate-file"], files["key-file"], files["authority-file"])
-            : throw new ConfigurationException($"tikv.tls.{missing[0]} is not set: TLS needs {string.Join(", ", _keys)}");
+            : throw new ConfigurationException(
+                $"tikv.tls.{missing[0]} is not set: TLS needs {string.Join(", ", _keys)}"
+            );
     }
 }

@@ -34,32 +34,51 @@ internal static class WebServer
     /// <param name="access">Is told of the clients' certificates; null if the port checks no access.</param>
     /// <param name="report">Called, on any thread, when changed files cannot be used. The former certificates stay in use.</param>
     /// <exception cref="IOException">The files cannot be used.</exception>
-    public static Action<ListenOptions> WithTls(TlsSettings settings, NodeAccess? access, Action<string, Exception?> report)
+    public static Action<ListenOptions> WithTls(
+        TlsSettings settings,
+        NodeAccess? access,
+        Action<string, Exception?> report
+    )
     {
         var files = new TlsFiles(settings, report, TimeProvider.System);
         return options =>
         {
             options.Protocols = HttpProtocols.Http1AndHttp2;
-            options.UseHttps(new TlsHandshakeCallbackOptions
-            {
-                OnConnection = handshake => new(files.ForHandshake((certificate, peer, isOfNode) =>
+            options.UseHttps(
+                new TlsHandshakeCallbackOptions
                 {
-                    var caller = Callers.Of(certificate, isOfNode, handshake.Connection.RemoteEndPoint);
-                    handshake.Connection.Features.Set(caller);
-                    handshake.Connection.Features.Set(peer);
-                    access?.NoteCertificate(caller, certificate);
-                })),
-            });
-            options.Use(next => connection =>
-            {
-                if (connection.Features.Get<ITlsApplicationProtocolFeature>()?.ApplicationProtocol.Span.SequenceEqual("h2"u8) == true)
-                    IdleResets.Ignore(connection);
-                else
-                    ZeroEscapes.Allow(connection);
-                var serving = next(connection);
-                _ = connection.Features.Get<PeerCertificate>()?.CloseWhenUntrustedAsync(files.ReloadIfChanged, connection.Abort, serving);
-                return serving;
-            });
+                    OnConnection = handshake =>
+                        new(
+                            files.ForHandshake(
+                                (certificate, peer, isOfNode) =>
+                                {
+                                    var caller = Callers.Of(certificate, isOfNode, handshake.Connection.RemoteEndPoint);
+                                    handshake.Connection.Features.Set(caller);
+                                    handshake.Connection.Features.Set(peer);
+                                    access?.NoteCertificate(caller, certificate);
+                                }
+                            )
+                        ),
+                }
+            );
+            options.Use(next =>
+                connection =>
+                {
+                    if (
+                        connection
+                            .Features.Get<ITlsApplicationProtocolFeature>()
+                            ?.ApplicationProtocol.Span.SequenceEqual("h2"u8) == true
+                    )
+                        IdleResets.Ignore(connection);
+                    else
+                        ZeroEscapes.Allow(connection);
+                    var serving = next(connection);
+                    _ = connection
+                        .Features.Get<PeerCertificate>()
+                        ?.CloseWhenUntrustedAsync(files.ReloadIfChanged, connection.Abort, serving);
+                    return serving;
+                }
+            );
         };
     }
 
@@ -68,10 +87,18 @@ internal static class WebServer
     /// <param name="portKey">The setting that names the port.</param>
     /// <exception cref="ConfigurationException">The host or port doesn't exist.</exception>
     public static void Listen(
-        this WebApplicationBuilder builder, string host, int port, string hostKey, string portKey, Action<ListenOptions> configure)
+        this WebApplicationBuilder builder,
+        string host,
+        int port,
+        string hostKey,
+        string portKey,
+        Action<ListenOptions> configure
+    )
     {
         if (port is < 0 or > IPEndPoint.MaxPort)
-            throw new ConfigurationException($"port {port.ToString(CultureInfo.InvariantCulture)} is not between 0 and 65535 ({portKey})");
+            throw new ConfigurationException(
+                $"port {port.ToString(CultureInfo.InvariantCulture)} is not between 0 and 65535 ({portKey})"
+            );
         if (host == "localhost")
             builder.WebHost.ConfigureKestrel(kestrel => kestrel.ListenLocalhost(port, configure));
         else if (Path.IsPathRooted(host))
@@ -79,7 +106,9 @@ internal static class WebServer
         else if (AddressOf(host) is { } address)
             builder.WebHost.ConfigureKestrel(kestrel => kestrel.Listen(address, port, configure));
         else
-            throw new ConfigurationException($"{hostKey} = {host} is neither an IP address nor a name that resolves to one");
+            throw new ConfigurationException(
+                $"{hostKey} = {host} is neither an IP address nor a name that resolves to one"
+            );
     }
 
     /// <param name="portKey">The setting that names the port.</param>
@@ -94,16 +123,20 @@ internal static class WebServer
         catch (Exception e) when (e is IOException or SocketException)
         {
             await web.DisposeAsync().ConfigureAwait(false);
-            throw IsInUse(e) ? new PortInUseException(host, port, portKey, e) : new IOException($"{e.Message} ({portKey})", e);
+            throw IsInUse(e)
+                ? new PortInUseException(host, port, portKey, e)
+                : new IOException($"{e.Message} ({portKey})", e);
         }
     }
 
     /// <summary>Whether a host stands for all addresses of the machine.</summary>
     public static bool IsAnyAddress(string host) =>
-        IPAddress.TryParse(host, out var address) && (address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any));
+        IPAddress.TryParse(host, out var address)
+        && (address.Equals(IPAddress.Any) || address.Equals(IPAddress.IPv6Any));
 
     private static bool IsInUse(Exception? e) =>
-        e is SocketException { SocketErrorCode: SocketError.AddressAlreadyInUse } || (e is not null && IsInUse(e.InnerException));
+        e is SocketException { SocketErrorCode: SocketError.AddressAlreadyInUse }
+        || (e is not null && IsInUse(e.InnerException));
 
     /// <returns>The first IPv4 address of a name, or else its first IPv6 address; null if there is none.</returns>
     private static IPAddress? AddressOf(string host)
@@ -111,7 +144,8 @@ internal static class WebServer
         try
         {
             return IPAddress.TryParse(host, out var address)
-                ? address : Dns.GetHostAddresses(host).MinBy(a => a.AddressFamily != AddressFamily.InterNetwork);
+                ? address
+                : Dns.GetHostAddresses(host).MinBy(a => a.AddressFamily != AddressFamily.InterNetwork);
         }
         catch (SocketException)
         {

@@ -12,13 +12,15 @@ namespace TiKvActors.Regions.Coprocessor.Codecs;
 internal sealed class ChunkColumn(SqlType type)
 {
     /// <summary>The size of each value; 0 if they differ.</summary>
-    private readonly int _width = type.IsHybrid ? 0 : type.Kind switch
-    {
-        Kind.Real when type.Code == ColumnType.Float => sizeof(float),
-        Kind.Int or Kind.Real or Kind.Time or Kind.Duration => sizeof(long),
-        Kind.Decimal => DecimalCodec.MemoryBytes,
-        _ => 0,
-    };
+    private readonly int _width = type.IsHybrid
+        ? 0
+        : type.Kind switch
+        {
+            Kind.Real when type.Code == ColumnType.Float => sizeof(float),
+            Kind.Int or Kind.Real or Kind.Time or Kind.Duration => sizeof(long),
+            Kind.Decimal => DecimalCodec.MemoryBytes,
+            _ => 0,
+        };
 
     private readonly ArrayBufferWriter<byte> _values = new();
     private readonly ArrayBufferWriter<byte> _ends = new();

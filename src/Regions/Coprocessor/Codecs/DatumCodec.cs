@@ -24,21 +24,22 @@ internal static class DatumCodec
     }
 
     /// <summary>Reads a value as far as its tag describes it. <see cref="Interpret"/> does the rest.</summary>
-    public static Datum Read(ref ByteReader reader) => (Tag)reader.ReadByte() switch
-    {
-        Tag.Null => Datum.Null,
-        Tag.SortableBytes => ReadSortableBytes(ref reader),
-        Tag.Bytes => reader.Read(reader.ReadZigZag()),
-        Tag.SortableInt or Tag.Duration => reader.ReadSortable(),
-        Tag.SortableUnsigned => reader.ReadBigEndian(),
-        Tag.Int => reader.ReadZigZag(),
-        Tag.Unsigned => reader.ReadVarint(),
-        Tag.Real => ReadContent(ref reader, Kind.Real),
-        Tag.Decimal => ReadContent(ref reader, Kind.Decimal),
-        Tag.Json => ReadContent(ref reader, Kind.Json),
-        Tag.Vector => ReadContent(ref reader, Kind.Vector),
-        var tag => throw RefusalException.Malformed($"a value has the unknown tag {tag}"),
-    };
+    public static Datum Read(ref ByteReader reader) =>
+        (Tag)reader.ReadByte() switch
+        {
+            Tag.Null => Datum.Null,
+            Tag.SortableBytes => ReadSortableBytes(ref reader),
+            Tag.Bytes => reader.Read(reader.ReadZigZag()),
+            Tag.SortableInt or Tag.Duration => reader.ReadSortable(),
+            Tag.SortableUnsigned => reader.ReadBigEndian(),
+            Tag.Int => reader.ReadZigZag(),
+            Tag.Unsigned => reader.ReadVarint(),
+            Tag.Real => ReadContent(ref reader, Kind.Real),
+            Tag.Decimal => ReadContent(ref reader, Kind.Decimal),
+            Tag.Json => ReadContent(ref reader, Kind.Json),
+            Tag.Vector => ReadContent(ref reader, Kind.Vector),
+            var tag => throw RefusalException.Malformed($"a value has the unknown tag {tag}"),
+        };
 
     /// <summary>Reads a real, a decimal, a JSON value or a vector without a tag. These look the same in all encodings.</summary>
     public static Datum ReadContent(ref ByteReader reader, Kind kind)
@@ -60,19 +61,26 @@ internal static class DatumCodec
     }
 
     /// <summary>Gives a stored value the meaning that it has in a column of a type.</summary>
-    public static Datum Interpret(Datum stored, SqlType type) => stored.IsNull ? stored : type.Code switch
-    {
-        ColumnType.Timestamp => Datum.OfUtcTime(SqlTime.Unpack(stored.Bits, type)),
-        ColumnType.Date or ColumnType.DateTime => SqlTime.Unpack(stored.Bits, type),
-        ColumnType.Time => new SqlDuration(stored.Bits),
-        ColumnType.Float => (double)(float)stored.Real,
-        ColumnType.Decimal when type.Scale >= 0 && stored.Decimal.Scale > type.Scale => stored.Decimal.Round(type.Scale),
-        _ => stored,
-    };
+    public static Datum Interpret(Datum stored, SqlType type) =>
+        stored.IsNull
+            ? stored
+            : type.Code switch
+            {
+                ColumnType.Timestamp => Datum.OfUtcTime(SqlTime.Unpack(stored.Bits, type)),
+                ColumnType.Date or ColumnType.DateTime => SqlTime.Unpack(stored.Bits, type),
+                ColumnType.Time => new SqlDuration(stored.Bits),
+                ColumnType.Float => (double)(float)stored.Real,
+                ColumnType.Decimal when type.Scale >= 0 && stored.Decimal.Scale > type.Scale => stored.Decimal.Round(
+                    type.Scale
+                ),
+                _ => stored,
+            };
 
     /// <summary>Returns whether values of a type, if they are stored as integers, have no sign.</summary>
     public static bool IsStoredUnsigned(SqlType type) =>
-        type.IsHybrid || type.Kind == Kind.Time || (type.IsUnsigned && type.Code is not (ColumnType.Year or ColumnType.Time));
+        type.IsHybrid
+        || type.Kind == Kind.Time
+        || (type.IsUnsigned && type.Code is not (ColumnType.Year or ColumnType.Time));
 
     public static void Write(ArrayBufferWriter<byte> output, Datum value, SqlType type, Session session)
     {
@@ -99,8 +107,10 @@ internal static class DatumCodec
                 output.Write(value.Bytes);
                 break;
             case Kind.Time or Kind.UtcTime:
-                var time = value.Kind == Kind.UtcTime ? value.UtcTime
-                    : type.Code == ColumnType.Timestamp ? value.Time.ToUtc(session.Zone) : value.Time;
+                var time =
+                    value.Kind == Kind.UtcTime ? value.UtcTime
+                    : type.Code == ColumnType.Timestamp ? value.Time.ToUtc(session.Zone)
+                    : value.Time;
                 Tagged(Tag.SortableUnsigned).WriteBigEndian(time.Packed);
                 break;
             case Kind.Duration:

@@ -18,12 +18,17 @@ internal static class DecimalCodec
 
     private static ReadOnlySpan<byte> BytesForDigits => [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
 
-    private static ReadOnlySpan<int> PowersOfTen => [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000, WordBase];
+    private static ReadOnlySpan<int> PowersOfTen =>
+        [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000, WordBase];
 
     public static SqlDecimal Read(ref ByteReader reader)
     {
         var (precision, scale) = (reader.ReadByte(), reader.ReadByte());
-        if (precision < scale || reader.IsAtEnd || SqlDecimal.WordsOf(precision - scale) + SqlDecimal.WordsOf(scale) > SqlDecimal.MaxWords)
+        if (
+            precision < scale
+            || reader.IsAtEnd
+            || SqlDecimal.WordsOf(precision - scale) + SqlDecimal.WordsOf(scale) > SqlDecimal.MaxWords
+        )
             throw RefusalException.Malformed($"a decimal has precision {precision} and scale {scale}");
         var isNegative = reader.Rest.Span[0] < 0x80;
         var (coefficient, width, firstBit) = (BigInteger.Zero, 0, 0x80);
@@ -53,8 +58,14 @@ internal static class DecimalCodec
         {
             digits = GroupAt(position, scale);
             var below = value.FractionWords * Word + position - digits;
-            var (group, bytes) = ((long)(magnitude / SqlDecimal.PowerOfTen(below) % SqlDecimal.PowerOfTen(digits)), BytesForDigits[digits]);
-            output.WriteBigEndian((value.Sign < 0 ? ~group : group) ^ (position == first ? 1L << 8 * bytes - 1 : 0), bytes);
+            var (group, bytes) = (
+                (long)(magnitude / SqlDecimal.PowerOfTen(below) % SqlDecimal.PowerOfTen(digits)),
+                BytesForDigits[digits]
+            );
+            output.WriteBigEndian(
+                (value.Sign < 0 ? ~group : group) ^ (position == first ? 1L << 8 * bytes - 1 : 0),
+                bytes
+            );
         }
     }
 
@@ -64,7 +75,12 @@ internal static class DecimalCodec
         var count = SqlDecimal.WordsOf(value.Width) + value.FractionWords;
         if (count > SqlDecimal.MaxWords)
             throw SqlException.OutOfRange("DECIMAL", value.ToString());
-        output.Write([(byte)value.Width, (byte)value.Scale, (byte)value.DisplayScale, (byte)(value.IsNegative ? 1 : 0)]);
+        output.Write([
+            (byte)value.Width,
+            (byte)value.Scale,
+            (byte)value.DisplayScale,
+            (byte)(value.IsNegative ? 1 : 0),
+        ]);
         Span<int> words = stackalloc int[SqlDecimal.MaxWords];
         for (var rest = BigInteger.Abs(value.Coefficient); !rest.IsZero; rest /= WordBase)
             words[--count] = (int)(rest % WordBase);
@@ -73,5 +89,6 @@ internal static class DecimalCodec
     }
 
     /// <summary>Returns the number of digits in the group that begins a number of digits before the point.</summary>
-    private static int GroupAt(int position, int scale) => position > 0 ? (position - 1) % Word + 1 : Math.Min(Word, scale + position);
+    private static int GroupAt(int position, int scale) =>
+        position > 0 ? (position - 1) % Word + 1 : Math.Min(Word, scale + position);
 }

@@ -33,17 +33,23 @@ internal sealed class IndexDecoder(IReadOnlyList<ColumnInfo> columns) : RowDecod
         if (value.Length > MaxShortValueBytes)
             parts = new ByteReader(tail.Read(value.Length - 1 - tail.ReadByte()));
         var countsSpaces = parts.TrySkip(125) && parts.ReadByte() == 1;
-        var handle = new ByteReader(parts.TrySkip(127) ? parts.Read(parts.ReadByte() << 8 | parts.ReadByte()) : default);
+        var handle = new ByteReader(
+            parts.TrySkip(127) ? parts.Read(parts.ReadByte() << 8 | parts.ReadByte()) : default
+        );
         long? partition = parts.TrySkip(126) ? parts.ReadSortable() : null;
         var originals = parts.Rest.Span is [RowV2.Marker, ..] ? new RowV2(parts.Rest) : default;
         for (var i = 0; i < Row.Length; i++)
         {
             var (id, type) = (Columns[i].ColumnId, Types[i]);
-            var stored = id == PartitionColumn ? partition ?? TableIdOf(key)
+            var stored =
+                id == PartitionColumn ? partition ?? TableIdOf(key)
                 : !inKey.IsAtEnd ? DatumCodec.Read(ref inKey)
                 : !handle.IsAtEnd ? DatumCodec.Read(ref handle)
                 : tail.ReadBigEndian();
-            Row[i] = stored.Kind == Kind.String ? Restore(stored, originals, id, type, countsSpaces) : DatumCodec.Interpret(stored, type);
+            Row[i] =
+                stored.Kind == Kind.String
+                    ? Restore(stored, originals, id, type, countsSpaces)
+                    : DatumCodec.Interpret(stored, type);
         }
 
         return Row;
@@ -55,6 +61,7 @@ internal sealed class IndexDecoder(IReadOnlyList<ColumnInfo> columns) : RowDecod
         if (!countsSpaces || Collation.Find(type.CollationId) is not { IsGeneral: false })
             return originals.TryRead(id, type, out var original) ? original : sortKey;
         return originals.TryRead(id, _countType, out var spaces) && spaces.Bits != 0
-            ? (byte[])[.. sortKey.Bytes, .. Enumerable.Repeat((byte)' ', (ushort)spaces.Bits)] : sortKey;
+            ? (byte[])[.. sortKey.Bytes, .. Enumerable.Repeat((byte)' ', (ushort)spaces.Bits)]
+            : sortKey;
     }
 }

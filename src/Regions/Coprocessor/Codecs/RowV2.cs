@@ -42,23 +42,34 @@ internal readonly ref struct RowV2
             return index >= 0;
         var start = index == 0 ? 0 : EndOf(index - 1);
         var content = new ByteReader(ByteReader.Slice(_values, start, EndOf(index) - start));
-        value = DatumCodec.Interpret(type.Kind switch
-        {
-            Kind.Int or Kind.Time or Kind.Duration => ReadInteger(content.Rest.Span, DatumCodec.IsStoredUnsigned(type)),
-            Kind.String or Kind.Null => content.Rest,
-            _ => DatumCodec.ReadContent(ref content, type.Kind),
-        }, type);
+        value = DatumCodec.Interpret(
+            type.Kind switch
+            {
+                Kind.Int or Kind.Time or Kind.Duration => ReadInteger(
+                    content.Rest.Span,
+                    DatumCodec.IsStoredUnsigned(type)
+                ),
+                Kind.String or Kind.Null => content.Rest,
+                _ => DatumCodec.ReadContent(ref content, type.Kind),
+            },
+            type
+        );
         return true;
     }
 
-    private static long ReadInteger(ReadOnlySpan<byte> bytes, bool isUnsigned) => bytes.Length switch
-    {
-        1 => isUnsigned ? bytes[0] : (sbyte)bytes[0],
-        2 => isUnsigned ? BinaryPrimitives.ReadUInt16LittleEndian(bytes) : BinaryPrimitives.ReadInt16LittleEndian(bytes),
-        4 => isUnsigned ? BinaryPrimitives.ReadUInt32LittleEndian(bytes) : BinaryPrimitives.ReadInt32LittleEndian(bytes),
-        8 => BinaryPrimitives.ReadInt64LittleEndian(bytes),
-        _ => throw RefusalException.Malformed("an integer has an impossible size"),
-    };
+    private static long ReadInteger(ReadOnlySpan<byte> bytes, bool isUnsigned) =>
+        bytes.Length switch
+        {
+            1 => isUnsigned ? bytes[0] : (sbyte)bytes[0],
+            2 => isUnsigned
+                ? BinaryPrimitives.ReadUInt16LittleEndian(bytes)
+                : BinaryPrimitives.ReadInt16LittleEndian(bytes),
+            4 => isUnsigned
+                ? BinaryPrimitives.ReadUInt32LittleEndian(bytes)
+                : BinaryPrimitives.ReadInt32LittleEndian(bytes),
+            8 => BinaryPrimitives.ReadInt64LittleEndian(bytes),
+            _ => throw RefusalException.Malformed("an integer has an impossible size"),
+        };
 
     private int IndexOf(long id)
     {
@@ -70,5 +81,6 @@ internal readonly ref struct RowV2
         return index;
     }
 
-    private long EndOf(int index) => ReadInteger(_isLarge ? _ends.Slice(4 * index, 4) : _ends.Slice(2 * index, 2), isUnsigned: true);
+    private long EndOf(int index) =>
+        ReadInteger(_isLarge ? _ends.Slice(4 * index, 4) : _ends.Slice(2 * index, 2), isUnsigned: true);
 }

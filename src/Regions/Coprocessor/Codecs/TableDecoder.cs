@@ -38,7 +38,7 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
         _current = (key, isV2 ? value : default);
         _formatOne.Clear();
         // A row without columns is one NULL.
-        for (var reader = new ByteReader(value); !isV2 && reader.Rest.Length > 1;)
+        for (var reader = new ByteReader(value); !isV2 && reader.Rest.Length > 1; )
             _formatOne[DatumCodec.Read(ref reader).Bits] = DatumCodec.Read(ref reader);
         Read(_eager);
         return Row;
@@ -54,7 +54,10 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
             if (column.PkHandle)
                 Row[i] = After(PrefixBytes, key).ReadSortable();
             else if (!row.TryRead(column.ColumnId, Types[i], out Row[i]))
-                Row[i] = DatumCodec.Interpret(_formatOne.TryGetValue(column.ColumnId, out var found) ? found : Supply(i, key), Types[i]);
+                Row[i] = DatumCodec.Interpret(
+                    _formatOne.TryGetValue(column.ColumnId, out var found) ? found : Supply(i, key),
+                    Types[i]
+                );
         }
     }
 
@@ -69,7 +72,8 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
         for (; place > 0; place--)
             DatumCodec.Read(ref reader);
         return !reader.IsAtEnd ? DatumCodec.Read(ref reader)
-            : Types[index].IsNotNull ? throw RefusalException.Malformed($"a row lacks column {column.ColumnId}, which is NOT NULL")
+            : Types[index].IsNotNull
+                ? throw RefusalException.Malformed($"a row lacks column {column.ColumnId}, which is NOT NULL")
             : Datum.Null;
     }
 }

@@ -27,7 +27,10 @@ internal sealed class Aggregate
     private Aggregate(ExprType function, SqlType type, Expression argument, Session session)
     {
         (_function, Type, _argumentType, _session) = (function, type, argument.Type, session);
-        _argument = argument.As(function == ExprType.Sum && argument.Constant is not null ? type.Kind : argument.Type.Kind, session);
+        _argument = argument.As(
+            function == ExprType.Sum && argument.Constant is not null ? type.Kind : argument.Type.Kind,
+            session
+        );
         if (function is ExprType.Min or ExprType.Max)
             _order = OrderOf(argument.Type);
     }
@@ -38,13 +41,25 @@ internal sealed class Aggregate
     public static Aggregate[] Compile(Expr call, int columns, Session session)
     {
         if (call is not { HasDistinct: false, Children: [var child] })
-            throw RefusalException.Unsupported($"the aggregate {call.Tp} with DISTINCT, or with {call.Children.Count} arguments");
+            throw RefusalException.Unsupported(
+                $"the aggregate {call.Tp} with DISTINCT, or with {call.Children.Count} arguments"
+            );
         var (type, argument) = (SqlType.Of(call.FieldType), Expression.Compile(child, columns, session));
         return call.Tp switch
         {
-            ExprType.Avg => [new(ExprType.Count, new(ColumnType.BigInt), argument, session), new(ExprType.Sum, type, argument, session)],
-            ExprType.Count or ExprType.Sum or ExprType.Min or ExprType.Max or ExprType.First or ExprType.AggBitAnd or ExprType.AggBitOr
-                or ExprType.AggBitXor => [new(call.Tp, type, argument, session)],
+            ExprType.Avg =>
+            [
+                new(ExprType.Count, new(ColumnType.BigInt), argument, session),
+                new(ExprType.Sum, type, argument, session),
+            ],
+            ExprType.Count
+            or ExprType.Sum
+            or ExprType.Min
+            or ExprType.Max
+            or ExprType.First
+            or ExprType.AggBitAnd
+            or ExprType.AggBitOr
+            or ExprType.AggBitXor => [new(call.Tp, type, argument, session)],
             _ => throw RefusalException.Unsupported($"the aggregate {call.Tp}"),
         };
     }
@@ -68,8 +83,10 @@ internal sealed class Aggregate
                 state.Value = old.Decimal.Add(value.Decimal);
                 return 0;
             case ExprType.AggBitAnd or ExprType.AggBitOr or ExprType.AggBitXor when !isFirst:
-                state.Value = _function == ExprType.AggBitAnd ? old.Bits & value.Bits
-                    : _function == ExprType.AggBitOr ? old.Bits | value.Bits : old.Bits ^ value.Bits;
+                state.Value =
+                    _function == ExprType.AggBitAnd ? old.Bits & value.Bits
+                    : _function == ExprType.AggBitOr ? old.Bits | value.Bits
+                    : old.Bits ^ value.Bits;
                 return 0;
             case not ExprType.Count when isFirst:
             case ExprType.Min when _order!(value, old) < 0:
@@ -82,19 +99,23 @@ internal sealed class Aggregate
         }
     }
 
-    public Datum ResultOf(Accumulator state) => _function switch
-    {
-        ExprType.Count => state.Count,
-        ExprType.Sum when state is { Count: > 0, Value.IsNull: true } => SqlDecimal.Of(state.Integers),
-        ExprType.AggBitAnd when state.Count == 0 => -1,
-        ExprType.AggBitOr or ExprType.AggBitXor when state.Count == 0 => 0,
-        _ => state.Value,
-    };
+    public Datum ResultOf(Accumulator state) =>
+        _function switch
+        {
+            ExprType.Count => state.Count,
+            ExprType.Sum when state is { Count: > 0, Value.IsNull: true } => SqlDecimal.Of(state.Integers),
+            ExprType.AggBitAnd when state.Count == 0 => -1,
+            ExprType.AggBitOr or ExprType.AggBitXor when state.Count == 0 => 0,
+            _ => state.Value,
+        };
 
     /// <summary>Unlike ORDER BY, these functions compare the members of an enum by their names.</summary>
     private static Comparison<Datum> OrderOf(SqlType type)
     {
-        var order = Datum.OrderOf(type.IsHybrid ? Kind.String : type.Kind, type.Code == ColumnType.Bit ? 0 : type.CollationId);
+        var order = Datum.OrderOf(
+            type.IsHybrid ? Kind.String : type.Kind,
+            type.Code == ColumnType.Bit ? 0 : type.CollationId
+        );
         return type.IsHybrid ? (a, b) => order(type.StringOf(a.Bits), type.StringOf(b.Bits)) : order;
     }
 }

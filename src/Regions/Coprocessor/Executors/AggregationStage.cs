@@ -63,7 +63,11 @@ internal sealed class AggregationStage(Aggregate[] aggregates, Expression[] grou
 
     private Group AddGroup()
     {
-        var group = new Group(ByteString.CopyFrom(_key.WrittenSpan), Detach(_values), new Accumulator[aggregates.Length]);
+        var group = new Group(
+            ByteString.CopyFrom(_key.WrittenSpan),
+            Detach(_values),
+            new Accumulator[aggregates.Length]
+        );
         _groups.Add(group.Key, group);
         MemoryBytes += GroupBytes + group.Key.Length + SizeOf(_values) + aggregates.Length * AccumulatorBytes;
         return group;

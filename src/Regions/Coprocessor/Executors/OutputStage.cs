@@ -9,7 +9,10 @@ namespace TiKvActors.Regions.Coprocessor.Executors;
 /// <summary>Encodes the result: column by column as TiDB holds it in memory, or row by row as datums.</summary>
 /// <param name="offsets">The positions of the columns that TiDB wants.</param>
 internal sealed class OutputStage(SqlType[] input, IReadOnlyList<uint> offsets, EncodeType encoding, Session session)
-    : Stage([.. offsets.Select(at => at < input.Length ? input[at] : throw RefusalException.Malformed($"no column {at}"))], session)
+    : Stage(
+        [.. offsets.Select(at => at < input.Length ? input[at] : throw RefusalException.Malformed($"no column {at}"))],
+        session
+    )
 {
     private const int ChunkRows = 1024;
     private const int ChunkBytes = 256 << 10;

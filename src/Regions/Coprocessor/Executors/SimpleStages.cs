@@ -23,7 +23,8 @@ internal sealed class SelectionStage(SqlType[] types, Expression[] conditions, S
 }
 
 /// <summary>Computes new columns from each row.</summary>
-internal sealed class ProjectionStage(Expression[] columns, Session session) : Stage([.. columns.Select(column => column.Type)], session)
+internal sealed class ProjectionStage(Expression[] columns, Session session)
+    : Stage([.. columns.Select(column => column.Type)], session)
 {
     private readonly Evaluator[] _columns = [.. columns.Select(column => column.As(column.Type.Kind, session))];
     private readonly Datum[] _row = new Datum[columns.Length];

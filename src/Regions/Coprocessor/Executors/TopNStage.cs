@@ -14,13 +14,24 @@ internal sealed class TopNStage : Stage
     private readonly PriorityQueue<Datum[], (Datum[] Key, long Arrival)> _rows;
     private long _arrivals;
 
-    public TopNStage(SqlType[] types, IEnumerable<(Expression By, bool IsDescending)> order, ulong limit, Session session)
+    public TopNStage(
+        SqlType[] types,
+        IEnumerable<(Expression By, bool IsDescending)> order,
+        ulong limit,
+        Session session
+    )
         : base(types, session)
     {
-        _order = [.. order.Select(item => (item.By.As(item.By.Type.Kind, session), OrderOf(item.By.Type), item.IsDescending))];
+        _order =
+        [
+            .. order.Select(item => (item.By.As(item.By.Type.Kind, session), OrderOf(item.By.Type), item.IsDescending)),
+        ];
         (_limit, _key) = (limit, new Datum[_order.Length]);
-        _rows = new(Comparer<(Datum[] Key, long Arrival)>.Create(
-            (a, b) => Compare(b.Key, a.Key) is not 0 and var keys ? keys : b.Arrival.CompareTo(a.Arrival)));
+        _rows = new(
+            Comparer<(Datum[] Key, long Arrival)>.Create(
+                (a, b) => Compare(b.Key, a.Key) is not 0 and var keys ? keys : b.Arrival.CompareTo(a.Arrival)
+            )
+        );
     }
 
     public override bool Add(Datum[] row)
@@ -39,11 +50,14 @@ internal sealed class TopNStage : Stage
         return true;
     }
 
-    public override IEnumerable<Datum[]> Drain() => new Stack<Datum[]>(Enumerable.Range(0, _rows.Count).Select(_ => _rows.Dequeue()));
+    public override IEnumerable<Datum[]> Drain() =>
+        new Stack<Datum[]>(Enumerable.Range(0, _rows.Count).Select(_ => _rows.Dequeue()));
 
     // TiDB and MySQL round computed floats to single precision before they sort them. TiKV doesn't.
     private static Comparison<Datum> OrderOf(SqlType type) =>
-        type.Code == ColumnType.Float ? (a, b) => ((float)a.Real).CompareTo((float)b.Real) : Datum.OrderOf(type.Kind, type.CollationId);
+        type.Code == ColumnType.Float
+            ? (a, b) => ((float)a.Real).CompareTo((float)b.Real)
+            : Datum.OrderOf(type.Kind, type.CollationId);
 
     private int Compare(Datum[] a, Datum[] b)
     {

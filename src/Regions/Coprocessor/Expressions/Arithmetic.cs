@@ -18,7 +18,9 @@ internal static class Arithmetic
             table.Add($"{name}Real", Kind.Real, a => direction > 0 ? Math.Ceiling(a.Real) : Math.Floor(a.Real));
             table.Add($"{name}IntToInt", Kind.Int, a => a);
             table.Add($"{name}DecToDec", Kind.Decimal, a => SqlDecimal.Of(a.Decimal.RoundToward(direction)));
-            table.Add($"{name}DecToInt", Kind.Decimal, a => Signed(Int128.CreateSaturating(a.Decimal.RoundToward(direction)), name, a));
+            table.Add($"{name}DecToInt", Kind.Decimal, a =>
+                Signed(Int128.CreateSaturating(a.Decimal.RoundToward(direction)), name, a)
+            );
         }
     }
 
@@ -28,15 +30,23 @@ internal static class Arithmetic
 
     private static void AddIntegers(Functions table)
     {
-        table.Add("PlusInt", Kind.Int, (a, b) => Checked(a.Integer + b.Integer, a.IsUnsigned || b.IsUnsigned, a, "+", b));
+        table.Add("PlusInt", Kind.Int, (a, b) =>
+            Checked(a.Integer + b.Integer, a.IsUnsigned || b.IsUnsigned, a, "+", b)
+        );
         // The SQL mode NO_UNSIGNED_SUBTRACTION shows only in the result's type.
         table.Add("MinusInt", call =>
-            call.Map(Kind.Int, Kind.Int, (a, b) => Checked(a.Integer - b.Integer, call.Type.IsUnsigned, a, "-", b)));
-        table.Add("MultiplyInt", Kind.Int, (a, b) => Checked(Math.BigMul(a.Bits, b.Bits), isUnsigned: false, a, "*", b));
+            call.Map(Kind.Int, Kind.Int, (a, b) => Checked(a.Integer - b.Integer, call.Type.IsUnsigned, a, "-", b))
+        );
+        table.Add("MultiplyInt", Kind.Int, (a, b) =>
+            Checked(Math.BigMul(a.Bits, b.Bits), isUnsigned: false, a, "*", b)
+        );
         // TiDB and TiKV read a negative factor as unsigned. MySQL reports an overflow.
-        table.Add("MultiplyIntUnsigned", Kind.Int, (a, b) => Checked((Int128)Math.BigMul((ulong)a.Bits, (ulong)b.Bits), true, a, "*", b));
+        table.Add("MultiplyIntUnsigned", Kind.Int, (a, b) =>
+            Checked((Int128)Math.BigMul((ulong)a.Bits, (ulong)b.Bits), true, a, "*", b)
+        );
         table.Add("IntDivideInt", call =>
-            Divide(call, Kind.Int, (a, b) => Checked(a.Integer / b.Integer, a.IsUnsigned || b.IsUnsigned, a, "DIV", b)));
+            Divide(call, Kind.Int, (a, b) => Checked(a.Integer / b.Integer, a.IsUnsigned || b.IsUnsigned, a, "DIV", b))
+        );
         foreach (var signs in new[] { "SignedSigned", "SignedUnsigned", "UnsignedSigned", "UnsignedUnsigned" })
             table.Add($"ModInt{signs}", call => Divide(call, Kind.Int, (a, b) => (long)(a.Integer % b.Integer)));
         table.Add("UnaryMinusInt", Kind.Int, a => Signed(-a.Integer, "-", a));
@@ -70,18 +80,30 @@ internal static class Arithmetic
         table.Add("PlusDecimal", Kind.Decimal, (a, b) => a.Decimal.Add(b.Decimal));
         table.Add("MinusDecimal", Kind.Decimal, (a, b) => a.Decimal.Subtract(b.Decimal));
         table.Add("MultiplyDecimal", Kind.Decimal, (a, b) => a.Decimal.Multiply(b.Decimal));
-        table.Add("DivideDecimal", call => Divide(call, Kind.Decimal, (a, b) => Quotient(a, b, call.Type.Scale, call.Session)));
-        table.Add("IntDivideDecimal", call => Divide(call, Kind.Decimal, (a, b) => Checked(
-            Int128.CreateSaturating(Quotient(a, b, 0, call.Session).IntegerPart), call[0].Type.IsUnsigned || call[1].Type.IsUnsigned,
-            a, "DIV", b)));
+        table.Add("DivideDecimal", call =>
+            Divide(call, Kind.Decimal, (a, b) => Quotient(a, b, call.Type.Scale, call.Session))
+        );
+        table.Add("IntDivideDecimal", call =>
+            Divide(call, Kind.Decimal, (a, b) =>
+                Checked(
+                    Int128.CreateSaturating(Quotient(a, b, 0, call.Session).IntegerPart),
+                    call[0].Type.IsUnsigned || call[1].Type.IsUnsigned,
+                    a,
+                    "DIV",
+                    b
+                )
+            )
+        );
         table.Add("ModDecimal", call => Divide(call, Kind.Decimal, (a, b) => a.Decimal.Remainder(b.Decimal)));
         table.Add("UnaryMinusDecimal", Kind.Decimal, a => a.Decimal.Negate());
         table.Add("AbsDecimal", Kind.Decimal, a => a.Decimal.IsNegative ? SqlDecimal.Zero.Subtract(a.Decimal) : a);
         table.Add("RoundDec", Kind.Decimal, a => SqlDecimal.Of(a.Decimal.Round(0).IntegerPart));
     }
 
-    private static Evaluator Divide(Call call, Kind kind, Func<Datum, Datum, Datum> divide) => call.Map(kind, kind, (a, b) =>
-        ControlFlow.IsTrue(b, call.Session) ? divide(a, b) : call.Session.DivideByZero());
+    private static Evaluator Divide(Call call, Kind kind, Func<Datum, Datum, Datum> divide) =>
+        call.Map(kind, kind, (a, b) =>
+            ControlFlow.IsTrue(b, call.Session) ? divide(a, b) : call.Session.DivideByZero()
+        );
 
     private static SqlDecimal Quotient(Datum a, Datum b, int minScale, Session session)
     {
@@ -91,8 +113,10 @@ internal static class Arithmetic
         return isTruncated || quotient.Scale >= minScale ? quotient : quotient.Round(minScale);
     }
 
-    private static long Checked(Int128 result, bool isUnsigned, Datum a, string operation, Datum b) => Clamp(result, isUnsigned) == result
-        ? (long)result : throw SqlException.OutOfRange(isUnsigned ? "BIGINT UNSIGNED" : "BIGINT", $"({a} {operation} {b})");
+    private static long Checked(Int128 result, bool isUnsigned, Datum a, string operation, Datum b) =>
+        Clamp(result, isUnsigned) == result
+            ? (long)result
+            : throw SqlException.OutOfRange(isUnsigned ? "BIGINT UNSIGNED" : "BIGINT", $"({a} {operation} {b})");
 
     private static long Signed(Int128 result, string function, Datum a) =>
         result == (long)result ? (long)result : throw SqlException.OutOfRange("BIGINT", $"{function}({a})");

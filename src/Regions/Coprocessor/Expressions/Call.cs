@@ -9,12 +9,15 @@ namespace TiKvActors.Regions.Coprocessor.Expressions;
 internal sealed record Call(SqlType Type, Expression[] Arguments, Session Session, ByteString Metadata)
 {
     public Expression this[int index] =>
-        index < Arguments.Length ? Arguments[index] : throw RefusalException.Malformed("a function has too few arguments");
+        index < Arguments.Length
+            ? Arguments[index]
+            : throw RefusalException.Malformed("a function has too few arguments");
 
     public Evaluator Argument(int index, Kind kind) => this[index].As(kind, Session);
 
     /// <summary>Returns the arguments from an index on.</summary>
-    public Evaluator[] Rest(int index, Kind kind) => [.. Arguments.Skip(index).Select(argument => argument.As(kind, Session))];
+    public Evaluator[] Rest(int index, Kind kind) =>
+        [.. Arguments.Skip(index).Select(argument => argument.As(kind, Session))];
 
     /// <summary>Applies a function to the arguments. The result is NULL if one of them is.</summary>
     public Evaluator Map(Kind kind, Func<Datum, Datum> function)
@@ -27,15 +30,18 @@ internal sealed record Call(SqlType Type, Expression[] Arguments, Session Sessio
     public Evaluator Map(Kind first, Kind second, Func<Datum, Datum, Datum> function)
     {
         var (left, right) = (Argument(0, first), Argument(1, second));
-        return row => (left(row), right(row)) is ({ IsNull: false } a, { IsNull: false } b) ? function(a, b) : Datum.Null;
+        return row =>
+            (left(row), right(row)) is ({ IsNull: false } a, { IsNull: false } b) ? function(a, b) : Datum.Null;
     }
 
     /// <inheritdoc cref="Map(Kind, Func{Datum, Datum})"/>
     public Evaluator Map(Kind first, Kind second, Kind third, Func<Datum, Datum, Datum, Datum> function)
     {
         var (x, y, z) = (Argument(0, first), Argument(1, second), Argument(2, third));
-        return row => (x(row), y(row), z(row)) is ({ IsNull: false } a, { IsNull: false } b, { IsNull: false } c)
-            ? function(a, b, c) : Datum.Null;
+        return row =>
+            (x(row), y(row), z(row)) is ({ IsNull: false } a, { IsNull: false } b, { IsNull: false } c)
+                ? function(a, b, c)
+                : Datum.Null;
     }
 
     /// <summary>Returns a parser for the values of an argument. It parses a constant only once, when the first row needs it.</summary>

@@ -35,31 +35,36 @@ internal sealed class Casts(Call call)
         }
     }
 
-    public static double ToReal(Datum value, SqlType type, Session session) => value.Kind switch
-    {
-        Kind.Int => value.IsUnsigned ? (ulong)value.Bits : value.Bits,
-        Kind.Real => value.Real,
-        Kind.String => NumberText.ParseReal(value.ToString(), acceptsEmpty: true, session),
-        Kind.Json => JsonToReal(value.Json, session),
-        _ => DigitsOf(value, type).ToDouble(),
-    };
+    public static double ToReal(Datum value, SqlType type, Session session) =>
+        value.Kind switch
+        {
+            Kind.Int => value.IsUnsigned ? (ulong)value.Bits : value.Bits,
+            Kind.Real => value.Real,
+            Kind.String => NumberText.ParseReal(value.ToString(), acceptsEmpty: true, session),
+            Kind.Json => JsonToReal(value.Json, session),
+            _ => DigitsOf(value, type).ToDouble(),
+        };
 
-    public static Datum ToText(Datum value, SqlType type) => value.Kind switch
-    {
-        Kind.Int when type.Code == ColumnType.Year && value.Bits == 0 => "0000",
-        // TiDB and TiKV write the hidden digits of a decimal, too. MySQL doesn't.
-        Kind.Int or Kind.Decimal or Kind.Time or Kind.Json => value.ToString(),
-        Kind.Real => type.Code == ColumnType.Float ? NumberText.FormatPlain((float)value.Real) : NumberText.FormatPlain(value.Real),
-        Kind.Duration => value.Duration.Format(type.Fsp),
-        _ => value,
-    };
+    public static Datum ToText(Datum value, SqlType type) =>
+        value.Kind switch
+        {
+            Kind.Int when type.Code == ColumnType.Year && value.Bits == 0 => "0000",
+            // TiDB and TiKV write the hidden digits of a decimal, too. MySQL doesn't.
+            Kind.Int or Kind.Decimal or Kind.Time or Kind.Json => value.ToString(),
+            Kind.Real => type.Code == ColumnType.Float
+                ? NumberText.FormatPlain((float)value.Real)
+                : NumberText.FormatPlain(value.Real),
+            Kind.Duration => value.Duration.Format(type.Fsp),
+            _ => value,
+        };
 
-    private static SqlDecimal DigitsOf(Datum value, SqlType type) => value.Kind switch
-    {
-        Kind.Time => value.Time.ToNumber(),
-        Kind.Duration => value.Duration.ToNumber(type.Fsp),
-        _ => value.Decimal,
-    };
+    private static SqlDecimal DigitsOf(Datum value, SqlType type) =>
+        value.Kind switch
+        {
+            Kind.Time => value.Time.ToNumber(),
+            Kind.Duration => value.Duration.ToNumber(type.Fsp),
+            _ => value.Decimal,
+        };
 
     private static double JsonToReal(Json json, Session session)
     {
@@ -77,15 +82,17 @@ internal sealed class Casts(Call call)
         }
     }
 
-    private Datum AsInteger(Datum value) => value.Kind switch
-    {
-        Kind.Int => ClampsNegative ? Math.Max(0, value.Bits) : value.Bits,
-        Kind.Real => ClampsNegative && value.Real < 0 ? 0 : RealAsInteger(value),
-        // As unsigned, a negative decimal is 0 in TiDB and TiKV. In MySQL it wraps around.
-        Kind.Decimal => ClampsNegative && value.Decimal.Sign < 0 ? 0
-            : Clamp(Int128.CreateSaturating(value.Decimal.Round(0).IntegerPart), _to.IsUnsigned, "DECIMAL", value),
-        _ => TextAsInteger(value.ToString().Trim()),
-    };
+    private Datum AsInteger(Datum value) =>
+        value.Kind switch
+        {
+            Kind.Int => ClampsNegative ? Math.Max(0, value.Bits) : value.Bits,
+            Kind.Real => ClampsNegative && value.Real < 0 ? 0 : RealAsInteger(value),
+            // As unsigned, a negative decimal is 0 in TiDB and TiKV. In MySQL it wraps around.
+            Kind.Decimal => ClampsNegative && value.Decimal.Sign < 0
+                ? 0
+                : Clamp(Int128.CreateSaturating(value.Decimal.Round(0).IntegerPart), _to.IsUnsigned, "DECIMAL", value),
+            _ => TextAsInteger(value.ToString().Trim()),
+        };
 
     private long RealAsInteger(Datum value)
     {
@@ -108,10 +115,15 @@ internal sealed class Casts(Call call)
         if (!isWhole)
             _session.ReportTruncation("INTEGER", text);
         if (isNegative && _to.IsUnsigned)
-            _session.Warn(SqlError.CastNegativeAsUnsigned, "Cast to unsigned converted negative integer to it's positive complement");
+            _session.Warn(
+                SqlError.CastNegativeAsUnsigned,
+                "Cast to unsigned converted negative integer to it's positive complement"
+            );
         if (value > long.MaxValue && !_to.IsUnsigned)
             _session.Warn(
-                SqlError.CastAsSignedOverflow, "Cast to signed converted positive out-of-range integer to its negative complement");
+                SqlError.CastAsSignedOverflow,
+                "Cast to signed converted positive out-of-range integer to its negative complement"
+            );
         return (long)value;
     }
 
@@ -143,9 +155,12 @@ internal sealed class Casts(Call call)
             limit = Math.Min(limit, PowerOfTen(_to.Length - _to.Scale) - 1 / unit);
         }
 
-        return Math.Abs(real) > limit || (_to.IsUnsigned && real < 0) ? throw SqlException.OutOfRange("DOUBLE", $"{(Datum)real}") : real;
+        return Math.Abs(real) > limit || (_to.IsUnsigned && real < 0)
+            ? throw SqlException.OutOfRange("DOUBLE", $"{(Datum)real}")
+            : real;
 
-        static double PowerOfTen(int exponent) => double.Parse(FormattableString.Invariant($"1e{exponent}"), CultureInfo.InvariantCulture);
+        static double PowerOfTen(int exponent) =>
+            double.Parse(FormattableString.Invariant($"1e{exponent}"), CultureInfo.InvariantCulture);
     }
 
     private Datum AsDecimal(Datum value)
@@ -176,11 +191,17 @@ internal sealed class Casts(Call call)
     private SqlDecimal Fit(SqlDecimal number)
     {
         if (_to.Length < _to.Scale)
-            throw new SqlException(SqlError.ScaleAbovePrecision, "For float(M,D), double(M,D) or decimal(M,D), M must be >= D");
+            throw new SqlException(
+                SqlError.ScaleAbovePrecision,
+                "For float(M,D), double(M,D) or decimal(M,D), M must be >= D"
+            );
         var rounded = number.Scale == _to.Scale ? number : number.Round(_to.Scale);
         if (rounded.IntegerDigits > _to.Length - _to.Scale)
         {
-            _session.ReportTruncation(SqlError.OutOfRange, $"DECIMAL value is out of range in '({_to.Length}, {_to.Scale})'");
+            _session.ReportTruncation(
+                SqlError.OutOfRange,
+                $"DECIMAL value is out of range in '({_to.Length}, {_to.Scale})'"
+            );
             return SqlDecimal.Limit(number.Sign, _to.Length - _to.Scale, _to.Scale);
         }
 
@@ -198,7 +219,8 @@ internal sealed class Casts(Call call)
             return Cut(text);
         // TiDB and TiKV don't pad JSON. MySQL does.
         return _to is { Code: ColumnType.Char, IsBinary: true } && text.Length < _to.Length && value.Kind != Kind.Json
-            ? Resize(text.Span, _to.Length) : text;
+            ? Resize(text.Span, _to.Length)
+            : text;
     }
 
     private ReadOnlyMemory<byte> Cut(ReadOnlyMemory<byte> text)
@@ -210,7 +232,11 @@ internal sealed class Casts(Call call)
         if (end == text.Length)
             return text;
         var sizes = $"field len {_to.Length}, data len {(countsBytes ? text.Length : Utf8Text.Count(text.Span))}";
-        if (_to.IsBinary || _to.Code is not (ColumnType.Char or ColumnType.VarChar) || text.Span[end..].ContainsAnyExcept(" \t\n\r"u8))
+        if (
+            _to.IsBinary
+            || _to.Code is not (ColumnType.Char or ColumnType.VarChar)
+            || text.Span[end..].ContainsAnyExcept(" \t\n\r"u8)
+        )
             _session.ReportTruncation(SqlError.DataTooLong, $"Data Too Long, {sizes}");
         else if (_to.Code == ColumnType.VarChar)
             _session.Warn(SqlError.DataTruncated, $"Data truncated, {sizes}");
@@ -226,7 +252,8 @@ internal sealed class Casts(Call call)
         return resized;
     }
 
-    private Datum AsDuration(Datum value) => (value.Kind == Kind.Time ? value.Time.TimeOfDay : value.Duration).Round(_to.Fsp);
+    private Datum AsDuration(Datum value) =>
+        (value.Kind == Kind.Time ? value.Time.TimeOfDay : value.Duration).Round(_to.Fsp);
 
     /// <summary>TiDB can't send a JSON constant, so it sends a cast of another one.</summary>
     private Func<Datum, Datum> JsonConverter()
@@ -235,18 +262,30 @@ internal sealed class Casts(Call call)
         return value => convert(value);
     }
 
-    private Json AsJson(Datum value) => value.Kind switch
-    {
-        Kind.Int when _from.IsBoolean => Json.Of(value.Bits != 0),
-        Kind.Int => Json.Of(_from.IsUnsigned || _from.Code == ColumnType.Year ? JsonType.Unsigned : JsonType.Integer, value.Bits),
-        Kind.Real or Kind.Decimal => Json.Of(ToReal(value, _from, _session)),
-        Kind.String when _from is { IsBinary: true, IsHybrid: false } =>
-            Json.OfString(_from is { Code: ColumnType.Char, Length: > 0 } ? Resize(value.Bytes, _from.Length) : value.Bytes, _from.Code),
-        Kind.String => _to.ParsesJson ? JsonText.Parse(value.Memory, _session) : Json.OfString(value.Bytes),
-        Kind.Time => Json.Of(
-            value.Time.Type switch { ColumnType.Date => JsonType.Date, ColumnType.DateTime => JsonType.DateTime, _ => JsonType.Timestamp },
-            (long)value.Time.As(ColumnType.DateTime, fsp: 0).Bits),
-        Kind.Duration => Json.Of(JsonType.Duration, value.Duration.Nanoseconds),
-        _ => value.Json,
-    };
+    private Json AsJson(Datum value) =>
+        value.Kind switch
+        {
+            Kind.Int when _from.IsBoolean => Json.Of(value.Bits != 0),
+            Kind.Int => Json.Of(
+                _from.IsUnsigned || _from.Code == ColumnType.Year ? JsonType.Unsigned : JsonType.Integer,
+                value.Bits
+            ),
+            Kind.Real or Kind.Decimal => Json.Of(ToReal(value, _from, _session)),
+            Kind.String when _from is { IsBinary: true, IsHybrid: false } => Json.OfString(
+                _from is { Code: ColumnType.Char, Length: > 0 } ? Resize(value.Bytes, _from.Length) : value.Bytes,
+                _from.Code
+            ),
+            Kind.String => _to.ParsesJson ? JsonText.Parse(value.Memory, _session) : Json.OfString(value.Bytes),
+            Kind.Time => Json.Of(
+                value.Time.Type switch
+                {
+                    ColumnType.Date => JsonType.Date,
+                    ColumnType.DateTime => JsonType.DateTime,
+                    _ => JsonType.Timestamp,
+                },
+                (long)value.Time.As(ColumnType.DateTime, fsp: 0).Bits
+            ),
+            Kind.Duration => Json.Of(JsonType.Duration, value.Duration.Nanoseconds),
+            _ => value.Json,
+        };
 }

@@ -39,13 +39,19 @@ internal static class Comparisons
     private static Evaluator Compare(Call call, Kind kind, bool less = false, bool equal = false, bool greater = false)
     {
         var order = OrderOf(call, kind);
-        return call.Map(kind, kind, (a, b) => order(a, b) switch { < 0 => less, 0 => equal, > 0 => greater });
+        return call.Map(kind, kind, (a, b) => order(a, b) switch
+            {
+                < 0 => less,
+                0 => equal,
+                > 0 => greater,
+            });
     }
 
     private static Evaluator NullSafeEqual(Call call, Kind kind)
     {
         var (left, right, order) = (call.Argument(0, kind), call.Argument(1, kind), OrderOf(call, kind));
-        return row => (left(row), right(row)) is var (a, b) && (a.IsNull || b.IsNull ? a.IsNull == b.IsNull : order(a, b) == 0);
+        return row =>
+            (left(row), right(row)) is var (a, b) && (a.IsNull || b.IsNull ? a.IsNull == b.IsNull : order(a, b) == 0);
     }
 
     private static Evaluator In(Call call, Kind kind)
@@ -54,7 +60,9 @@ internal static class Comparisons
         // Lists can have thousands of constants, so those are sorted. Strings are sorted by their keys, which order invalid text, too.
         var collation = kind == Kind.String ? Collation.Of(call.Type.CollationId) : null;
         var keyOrder = Comparer<Datum>.Create(Datum.OrderOf(kind, collationId: 0));
-        var byConstancy = call.Arguments.Skip(1).ToLookup(item => item.Constant is { IsNull: false }, item => item.As(kind, call.Session));
+        var byConstancy = call
+            .Arguments.Skip(1)
+            .ToLookup(item => item.Constant is { IsNull: false }, item => item.As(kind, call.Session));
         var keys = new SortedSet<Datum>(keyOrder);
         foreach (var constant in byConstancy[true])
             keys.Add(KeyOf(constant([])));

@@ -31,18 +31,20 @@ internal static class ControlFlow
     }
 
     /// <summary>Returns whether a value passes as a condition. NULL does not.</summary>
-    public static bool IsTrue(Datum value, Session session) => value.Kind switch
-    {
-        Kind.Int => value.Bits != 0,
-        Kind.Real => value.Real != 0,
-        Kind.Decimal => value.Decimal.Sign != 0,
-        Kind.String => !value.Bytes.IsEmpty && NumberText.ParseReal(value.ToString(), acceptsEmpty: false, session) != 0,
-        Kind.Time => !value.Time.IsZero,
-        Kind.Duration => value.Duration.Nanoseconds != 0,
-        Kind.Json => value.Json.CompareTo(_jsonZero) != 0,
-        Kind.Vector => !value.Bytes.IsEmpty,
-        _ => false,
-    };
+    public static bool IsTrue(Datum value, Session session) =>
+        value.Kind switch
+        {
+            Kind.Int => value.Bits != 0,
+            Kind.Real => value.Real != 0,
+            Kind.Decimal => value.Decimal.Sign != 0,
+            Kind.String => !value.Bytes.IsEmpty
+                && NumberText.ParseReal(value.ToString(), acceptsEmpty: false, session) != 0,
+            Kind.Time => !value.Time.IsZero,
+            Kind.Duration => value.Duration.Nanoseconds != 0,
+            Kind.Json => value.Json.CompareTo(_jsonZero) != 0,
+            Kind.Vector => !value.Bytes.IsEmpty,
+            _ => false,
+        };
 
     private static Evaluator Is(bool truth, Evaluator argument, Session session) =>
         row => argument(row) is { IsNull: false } value && IsTrue(value, session) == truth;
@@ -51,8 +53,10 @@ internal static class ControlFlow
     private static Evaluator Connect(Call call, bool decisive)
     {
         var (left, right) = (call.Argument(0, Kind.Int), call.Argument(1, Kind.Int));
-        return row => left(row) is var a && Decides(a) || right(row) is var b && Decides(b) ? decisive
-            : a.IsNull || b.IsNull ? Datum.Null : !decisive;
+        return row =>
+            left(row) is var a && Decides(a) || right(row) is var b && Decides(b) ? decisive
+            : a.IsNull || b.IsNull ? Datum.Null
+            : !decisive;
 
         bool Decides(Datum value) => !value.IsNull && value.Bits != 0 == decisive;
     }
@@ -61,8 +65,10 @@ internal static class ControlFlow
     private static Evaluator Case(Call call, Kind kind)
     {
         var count = call.Arguments.Length;
-        var branches = Enumerable.Range(0, count / 2)
-            .Select(i => (call.Argument(2 * i, Kind.Int), call.Argument(2 * i + 1, kind))).ToList();
+        var branches = Enumerable
+            .Range(0, count / 2)
+            .Select(i => (call.Argument(2 * i, Kind.Int), call.Argument(2 * i + 1, kind)))
+            .ToList();
         var otherwise = count % 2 == 1 ? call.Argument(count - 1, kind) : _ => Datum.Null;
         return row =>
         {
@@ -76,16 +82,17 @@ internal static class ControlFlow
         };
     }
 
-    private static Evaluator Coalesce(Evaluator[] arguments) => row =>
-    {
-        foreach (var argument in arguments)
+    private static Evaluator Coalesce(Evaluator[] arguments) =>
+        row =>
         {
-            if (argument(row) is { IsNull: false } value)
-                return value;
-        }
+            foreach (var argument in arguments)
+            {
+                if (argument(row) is { IsNull: false } value)
+                    return value;
+            }
 
-        return Datum.Null;
-    };
+            return Datum.Null;
+        };
 
     private static Evaluator WithFsp(Evaluator evaluate, int fsp) =>
         row => evaluate(row) is var value && value.Kind == Kind.Time ? value.Time.As(value.Time.Type, fsp) : value;

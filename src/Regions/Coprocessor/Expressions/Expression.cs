@@ -22,11 +22,14 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
         {
             case ExprType.ColumnRef:
                 var index = new ByteReader(expr.Val.Memory).ReadSortable();
-                return index < 0 || index >= columns ? throw RefusalException.Malformed($"there is no column {index}")
+                return index < 0 || index >= columns
+                    ? throw RefusalException.Malformed($"there is no column {index}")
                     : new(type, row => row[index].InZoneOf(session).WithSign(isUnsigned));
             case ExprType.ScalarFunc:
                 var compile = Functions.Find(expr.Sig);
-                var evaluate = compile(new Call(type, [.. expr.Children.Select(c => Compile(c, columns, session))], session, expr.Val));
+                var evaluate = compile(
+                    new Call(type, [.. expr.Children.Select(c => Compile(c, columns, session))], session, expr.Val)
+                );
                 return new(type, type.Kind == Kind.Int ? row => evaluate(row).WithSign(isUnsigned) : evaluate);
             default:
                 var value = ReadConstant(expr, type).InZoneOf(session).WithSign(isUnsigned);
@@ -60,7 +63,10 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
         var bytes = literal.Bytes.TrimStart((byte)0);
         if (bytes.Length > sizeof(long))
             session.ReportTruncation("BINARY", $"0x{Convert.ToHexStringLower(bytes)}");
-        return Datum.OfInteger(bytes.Length > sizeof(long) ? -1 : bytes.ToArray().Aggregate(0L, (bits, next) => bits << 8 | next), true);
+        return Datum.OfInteger(
+            bytes.Length > sizeof(long) ? -1 : bytes.ToArray().Aggregate(0L, (bits, next) => bits << 8 | next),
+            true
+        );
     }
 
     private static Datum ReadConstant(Expr expr, SqlType type)
@@ -75,8 +81,10 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
             ExprType.String or ExprType.Bytes or ExprType.MysqlBit => reader.Rest,
             ExprType.MysqlDecimal => AsWritten(DecimalCodec.Read(ref reader), type),
             ExprType.MysqlDuration => new SqlDuration(reader.ReadSortable()),
-            ExprType.MysqlTime when SqlTime.Unpack(reader.ReadBigEndian(), type) is var time =>
-                type.Code == ColumnType.Timestamp ? Datum.OfUtcTime(time) : time,
+            ExprType.MysqlTime when SqlTime.Unpack(reader.ReadBigEndian(), type) is var time => type.Code
+            == ColumnType.Timestamp
+                ? Datum.OfUtcTime(time)
+                : time,
             ExprType.TiDbvectorFloat32 => DatumCodec.ReadContent(ref reader, Kind.Vector),
             _ => throw RefusalException.Unsupported($"expressions of type {expr.Tp}"),
         };
@@ -86,6 +94,8 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
     private static SqlDecimal AsWritten(SqlDecimal number, SqlType type)
     {
         number = number with { Width = Math.Max(number.Width, number.FractionWords < SqlDecimal.MaxWords ? 1 : 0) };
-        return number.Scale < type.Scale ? number.Round(type.Scale) : type.Scale < 0 ? number : number with { DisplayScale = type.Scale };
+        return number.Scale < type.Scale ? number.Round(type.Scale)
+            : type.Scale < 0 ? number
+            : number with { DisplayScale = type.Scale };
     }
 }

@@ -36,7 +36,8 @@ internal sealed class Functions
         _compilers.Add(Enum.Parse<ScalarFuncSig>(signature, ignoreCase: true), compile);
 
     /// <summary>Adds a function that needs only the values of its arguments, and returns NULL for NULL.</summary>
-    public void Add(string signature, Kind kind, Func<Datum, Datum> function) => Add(signature, call => call.Map(kind, function));
+    public void Add(string signature, Kind kind, Func<Datum, Datum> function) =>
+        Add(signature, call => call.Map(kind, function));
 
     /// <inheritdoc cref="Add(string, Kind, Func{Datum, Datum})"/>
     public void Add(string signature, Kind kind, Func<Datum, Datum, Datum> function) =>

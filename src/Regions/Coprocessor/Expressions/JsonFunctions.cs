@@ -12,13 +12,17 @@ internal static class JsonFunctions
         table.Add("JsonTypeSig", Kind.Json, value => value.Json.Category.Name);
         table.Add("JsonValidJsonSig", Kind.Json, _ => true);
         table.Add("JsonValidStringSig", Kind.String, text => JsonText.IsValid(text.Memory));
-        table.Add("JsonMemberOfSig", Kind.Json, (item, list) => list.Json.Type == JsonType.Array
-            ? list.Json.Members.Any(member => member.Value.CompareTo(item.Json) == 0) : list.Json.CompareTo(item.Json) == 0);
+        table.Add("JsonMemberOfSig", Kind.Json, (item, list) =>
+            list.Json.Type == JsonType.Array
+                ? list.Json.Members.Any(member => member.Value.CompareTo(item.Json) == 0)
+                : list.Json.CompareTo(item.Json) == 0
+        );
         table.Add("JsonLengthSig", Length);
         table.Add("JsonContainsSig", Contains);
     }
 
-    private static Func<Datum, JsonPath> PathAt(Call call, int index) => call.Parser(index, text => new JsonPath(text.ToString()));
+    private static Func<Datum, JsonPath> PathAt(Call call, int index) =>
+        call.Parser(index, text => new JsonPath(text.ToString()));
 
     private static Evaluator Extract(Call call)
     {
@@ -42,10 +46,13 @@ internal static class JsonFunctions
         return Json.OfMembers(found);
     }
 
-    private static Json? ExtractOne(Datum document, JsonPath path, Session session) => path.HasWildcard
-        ? throw new SqlException(
-            SqlError.JsonPathHasWildcard, "In this situation, path expressions may not contain the * and ** tokens or an array range.")
-        : Extract(document.Json, [path], session);
+    private static Json? ExtractOne(Datum document, JsonPath path, Session session) =>
+        path.HasWildcard
+            ? throw new SqlException(
+                SqlError.JsonPathHasWildcard,
+                "In this situation, path expressions may not contain the * and ** tokens or an array range."
+            )
+            : Extract(document.Json, [path], session);
 
     private static Evaluator Length(Call call)
     {
@@ -53,9 +60,14 @@ internal static class JsonFunctions
             return call.Map(Kind.Json, document => LengthOf(document.Json));
         var parse = PathAt(call, 1);
         // Only TiDB refuses wildcards here. MySQL counts the matches. TiKV does so for a range, and returns NULL for an asterisk.
-        return call.Map(Kind.Json, Kind.String, (document, path) => LengthOf(Extract(document.Json, [parse(path)], call.Session)));
+        return call.Map(Kind.Json, Kind.String, (document, path) =>
+            LengthOf(Extract(document.Json, [parse(path)], call.Session))
+        );
 
-        static Datum LengthOf(Json? json) => json is null ? Datum.Null : json.IsContainer ? json.Members.Length : 1;
+        static Datum LengthOf(Json? json) =>
+            json is null ? Datum.Null
+            : json.IsContainer ? json.Members.Length
+            : 1;
     }
 
     private static Evaluator Contains(Call call)
@@ -64,7 +76,10 @@ internal static class JsonFunctions
             return call.Map(Kind.Json, Kind.Json, (document, part) => Contains(document.Json, part.Json, call.Session));
         var parse = PathAt(call, 2);
         return call.Map(Kind.Json, Kind.Json, Kind.String, (document, part, path) =>
-            ExtractOne(document, parse(path), call.Session) is { } whole ? Contains(whole, part.Json, call.Session) : Datum.Null);
+            ExtractOne(document, parse(path), call.Session) is { } whole
+                ? Contains(whole, part.Json, call.Session)
+                : Datum.Null
+        );
     }
 
     private static bool Contains(Json whole, Json part, Session session)
@@ -72,7 +87,9 @@ internal static class JsonFunctions
         session.Spend(whole.Members.Length * (whole.Type == JsonType.Object ? (long)part.Members.Length : 1));
         return (whole.Type, part.Type) switch
         {
-            (JsonType.Object, JsonType.Object) => part.Members.All(m => whole.Find(m.Key) is { } own && Contains(own, m.Value, session)),
+            (JsonType.Object, JsonType.Object) => part.Members.All(m =>
+                whole.Find(m.Key) is { } own && Contains(own, m.Value, session)
+            ),
             (JsonType.Array, JsonType.Array) => part.Members.All(m => Contains(whole, m.Value, session)),
             (JsonType.Array, _) => whole.Members.Any(m => Contains(m.Value, part, session)),
             _ => whole.CompareTo(part) == 0,

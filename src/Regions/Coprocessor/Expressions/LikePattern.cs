@@ -19,8 +19,16 @@ internal sealed class LikePattern
         while (!pattern.IsEmpty)
         {
             var character = collation.Take(ref pattern);
-            _items.Add(character == escape ? collation.WeightOf(pattern.IsEmpty ? escape : collation.Take(ref pattern))
-                : character switch { '_' => AnyCharacter, '%' => AnyText, _ => collation.WeightOf(character) });
+            _items.Add(
+                character == escape
+                    ? collation.WeightOf(pattern.IsEmpty ? escape : collation.Take(ref pattern))
+                    : character switch
+                    {
+                        '_' => AnyCharacter,
+                        '%' => AnyText,
+                        _ => collation.WeightOf(character),
+                    }
+            );
         }
     }
 
@@ -28,7 +36,7 @@ internal sealed class LikePattern
     {
         // After a mismatch, the last % takes one more character. Earlier ones never have to.
         var afterWildcard = text[..0];
-        for (int next = 0, restart = 0; next < _items.Count || !text.IsEmpty;)
+        for (int next = 0, restart = 0; next < _items.Count || !text.IsEmpty; )
         {
             int? item = next < _items.Count ? _items[next++] : null;
             if (item == AnyText)

@@ -24,7 +24,10 @@ internal static class StringFunctions
         table.Add("Concat", call => Concat(call.Rest(0, Kind.String), separator: null, call.Session));
         table.Add("ConcatWS", call => Concat(call.Rest(1, Kind.String), call.Argument(0, Kind.String), call.Session));
         table.Add("Replace", call =>
-            call.Map(Kind.String, Kind.String, Kind.String, (s, from, to) => Replace(s.Bytes, from.Bytes, to.Bytes, call.Session)));
+            call.Map(Kind.String, Kind.String, Kind.String, (s, from, to) =>
+                Replace(s.Bytes, from.Bytes, to.Bytes, call.Session)
+            )
+        );
         table.Add("Elt", Elt);
         table.Add("HexIntArg", Kind.Int, n => $"{n.Bits:X}");
         table.Add("HexStrArg", call => ReadAll(call, s => Convert.ToHexString(s.Bytes)));
@@ -36,19 +39,27 @@ internal static class StringFunctions
             table.Add($"CharLength{suffix}", Kind.String, s => LengthOf(s, isText));
             table.Add($"Reverse{suffix}", call => ReadAll(call, s => Reverse(s, isText)));
             table.Add($"Right{suffix}", call =>
-                call.Map(Kind.String, Kind.Int, (s, count) => Substring(s, isText, -Math.Clamp(count.Bits, 0, LengthOf(s, isText)))));
-            table.Add($"Substring2Args{suffix}", call => call.Map(Kind.String, Kind.Int, (s, from) => Substring(s, isText, from.Bits)));
+                call.Map(Kind.String, Kind.Int, (s, count) =>
+                    Substring(s, isText, -Math.Clamp(count.Bits, 0, LengthOf(s, isText)))
+                )
+            );
+            table.Add($"Substring2Args{suffix}", call =>
+                call.Map(Kind.String, Kind.Int, (s, from) => Substring(s, isText, from.Bits))
+            );
             table.Add($"Substring3Args{suffix}", call =>
-                call.Map(Kind.String, Kind.Int, Kind.Int, (s, from, count) => Substring(s, isText, from.Bits, count.Bits)));
+                call.Map(Kind.String, Kind.Int, Kind.Int, (s, from, count) =>
+                    Substring(s, isText, from.Bits, count.Bits)
+                )
+            );
         }
     }
 
     /// <summary>Applies a function whose work grows with the length of its argument.</summary>
     private static Evaluator ReadAll(Call call, Func<Datum, Datum> function) => call.Map(Kind.String, text =>
-    {
-        call.Session.Spend(2L * text.Bytes.Length);
-        return function(text);
-    });
+        {
+            call.Session.Spend(2L * text.Bytes.Length);
+            return function(text);
+        });
 
     private static Evaluator Like(Call call)
     {
@@ -63,37 +74,57 @@ internal static class StringFunctions
         // GBK has its own capital letters.
         _ = Collation.Of(call[0].Type.CollationId);
         return ReadAll(call, text =>
-            Utf8Text.Map(text.Bytes, rune => change(rune) is var other && IsNew(rune) || IsNew(other) ? rune : other));
+            Utf8Text.Map(text.Bytes, rune => change(rune) is var other && IsNew(rune) || IsNew(other) ? rune : other)
+        );
     }
 
     // .NET's invariant culture leaves out the mappings from other letters to ASCII.
-    private static Rune ToUpper(Rune rune) => rune.Value switch { 'ı' => new('I'), 'ſ' => new('S'), _ => Rune.ToUpperInvariant(rune) };
+    private static Rune ToUpper(Rune rune) =>
+        rune.Value switch
+        {
+            'ı' => new('I'),
+            'ſ' => new('S'),
+            _ => Rune.ToUpperInvariant(rune),
+        };
 
     private static Rune ToLower(Rune rune) => rune.Value == 'İ' ? new('i') : Rune.ToLowerInvariant(rune);
 
     /// <summary>Returns whether a letter is newer than TiDB's tables, which are of Unicode 15. MySQL's are older still.</summary>
     private static bool IsNew(Rune rune) =>
-        rune.Value is 0x1C89 or (>= 0xA7CB and <= 0xA7CF) or 0xA7D2 or 0xA7D4 or 0xA7DA or 0xA7DC or (>= 0x10D50 and <= 0x10D65)
-            or (>= 0x16EA0 and <= 0x16EB8);
+        rune.Value
+            is 0x1C89
+                or (>= 0xA7CB and <= 0xA7CF)
+                or 0xA7D2
+                or 0xA7D4
+                or 0xA7DA
+                or 0xA7DC
+                or (>= 0x10D50 and <= 0x10D65)
+                or (>= 0x16EA0 and <= 0x16EB8);
 
     /// <param name="separator">With a separator, NULL is skipped. Without one, it makes the result NULL.</param>
-    private static Evaluator Concat(Evaluator[] parts, Evaluator? separator, Session session) => row =>
-    {
-        var between = separator?.Invoke(row) ?? "";
-        var (output, count) = (new ArrayBufferWriter<byte>(), 0);
-        foreach (var part in parts)
+    private static Evaluator Concat(Evaluator[] parts, Evaluator? separator, Session session) =>
+        row =>
         {
-            if (part(row) is not { IsNull: false } text || between.IsNull)
-                continue;
-            session.Spend(between.Bytes.Length + text.Bytes.Length);
-            output.Write(count++ == 0 ? [] : between.Bytes);
-            output.Write(text.Bytes);
-        }
+            var between = separator?.Invoke(row) ?? "";
+            var (output, count) = (new ArrayBufferWriter<byte>(), 0);
+            foreach (var part in parts)
+            {
+                if (part(row) is not { IsNull: false } text || between.IsNull)
+                    continue;
+                session.Spend(between.Bytes.Length + text.Bytes.Length);
+                output.Write(count++ == 0 ? [] : between.Bytes);
+                output.Write(text.Bytes);
+            }
 
-        return between.IsNull || (separator is null && count < parts.Length) ? Datum.Null : output.WrittenMemory;
-    };
+            return between.IsNull || (separator is null && count < parts.Length) ? Datum.Null : output.WrittenMemory;
+        };
 
-    private static Datum Replace(ReadOnlySpan<byte> text, ReadOnlySpan<byte> from, ReadOnlySpan<byte> to, Session session)
+    private static Datum Replace(
+        ReadOnlySpan<byte> text,
+        ReadOnlySpan<byte> from,
+        ReadOnlySpan<byte> to,
+        Session session
+    )
     {
         session.Spend(text.Length + (long)text.Count(from) * to.Length);
         var output = new ArrayBufferWriter<byte>();
@@ -110,7 +141,10 @@ internal static class StringFunctions
     private static Evaluator Elt(Call call)
     {
         var (position, items) = (call.Argument(0, Kind.Int), call.Rest(1, Kind.String));
-        return row => position(row) is { IsNull: false, Bits: > 0 and var n } && n <= items.Length ? items[n - 1](row) : Datum.Null;
+        return row =>
+            position(row) is { IsNull: false, Bits: > 0 and var n } && n <= items.Length
+                ? items[n - 1](row)
+                : Datum.Null;
     }
 
     private static int LengthOf(Datum value, bool isText) => isText ? Utf8Text.Count(value.Bytes) : value.Bytes.Length;
@@ -137,7 +171,8 @@ internal static class StringFunctions
         if (start < 0 || start >= length || count <= 0)
             return "";
         var end = start + Math.Min(count, length - start);
-        return isText ? Utf8Text.Repair(value.Memory[Utf8Text.OffsetOf(value.Bytes, start)..Utf8Text.OffsetOf(value.Bytes, end)])
+        return isText
+            ? Utf8Text.Repair(value.Memory[Utf8Text.OffsetOf(value.Bytes, start)..Utf8Text.OffsetOf(value.Bytes, end)])
             : value.Memory[(int)start..(int)end];
     }
 }

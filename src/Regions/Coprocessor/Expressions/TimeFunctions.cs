@@ -23,8 +23,11 @@ internal static class TimeFunctions
         table.Add("DayOfYear", call => OfDay(call, day => day.DayOfYear));
         table.Add("WeekOfYear", call => OfDay(call, day => day.WeekOf(IsoWeeks).Week));
         table.Add("DateDiff", Kind.Time, (a, b) =>
-            a.Time.LacksMonthOrDay || b.Time.LacksMonthOrDay ? Datum.Null : a.Time.DayNumber - b.Time.DayNumber);
-        table.Add("DateFormatSig", call => call.Map(Kind.Time, Kind.String, (t, format) => Format(t.Time, format, call.Session)));
+            a.Time.LacksMonthOrDay || b.Time.LacksMonthOrDay ? Datum.Null : a.Time.DayNumber - b.Time.DayNumber
+        );
+        table.Add("DateFormatSig", call =>
+            call.Map(Kind.Time, Kind.String, (t, format) => Format(t.Time, format, call.Session))
+        );
     }
 
     private static Evaluator OfDay(Call call, Func<SqlTime, int> function) =>
@@ -64,33 +67,34 @@ internal static class TimeFunctions
         return text.ToString();
     }
 
-    private static string FormatPart(SqlTime t, char specifier) => specifier switch
-    {
-        'Y' => $"{t.Year:0000}",
-        'y' => $"{t.Year % 100:00}",
-        'M' => DateTimeFormatInfo.InvariantInfo.GetMonthName(t.Month),
-        'b' => FormatPart(t, 'M')[..3],
-        'm' => $"{t.Month:00}",
-        'c' => $"{t.Month}",
-        'D' => $"{t.Day}{(t.Day / 10 == 1 ? 0 : t.Day % 10) switch { 1 => "st", 2 => "nd", 3 => "rd", _ => "th" }}",
-        'd' => $"{t.Day:00}",
-        'e' => $"{t.Day}",
-        'j' => $"{t.DayOfYear:000}",
-        'W' => $"{t.DayOfWeek}",
-        'a' => FormatPart(t, 'W')[..3],
-        'w' => $"{(int)t.DayOfWeek}",
-        'U' or 'u' or 'V' or 'v' => $"{t.WeekOf("UuVv".IndexOf(specifier)).Week:00}",
-        'X' or 'x' => $"{(uint)t.WeekOf(specifier == 'X' ? 2 : IsoWeeks).Year:0000}",
-        'H' => $"{t.Hour:00}",
-        'k' => $"{t.Hour}",
-        'h' or 'I' => $"{(t.Hour + 11) % 12 + 1:00}",
-        'l' => $"{(t.Hour + 11) % 12 + 1}",
-        'p' => t.Hour < 12 ? "AM" : "PM",
-        'i' => $"{t.Minute:00}",
-        'S' or 's' => $"{t.Second:00}",
-        'f' => $"{t.Microsecond:000000}",
-        'T' => Format(t, "%H:%i:%s"),
-        'r' => Format(t, "%h:%i:%s %p"),
-        _ => $"{specifier}",
-    };
+    private static string FormatPart(SqlTime t, char specifier) =>
+        specifier switch
+        {
+            'Y' => $"{t.Year:0000}",
+            'y' => $"{t.Year % 100:00}",
+            'M' => DateTimeFormatInfo.InvariantInfo.GetMonthName(t.Month),
+            'b' => FormatPart(t, 'M')[..3],
+            'm' => $"{t.Month:00}",
+            'c' => $"{t.Month}",
+            'D' => $"{t.Day}{(t.Day / 10 == 1 ? 0 : t.Day % 10) switch { 1 => "st", 2 => "nd", 3 => "rd", _ => "th" }}",
+            'd' => $"{t.Day:00}",
+            'e' => $"{t.Day}",
+            'j' => $"{t.DayOfYear:000}",
+            'W' => $"{t.DayOfWeek}",
+            'a' => FormatPart(t, 'W')[..3],
+            'w' => $"{(int)t.DayOfWeek}",
+            'U' or 'u' or 'V' or 'v' => $"{t.WeekOf("UuVv".IndexOf(specifier)).Week:00}",
+            'X' or 'x' => $"{(uint)t.WeekOf(specifier == 'X' ? 2 : IsoWeeks).Year:0000}",
+            'H' => $"{t.Hour:00}",
+            'k' => $"{t.Hour}",
+            'h' or 'I' => $"{(t.Hour + 11) % 12 + 1:00}",
+            'l' => $"{(t.Hour + 11) % 12 + 1}",
+            'p' => t.Hour < 12 ? "AM" : "PM",
+            'i' => $"{t.Minute:00}",
+            'S' or 's' => $"{t.Second:00}",
+            'f' => $"{t.Microsecond:000000}",
+            'T' => Format(t, "%H:%i:%s"),
+            'r' => Format(t, "%h:%i:%s %p"),
+            _ => $"{specifier}",
+        };
 }

@@ -12,9 +12,13 @@ internal sealed class ChecksumJob : Job
     private readonly ChecksumRewriteRule _rule;
     private RangeChecksum _sum;
 
-    public ChecksumJob(ChecksumRequest request) => _rule = request.Algorithm == ChecksumAlgorithm.Crc64Xor
-        ? request.Rule ?? new ChecksumRewriteRule()
-        : throw new RefusalException($"checksum algorithm {request.Algorithm} is unknown: only Crc64_Xor is supported");
+    public ChecksumJob(ChecksumRequest request) =>
+        _rule =
+            request.Algorithm == ChecksumAlgorithm.Crc64Xor
+                ? request.Rule ?? new ChecksumRewriteRule()
+                : throw new RefusalException(
+                    $"checksum algorithm {request.Algorithm} is unknown: only Crc64_Xor is supported"
+                );
 
     public override long MemoryBytes => 0;
 
@@ -27,5 +31,10 @@ internal sealed class ChecksumJob : Job
     }
 
     public override ByteString Finish(TimeSpan elapsed) =>
-        new ChecksumResponse { Checksum = _sum.Crc64Xor, TotalKvs = _sum.TotalKvs, TotalBytes = _sum.TotalBytes }.ToByteString();
+        new ChecksumResponse
+        {
+            Checksum = _sum.Crc64Xor,
+            TotalKvs = _sum.TotalKvs,
+            TotalBytes = _sum.TotalBytes,
+        }.ToByteString();
 }

@@ -26,8 +26,13 @@ internal sealed class DagJob : Job
         (_request, _session) = (request, new Session(request));
         (_decoder, IsDescending) = request.Executors switch
         {
-            { Count: > MaxExecutors } => throw RefusalException.Malformed($"the plan has more than {MaxExecutors} executors"),
-            [{ TblScan: { } table }, ..] => ((RowDecoder)new TableDecoder(table.Columns, table.PrimaryColumnIds), table.Desc),
+            { Count: > MaxExecutors } => throw RefusalException.Malformed(
+                $"the plan has more than {MaxExecutors} executors"
+            ),
+            [{ TblScan: { } table }, ..] => (
+                (RowDecoder)new TableDecoder(table.Columns, table.PrimaryColumnIds),
+                table.Desc
+            ),
             [{ IdxScan: { } index }, ..] => (new IndexDecoder(index.Columns), index.Desc),
             _ => throw RefusalException.Malformed("the plan does not begin with a scan"),
         };
@@ -43,7 +48,8 @@ internal sealed class DagJob : Job
 
     public override bool NeedsValues => _decoder.NeedsValues;
 
-    public override int KeyBytes => _request.Executors[0].TblScan is { PrimaryColumnIds: [] } ? TableDecoder.IntegerKeyBytes : 0;
+    public override int KeyBytes =>
+        _request.Executors[0].TblScan is { PrimaryColumnIds: [] } ? TableDecoder.IntegerKeyBytes : 0;
 
     public override ulong ExpectedPairs => _request.Executors[^1].Limit?.Limit_ ?? ulong.MaxValue;
 
@@ -60,8 +66,10 @@ internal sealed class DagJob : Job
         }
     }
 
-    private EncodeType Encoding => _request is { EncodeType: EncodeType.TypeChunk, ChunkMemoryLayout: not { Endian: Endian.BigEndian } }
-        ? EncodeType.TypeChunk : EncodeType.TypeDefault;
+    private EncodeType Encoding =>
+        _request is { EncodeType: EncodeType.TypeChunk, ChunkMemoryLayout: not { Endian: Endian.BigEndian } }
+            ? EncodeType.TypeChunk
+            : EncodeType.TypeDefault;
 
     public override bool Add(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value)
     {
@@ -99,12 +107,13 @@ internal sealed class DagJob : Job
         }.ToByteString();
     }
 
-    private static int[] ColumnsOf(Expr expr) => expr.Tp switch
-    {
-        ExprType.ColumnRef => [(int)new ByteReader(expr.Val.Memory).ReadSortable()],
-        ExprType.ScalarFunc => [.. expr.Children.SelectMany(ColumnsOf).Distinct()],
-        _ => [],
-    };
+    private static int[] ColumnsOf(Expr expr) =>
+        expr.Tp switch
+        {
+            ExprType.ColumnRef => [(int)new ByteReader(expr.Val.Memory).ReadSortable()],
+            ExprType.ScalarFunc => [.. expr.Children.SelectMany(ColumnsOf).Distinct()],
+            _ => [],
+        };
 
     private Stage Compile(Executor executor, SqlType[] input)
     {
@@ -115,10 +124,18 @@ internal sealed class DagJob : Job
             // A limit for each partition of a window function only saves work: TiDB applies it again.
             { Limit.PartitionBy.Count: > 0 } or { TopN.PartitionBy.Count: > 0 } => new Stage(input, _session),
             { Limit: { } limit } => new LimitStage(input, limit.Limit_, _session),
-            { TopN: { } top } => new TopNStage(input, top.OrderBy.Select(item => (Of(item.Expr), item.Desc)), top.Limit, _session),
+            { TopN: { } top } => new TopNStage(
+                input,
+                top.OrderBy.Select(item => (Of(item.Expr), item.Desc)),
+                top.Limit,
+                _session
+            ),
             { Aggregation: { } groups } => new AggregationStage(
-                [.. groups.AggFunc.SelectMany(call => Aggregate.Compile(call, input.Length, _session))], [.. groups.GroupBy.Select(Of)],
-                isSorted: executor.Tp == ExecType.TypeStreamAgg, _session),
+                [.. groups.AggFunc.SelectMany(call => Aggregate.Compile(call, input.Length, _session))],
+                [.. groups.GroupBy.Select(Of)],
+                isSorted: executor.Tp == ExecType.TypeStreamAgg,
+                _session
+            ),
             _ => throw RefusalException.Unsupported($"the executor {executor.Tp} in this place"),
         };
 

@@ -22,7 +22,8 @@ internal sealed class IndexStatisticsJob(AnalyzeIndexReq request) : Job
 
     public override bool NeedsValues => false;
 
-    public override long MemoryBytes => _distinct.MemoryBytes + (2L * _buckets.Count + _frequent.Count) * (128 + _longestValue);
+    public override long MemoryBytes =>
+        _distinct.MemoryBytes + (2L * _buckets.Count + _frequent.Count) * (128 + _longestValue);
 
     private bool IsLastBucketFull => _rows - (_buckets is [.., var previous, _] ? previous.Count : 0) >= _rowsPerBucket;
 
@@ -39,7 +40,11 @@ internal sealed class IndexStatisticsJob(AnalyzeIndexReq request) : Job
     public override ByteString Finish(TimeSpan elapsed)
     {
         EndValue();
-        var frequent = _frequent.UnorderedItems.Select(item => new CMSketchTopN { Data = item.Element, Count = (ulong)item.Priority });
+        var frequent = _frequent.UnorderedItems.Select(item => new CMSketchTopN
+        {
+            Data = item.Element,
+            Count = (ulong)item.Priority,
+        });
         return new AnalyzeIndexResp
         {
             Hist = new Histogram { Ndv = _buckets.Sum(bucket => bucket.Ndv), Buckets = { _buckets } },
@@ -56,8 +61,12 @@ internal sealed class IndexStatisticsJob(AnalyzeIndexReq request) : Job
         while (IsLastBucketFull && _buckets.Count >= request.BucketSize)
         {
             _rowsPerBucket *= 2;
-            _buckets = [.. _buckets.Chunk(2)
-                .Select(two => new Bucket(two[^1]) { LowerBound = two[0].LowerBound, Ndv = two.Sum(b => b.Ndv) })];
+            _buckets =
+            [
+                .. _buckets
+                    .Chunk(2)
+                    .Select(two => new Bucket(two[^1]) { LowerBound = two[0].LowerBound, Ndv = two.Sum(b => b.Ndv) }),
+            ];
         }
 
         if (_rows == 0 || IsLastBucketFull)

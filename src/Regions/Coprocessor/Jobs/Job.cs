@@ -40,16 +40,25 @@ internal abstract class Job
     {
         try
         {
-            using var input = CodedInputStream.CreateWithLimits(new MemoryStream(data.ToByteArray()), int.MaxValue, MaxDepth);
+            using var input = CodedInputStream.CreateWithLimits(
+                new MemoryStream(data.ToByteArray()),
+                int.MaxValue,
+                MaxDepth
+            );
             return type switch
             {
                 DagType => new DagJob(DAGRequest.Parser.ParseFrom(input)),
                 ChecksumType => new ChecksumJob(ChecksumRequest.Parser.ParseFrom(input)),
                 AnalyzeType => AnalyzeReq.Parser.ParseFrom(input) switch
                 {
-                    { Tp: Tipb.AnalyzeType.TypeFullSampling, ColReq: { } columns } => new TableStatisticsJob(columns, new Random(seed)),
+                    { Tp: Tipb.AnalyzeType.TypeFullSampling, ColReq: { } columns } => new TableStatisticsJob(
+                        columns,
+                        new Random(seed)
+                    ),
                     { Tp: Tipb.AnalyzeType.TypeIndex, IdxReq: { } index } => new IndexStatisticsJob(index),
-                    _ => throw new RefusalException("the store collects only statistics of version 2: set tidb_analyze_version = 2"),
+                    _ => throw new RefusalException(
+                        "the store collects only statistics of version 2: set tidb_analyze_version = 2"
+                    ),
                 },
                 _ => throw new RefusalException($"coprocessor requests of type {type} are not supported"),
             };
@@ -57,13 +66,18 @@ internal abstract class Job
         catch (InvalidProtocolBufferException)
         {
             // The parser reports both causes by this exception, with advice that is meant for programmers.
-            throw new RefusalException($"an expression is nested more than {MaxDepth} levels deep, or the request is damaged");
+            throw new RefusalException(
+                $"an expression is nested more than {MaxDepth} levels deep, or the request is damaged"
+            );
         }
     }
 
     /// <summary>Returns the response's data for a statement that has failed.</summary>
     public static ByteString ResultOf(SqlException failure) =>
-        new SelectResponse { Error = new Error { Code = (int)failure.Code, Msg = failure.Message } }.ToByteString();
+        new SelectResponse
+        {
+            Error = new Error { Code = (int)failure.Code, Msg = failure.Message },
+        }.ToByteString();
 
     /// <param name="key">Without the prefix of a keyspace. It is valid only during the call.</param>
     /// <returns>False if the job needs no further pairs.</returns>

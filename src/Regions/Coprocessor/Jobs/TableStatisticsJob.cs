@@ -30,9 +30,14 @@ internal sealed class TableStatisticsJob : Job
 
     public TableStatisticsJob(AnalyzeColumnsReq request, Random random)
     {
-        (_request, _random, _decoder) = (request, random, new TableDecoder(request.ColumnsInfo, request.PrimaryColumnIds));
+        (_request, _random, _decoder) = (
+            request,
+            random,
+            new TableDecoder(request.ColumnsInfo, request.PrimaryColumnIds)
+        );
         _columns = new (int, int, ulong)[request.ColumnsInfo.Count];
-        var groups = _columns.Select((_, i) => new long[] { i })
+        var groups = _columns
+            .Select((_, i) => new long[] { i })
             .Concat(request.ColumnGroups.Select(group => group.ColumnOffsets.ToArray()));
         _tallies = [.. groups.Select(group => new Tally(group, new DistinctSketch(request.SketchSize)))];
         if (_tallies.SelectMany(tally => tally.Columns).Any(column => column < 0 || column >= _columns.Length))
@@ -52,7 +57,9 @@ internal sealed class TableStatisticsJob : Job
         if (_request.SampleSize <= 0 ? weight < _request.SampleRate * long.MaxValue : MakeRoomFor(weight))
         {
             var sample = new RowSample { Weight = weight };
-            sample.Row.AddRange(_columns.Select(column => ByteString.CopyFrom(_encoded.WrittenSpan.Slice(column.Start, column.Length))));
+            sample.Row.AddRange(
+                _columns.Select(column => ByteString.CopyFrom(_encoded.WrittenSpan.Slice(column.Start, column.Length)))
+            );
             _samples.Enqueue(sample, weight);
             _sampleBytes += SizeOf(sample);
         }
@@ -60,17 +67,18 @@ internal sealed class TableStatisticsJob : Job
         return true;
     }
 
-    public override ByteString Finish(TimeSpan elapsed) => new AnalyzeColumnsResp
-    {
-        RowCollector = new RowSampleCollector
+    public override ByteString Finish(TimeSpan elapsed) =>
+        new AnalyzeColumnsResp
         {
-            Count = _rows,
-            Samples = { _samples.UnorderedItems.Select(item => item.Element) },
-            NullCounts = { _tallies.Select(tally => tally.Nulls) },
-            TotalSize = { _tallies.Select(tally => tally.Bytes) },
-            FmSketch = { _tallies.Select(tally => tally.Distinct.ToMessage()) },
-        },
-    }.ToByteString();
+            RowCollector = new RowSampleCollector
+            {
+                Count = _rows,
+                Samples = { _samples.UnorderedItems.Select(item => item.Element) },
+                NullCounts = { _tallies.Select(tally => tally.Nulls) },
+                TotalSize = { _tallies.Select(tally => tally.Bytes) },
+                FmSketch = { _tallies.Select(tally => tally.Distinct.ToMessage()) },
+            },
+        }.ToByteString();
 
     private static long SizeOf(RowSample sample) => 128 + sample.Row.Sum(column => 64 + 2L * column.Length);
 
@@ -85,7 +93,10 @@ internal sealed class TableStatisticsJob : Job
             DatumCodec.Write(_encoded, row[i], type, _session);
             var datum = _encoded.WrittenSpan[start..];
             // Without its collation, strings that differ only in case count as distinct. That is good enough for an estimate.
-            var identity = row[i].Kind == Kind.String && Collation.Find(type.CollationId) is { } rules ? rules.KeyOf(row[i].Bytes) : datum;
+            var identity =
+                row[i].Kind == Kind.String && Collation.Find(type.CollationId) is { } rules
+                    ? rules.KeyOf(row[i].Bytes)
+                    : datum;
             _columns[i] = (start, datum.Length, XxHash3.HashToUInt64(identity));
         }
     }

@@ -11,7 +11,8 @@ internal struct ByteReader(ReadOnlyMemory<byte> bytes)
 
     public static ReadOnlyMemory<byte> Slice(ReadOnlyMemory<byte> bytes, long start, long length) =>
         start >= 0 && length >= 0 && length <= bytes.Length - start
-            ? bytes.Slice((int)start, (int)length) : throw RefusalException.Malformed("a value is cut short");
+            ? bytes.Slice((int)start, (int)length)
+            : throw RefusalException.Malformed("a value is cut short");
 
     public ReadOnlyMemory<byte> Read(long length)
     {

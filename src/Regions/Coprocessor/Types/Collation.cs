@@ -33,9 +33,12 @@ internal sealed record Collation(bool IsPadded = false, bool IsGeneral = false, 
     public static Collation? Find(int id) => id >= 0 ? _unpadded : _all.GetValueOrDefault(-id).Rules;
 
     /// <exception cref="RefusalException">The collation is not supported.</exception>
-    public static Collation Of(int id) => Find(id) ?? throw new RefusalException(
-        $"the store does not implement the collation {_all.GetValueOrDefault(-id).Name ?? $"{-id}"}: use one of "
-            + $"{string.Join(", ", _all.Values.Where(c => c.Rules is not null).Select(c => c.Name))}; or {RefusalException.UseScansOnly}");
+    public static Collation Of(int id) =>
+        Find(id)
+        ?? throw new RefusalException(
+            $"the store does not implement the collation {_all.GetValueOrDefault(-id).Name ?? $"{-id}"}: use one of "
+                + $"{string.Join(", ", _all.Values.Where(c => c.Rules is not null).Select(c => c.Name))}; or {RefusalException.UseScansOnly}"
+        );
 
     public int Compare(ReadOnlySpan<byte> a, ReadOnlySpan<byte> b)
     {

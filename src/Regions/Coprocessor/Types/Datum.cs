@@ -50,9 +50,11 @@ internal readonly struct Datum
     public SqlDecimal Decimal => _reference as SqlDecimal ?? throw IsNot(Kind.Decimal);
 
     /// <summary>The bytes of a string, or the floats of a vector.</summary>
-    public ReadOnlyMemory<byte> Memory => new(_reference as byte[] ?? throw IsNot(Kind.String), (int)(_bits >> 32), (int)_bits);
+    public ReadOnlyMemory<byte> Memory =>
+        new(_reference as byte[] ?? throw IsNot(Kind.String), (int)(_bits >> 32), (int)_bits);
 
-    public ReadOnlySpan<byte> Bytes => new(_reference as byte[] ?? throw IsNot(Kind.String), (int)(_bits >> 32), (int)_bits);
+    public ReadOnlySpan<byte> Bytes =>
+        new(_reference as byte[] ?? throw IsNot(Kind.String), (int)(_bits >> 32), (int)_bits);
 
     public SqlTime Time => new((ulong)BitsOf(Kind.Time));
 
@@ -63,7 +65,14 @@ internal readonly struct Datum
     public Json Json => _reference as Json ?? throw IsNot(Kind.Json);
 
     /// <summary>About the memory that the result of <see cref="Detach"/> takes.</summary>
-    public int Size => _reference switch { null => 24, byte[] => 48 + (int)_bits, Json json => 128 + json.Data.Length, _ => 128 };
+    public int Size =>
+        _reference switch
+        {
+            null => 24,
+            byte[] => 48 + (int)_bits,
+            Json json => 128 + json.Data.Length,
+            _ => 128,
+        };
 
     public static implicit operator Datum(long value) => new(Kind.Int, value);
 
@@ -92,17 +101,20 @@ internal readonly struct Datum
     public static Datum OfVector(ReadOnlyMemory<byte> floats) => OfMemory(Kind.Vector, floats);
 
     /// <summary>Returns the order of values of one kind. It doesn't accept NULL.</summary>
-    public static Comparison<Datum> OrderOf(Kind kind, int collationId) => kind switch
-    {
-        Kind.Int => (a, b) => a.Integer.CompareTo(b.Integer),
-        Kind.Real => (a, b) => a.Real.CompareTo(b.Real),
-        Kind.Decimal => (a, b) => a.Decimal.CompareTo(b.Decimal),
-        Kind.String when Collation.Of(collationId) is var collation => (a, b) => collation.Compare(a.Bytes, b.Bytes),
-        Kind.Time => (a, b) => a.Time.CompareTo(b.Time),
-        Kind.Duration => (a, b) => a.Duration.Nanoseconds.CompareTo(b.Duration.Nanoseconds),
-        Kind.Json => (a, b) => a.Json.CompareTo(b.Json),
-        _ => (a, b) => MemoryMarshal.Cast<byte, float>(a.Bytes).SequenceCompareTo(MemoryMarshal.Cast<byte, float>(b.Bytes)),
-    };
+    public static Comparison<Datum> OrderOf(Kind kind, int collationId) =>
+        kind switch
+        {
+            Kind.Int => (a, b) => a.Integer.CompareTo(b.Integer),
+            Kind.Real => (a, b) => a.Real.CompareTo(b.Real),
+            Kind.Decimal => (a, b) => a.Decimal.CompareTo(b.Decimal),
+            Kind.String when Collation.Of(collationId) is var collation => (a, b) =>
+                collation.Compare(a.Bytes, b.Bytes),
+            Kind.Time => (a, b) => a.Time.CompareTo(b.Time),
+            Kind.Duration => (a, b) => a.Duration.Nanoseconds.CompareTo(b.Duration.Nanoseconds),
+            Kind.Json => (a, b) => a.Json.CompareTo(b.Json),
+            _ => (a, b) =>
+                MemoryMarshal.Cast<byte, float>(a.Bytes).SequenceCompareTo(MemoryMarshal.Cast<byte, float>(b.Bytes)),
+        };
 
     /// <summary>Reads the bits of an integer with or without a sign. Other values stay as they are.</summary>
     public Datum WithSign(bool isUnsigned) => new(Kind, _bits, _reference, isUnsigned);
@@ -111,24 +123,26 @@ internal readonly struct Datum
     public Datum InZoneOf(Session session) => Kind == Kind.UtcTime ? UtcTime.FromUtc(session.Zone) : this;
 
     /// <summary>Returns a copy that doesn't refer to the bytes of the scanned row, and so can be kept.</summary>
-    public Datum Detach() => _reference switch
-    {
-        byte[] => OfMemory(Kind, Bytes.ToArray()),
-        Json json => new Json(json.Type, json.Data.ToArray()),
-        _ => this,
-    };
+    public Datum Detach() =>
+        _reference switch
+        {
+            byte[] => OfMemory(Kind, Bytes.ToArray()),
+            Json json => new Json(json.Type, json.Data.ToArray()),
+            _ => this,
+        };
 
     /// <summary>Returns the value for a message.</summary>
-    public override string ToString() => Kind switch
-    {
-        Kind.Int => Integer.ToString(CultureInfo.InvariantCulture),
-        Kind.Real => Real.ToString(CultureInfo.InvariantCulture),
-        Kind.Decimal => Decimal.ToString(),
-        Kind.String => Encoding.UTF8.GetString(Bytes),
-        Kind.Time => Time.ToString(),
-        Kind.Json => JsonText.Format(Json),
-        _ => Kind.ToString(),
-    };
+    public override string ToString() =>
+        Kind switch
+        {
+            Kind.Int => Integer.ToString(CultureInfo.InvariantCulture),
+            Kind.Real => Real.ToString(CultureInfo.InvariantCulture),
+            Kind.Decimal => Decimal.ToString(),
+            Kind.String => Encoding.UTF8.GetString(Bytes),
+            Kind.Time => Time.ToString(),
+            Kind.Json => JsonText.Format(Json),
+            _ => Kind.ToString(),
+        };
 
     private static Datum OfMemory(Kind kind, ReadOnlyMemory<byte> value)
     {
@@ -138,5 +152,6 @@ internal readonly struct Datum
 
     private long BitsOf(Kind kind) => Kind == kind ? _bits : throw IsNot(kind);
 
-    private RefusalException IsNot(Kind kind) => RefusalException.Malformed($"a value of kind {Kind} is used as {kind}");
+    private RefusalException IsNot(Kind kind) =>
+        RefusalException.Malformed($"a value of kind {Kind} is used as {kind}");
 }

@@ -59,7 +59,10 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
 
     public Int128 Integer => type == JsonType.Unsigned ? (ulong)Bits : Bits;
 
-    public double Real => type == JsonType.Double ? BitConverter.Int64BitsToDouble(Bits) : type == JsonType.Unsigned ? (ulong)Bits : Bits;
+    public double Real =>
+        type == JsonType.Double ? BitConverter.Int64BitsToDouble(Bits)
+        : type == JsonType.Unsigned ? (ulong)Bits
+        : Bits;
 
     /// <summary>The content of a string or an opaque value.</summary>
     public ReadOnlyMemory<byte> Bytes
@@ -72,35 +75,44 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
     }
 
     /// <summary>The result of <c>JSON_TYPE</c>, and the rank by which values of different types are ordered.</summary>
-    public (string Name, int Rank) Category => type switch
-    {
-        JsonType.Literal => Boolean is null ? ("NULL", 0) : ("BOOLEAN", 5),
-        JsonType.Integer => ("INTEGER", 1),
-        JsonType.Unsigned => ("UNSIGNED INTEGER", 1),
-        JsonType.Double => ("DOUBLE", 1),
-        JsonType.String => ("STRING", 2),
-        JsonType.Object => ("OBJECT", 3),
-        JsonType.Array => ("ARRAY", 4),
-        JsonType.Date => ("DATE", 6),
-        JsonType.Duration => ("TIME", 7),
-        JsonType.DateTime or JsonType.Timestamp => ("DATETIME", 8),
-        _ => (ColumnType)data.Span[0] switch
+    public (string Name, int Rank) Category =>
+        type switch
         {
-            ColumnType.VarChar or (>= ColumnType.TinyBlob and <= ColumnType.Char) => ("BLOB", 11),
-            ColumnType.Bit => ("BIT", 10),
-            _ => ("OPAQUE", 9),
-        },
-    };
+            JsonType.Literal => Boolean is null ? ("NULL", 0) : ("BOOLEAN", 5),
+            JsonType.Integer => ("INTEGER", 1),
+            JsonType.Unsigned => ("UNSIGNED INTEGER", 1),
+            JsonType.Double => ("DOUBLE", 1),
+            JsonType.String => ("STRING", 2),
+            JsonType.Object => ("OBJECT", 3),
+            JsonType.Array => ("ARRAY", 4),
+            JsonType.Date => ("DATE", 6),
+            JsonType.Duration => ("TIME", 7),
+            JsonType.DateTime or JsonType.Timestamp => ("DATETIME", 8),
+            _ => (ColumnType)data.Span[0] switch
+            {
+                ColumnType.VarChar or (>= ColumnType.TinyBlob and <= ColumnType.Char) => ("BLOB", 11),
+                ColumnType.Bit => ("BIT", 10),
+                _ => ("OPAQUE", 9),
+            },
+        };
 
     /// <summary>Reads the value at the beginning of some bytes.</summary>
     public static Json Read(JsonType type, ReadOnlyMemory<byte> bytes, int level = 0)
     {
         var reader = new ByteReader(bytes);
-        reader.Read(type switch { JsonType.Object or JsonType.Array => 4, JsonType.Opaque => 1, _ => 0 });
+        reader.Read(
+            type switch
+            {
+                JsonType.Object or JsonType.Array => 4,
+                JsonType.Opaque => 1,
+                _ => 0,
+            }
+        );
         var length = type switch
         {
             JsonType.Object or JsonType.Array => reader.ReadUInt32(),
-            JsonType.String or JsonType.Opaque when reader.Read(reader.ReadVarint()) is var _ => bytes.Length - reader.Rest.Length,
+            JsonType.String or JsonType.Opaque when reader.Read(reader.ReadVarint()) is var _ => bytes.Length
+                - reader.Rest.Length,
             JsonType.Literal => 1L,
             JsonType.Duration => 12,
             >= JsonType.Integer and <= JsonType.Timestamp => 8,
@@ -141,15 +153,23 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
         foreach (var key in keys ?? [])
         {
             entries.WriteLittleEndian(start + content.WrittenCount);
-            entries.WriteLittleEndian(key.Length <= ushort.MaxValue ? (ushort)key.Length
-                : throw new SqlException(SqlError.JsonKeyTooLong, "A key of a JSON object has more than 65535 bytes"));
+            entries.WriteLittleEndian(
+                key.Length <= ushort.MaxValue
+                    ? (ushort)key.Length
+                    : throw new SqlException(
+                        SqlError.JsonKeyTooLong,
+                        "A key of a JSON object has more than 65535 bytes"
+                    )
+            );
             content.Write(key);
         }
 
         foreach (var value in values)
         {
             entries.WriteByte((byte)value.Type);
-            entries.WriteLittleEndian(value.Type == JsonType.Literal ? value.Data.Span[0] : start + content.WrittenCount);
+            entries.WriteLittleEndian(
+                value.Type == JsonType.Literal ? value.Data.Span[0] : start + content.WrittenCount
+            );
             content.Write(value.Type == JsonType.Literal ? [] : value.Data.Span);
         }
 
@@ -163,19 +183,27 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
     public Json? Find(ReadOnlyMemory<byte> key) =>
         type == JsonType.Object ? Array.Find(Members, member => member.Key.Span.SequenceEqual(key.Span)).Value : null;
 
-    public int CompareTo(Json? other) => Category.Rank != other!.Category.Rank ? Category.Rank - other.Category.Rank : type switch
-    {
-        JsonType.Literal => Nullable.Compare(Boolean, other.Boolean),
-        JsonType.String or JsonType.Opaque => Bytes.Span.SequenceCompareTo(other.Bytes.Span),
-        JsonType.Object when Members.Length != other.Members.Length => Members.Length - other.Members.Length,
-        JsonType.Object or JsonType.Array => Members
-            .Zip(other.Members, (a, b) =>
-                a.Key.Span.SequenceCompareTo(b.Key.Span) is not 0 and var keys ? keys : a.Value.CompareTo(b.Value))
-            .FirstOrDefault(order => order != 0, Members.Length - other.Members.Length),
-        JsonType.Date or JsonType.DateTime or JsonType.Timestamp => new SqlTime((ulong)Bits).CompareTo(new SqlTime((ulong)other.Bits)),
-        not JsonType.Double when other.Type != JsonType.Double => Integer.CompareTo(other.Integer),
-        _ => type != other.Type && Math.Abs(Real - other.Real) < Tolerance ? 0 : Real.CompareTo(other.Real),
-    };
+    public int CompareTo(Json? other) =>
+        Category.Rank != other!.Category.Rank
+            ? Category.Rank - other.Category.Rank
+            : type switch
+            {
+                JsonType.Literal => Nullable.Compare(Boolean, other.Boolean),
+                JsonType.String or JsonType.Opaque => Bytes.Span.SequenceCompareTo(other.Bytes.Span),
+                JsonType.Object when Members.Length != other.Members.Length => Members.Length - other.Members.Length,
+                JsonType.Object or JsonType.Array => Members
+                    .Zip(other.Members, (a, b) =>
+                        a.Key.Span.SequenceCompareTo(b.Key.Span) is not 0 and var keys
+                            ? keys
+                            : a.Value.CompareTo(b.Value)
+                    )
+                    .FirstOrDefault(order => order != 0, Members.Length - other.Members.Length),
+                JsonType.Date or JsonType.DateTime or JsonType.Timestamp => new SqlTime((ulong)Bits).CompareTo(
+                    new SqlTime((ulong)other.Bits)
+                ),
+                not JsonType.Double when other.Type != JsonType.Double => Integer.CompareTo(other.Integer),
+                _ => type != other.Type && Math.Abs(Real - other.Real) < Tolerance ? 0 : Real.CompareTo(other.Real),
+            };
 
     private (ReadOnlyMemory<byte>, Json)[] ReadMembers()
     {

@@ -18,7 +18,7 @@ internal sealed partial class JsonPath
         text = Utf8Text.TrimAscii(text);
         if (!text.StartsWith('$'))
             throw Invalid(1);
-        for (var at = 1; at < text.Length;)
+        for (var at = 1; at < text.Length; )
         {
             var step = Step().Match(text, at);
             _steps.Add((step.Success ? ReadStep(step.Groups) : null) ?? throw Invalid(at + 1));
@@ -43,16 +43,22 @@ internal sealed partial class JsonPath
     }
 
     private static SqlException Invalid(int position) =>
-        new(SqlError.InvalidJsonPath, $"Invalid JSON path expression. The error is around character position {position}.");
+        new(
+            SqlError.InvalidJsonPath,
+            $"Invalid JSON path expression. The error is around character position {position}."
+        );
 
     private static IEnumerable<Json> ValuesOf(Json json) => json.Members.Select(member => member.Value);
 
-    private static IEnumerable<Json> WithDescendants(Json json) => ValuesOf(json).SelectMany(WithDescendants).Prepend(json);
+    private static IEnumerable<Json> WithDescendants(Json json) =>
+        ValuesOf(json).SelectMany(WithDescendants).Prepend(json);
 
     /// <returns>The index, negative if it counts from the end; null if it is too large.</returns>
-    private static long? ReadPosition(string text) => text == "last" ? -1
+    private static long? ReadPosition(string text) =>
+        text == "last" ? -1
         : !uint.TryParse(text.Split('-')[^1], CultureInfo.InvariantCulture, out var number) ? null
-        : text[0] == 'l' ? -1L - number : number;
+        : text[0] == 'l' ? -1L - number
+        : number;
 
     private static IEnumerable<Json> Elements(Json json, long first, long last)
     {
@@ -71,8 +77,11 @@ internal sealed partial class JsonPath
         if (step["position"].Captures is [var from, ..] positions)
         {
             HasWildcard |= positions.Count > 1;
-            return (ReadPosition(from.Value), ReadPosition(positions[^1].Value)) is (long first, long last)
-                && (first <= last || first < 0 != last < 0) ? json => Elements(json, first, last) : null;
+            return
+                (ReadPosition(from.Value), ReadPosition(positions[^1].Value)) is (long first, long last)
+                && (first <= last || first < 0 != last < 0)
+                ? json => Elements(json, first, last)
+                : null;
         }
 
         if (step["key"] is { Success: true, Value: var name })
@@ -89,11 +98,14 @@ internal sealed partial class JsonPath
         return step["descendants"].Success ? WithDescendants : json => json.Type == container ? ValuesOf(json) : [];
     }
 
-    [GeneratedRegex($$"""
-        \G{{Space}}*(
-            \.{{Space}}*(\* | "(?<key>(?>[^"\\]|\\.)*)" | (?<key>[A-Za-z_$\u0080-\uFFFF][0-9A-Za-z_$\u0080-\uFFFF]*))
-          | \[{{Space}}*((?<elements>\*) | {{Position}}({{Space}}+to{{Space}}+{{Position}})?){{Space}}*\]
-          | (?<descendants>\*\*)(?=[^*]))
-        """, RegexOptions.IgnorePatternWhitespace | RegexOptions.ExplicitCapture)]
+    [GeneratedRegex(
+        $$"""
+            \G{{Space}}*(
+                \.{{Space}}*(\* | "(?<key>(?>[^"\\]|\\.)*)" | (?<key>[A-Za-z_$\u0080-\uFFFF][0-9A-Za-z_$\u0080-\uFFFF]*))
+              | \[{{Space}}*((?<elements>\*) | {{Position}}({{Space}}+to{{Space}}+{{Position}})?){{Space}}*\]
+              | (?<descendants>\*\*)(?=[^*]))
+            """,
+        RegexOptions.IgnorePatternWhitespace | RegexOptions.ExplicitCapture
+    )]
     private static partial Regex Step();
 }

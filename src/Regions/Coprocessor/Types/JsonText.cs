@@ -18,7 +18,10 @@ internal static class JsonText
             var reader = new Utf8JsonReader(Utf8Text.Repair(text).Span, _options);
             while (reader.Read())
             {
-                if (reader.TokenType == JsonTokenType.Number && !(reader.TryGetDouble(out var real) && double.IsFinite(real)))
+                if (
+                    reader.TokenType == JsonTokenType.Number
+                    && !(reader.TryGetDouble(out var real) && double.IsFinite(real))
+                )
                     return false;
                 // Decoding throws for half of a surrogate pair.
                 if (reader.ValueIsEscaped)
@@ -43,7 +46,9 @@ internal static class JsonText
     /// <summary>Returns the content of a JSON string. A text without quotes stays as it is.</summary>
     /// <exception cref="SqlException">The text has quotes, but is not valid.</exception>
     public static ReadOnlyMemory<byte> Unquote(ReadOnlyMemory<byte> text) =>
-        text.Span is not [(byte)'"', .. var content, (byte)'"'] ? text : IsValid(text) ? Unescape(content) : throw Invalid();
+        text.Span is not [(byte)'"', .. var content, (byte)'"'] ? text
+        : IsValid(text) ? Unescape(content)
+        : throw Invalid();
 
     public static string Format(Json json) => Append(new StringBuilder(), json).ToString();
 
@@ -53,14 +58,16 @@ internal static class JsonText
     {
         var value = reader.TokenType switch
         {
-            _ when reader.CurrentDepth > Json.MaxDepth =>
-                throw new SqlException(SqlError.JsonTooDeep, "The JSON document exceeds the maximum depth."),
+            _ when reader.CurrentDepth > Json.MaxDepth => throw new SqlException(
+                SqlError.JsonTooDeep,
+                "The JSON document exceeds the maximum depth."
+            ),
             JsonTokenType.StartObject => ReadObject(ref reader, session),
             JsonTokenType.StartArray => ReadArray(ref reader, session),
             JsonTokenType.String => Json.OfString(Unescape(reader.ValueSpan)),
             JsonTokenType.Number => reader.TryGetInt64(out var signed) ? Json.Of(JsonType.Integer, signed)
-                : reader.TryGetUInt64(out var unsigned) ? Json.Of(JsonType.Unsigned, (long)unsigned)
-                : Json.Of(reader.GetDouble()),
+            : reader.TryGetUInt64(out var unsigned) ? Json.Of(JsonType.Unsigned, (long)unsigned)
+            : Json.Of(reader.GetDouble()),
             JsonTokenType.Null => Json.Null,
             _ => Json.Of(reader.GetBoolean()),
         };
@@ -99,8 +106,11 @@ internal static class JsonText
             var escaped = new StringBuilder();
             for (text = text[plain..]; text is [(byte)'\\', var letter, ..]; text = text[(letter == 'u' ? 6 : 2)..])
             {
-                escaped.Append(letter == 'u' ? (char)int.Parse(text[2..6], NumberStyles.HexNumber, CultureInfo.InvariantCulture)
-                    : "bfnrt"u8.IndexOf(letter) is >= 0 and var control ? "\b\f\n\r\t"[control] : (char)letter);
+                escaped.Append(
+                    letter == 'u' ? (char)int.Parse(text[2..6], NumberStyles.HexNumber, CultureInfo.InvariantCulture)
+                    : "bfnrt"u8.IndexOf(letter) is >= 0 and var control ? "\b\f\n\r\t"[control]
+                    : (char)letter
+                );
             }
 
             output.Write(Encoding.UTF8.GetBytes(escaped.ToString()));
@@ -124,15 +134,22 @@ internal static class JsonText
         return text.Append(isObject ? '}' : ']');
     }
 
-    private static string FormatScalar(Json json) => json.Type switch
-    {
-        JsonType.Literal => json.Boolean switch { null => "null", true => "true", false => "false" },
-        JsonType.Integer or JsonType.Unsigned => json.Integer.ToString(CultureInfo.InvariantCulture),
-        JsonType.Double => FormatDouble(json.Real),
-        JsonType.Opaque => $"\"base64:type{json.Data.Span[0]}:{Convert.ToBase64String(json.Bytes.Span)}\"",
-        JsonType.Duration => $"\"{new SqlDuration(json.Bits).Format(SqlTime.MaxFsp)}\"",
-        _ => $"\"{new SqlTime((ulong)json.Bits).As(json.Type == JsonType.Date ? ColumnType.Date : ColumnType.DateTime, SqlTime.MaxFsp)}\"",
-    };
+    private static string FormatScalar(Json json) =>
+        json.Type switch
+        {
+            JsonType.Literal => json.Boolean switch
+            {
+                null => "null",
+                true => "true",
+                false => "false",
+            },
+            JsonType.Integer or JsonType.Unsigned => json.Integer.ToString(CultureInfo.InvariantCulture),
+            JsonType.Double => FormatDouble(json.Real),
+            JsonType.Opaque => $"\"base64:type{json.Data.Span[0]}:{Convert.ToBase64String(json.Bytes.Span)}\"",
+            JsonType.Duration => $"\"{new SqlDuration(json.Bits).Format(SqlTime.MaxFsp)}\"",
+            _ =>
+                $"\"{new SqlTime((ulong)json.Bits).As(json.Type == JsonType.Date ? ColumnType.Date : ColumnType.DateTime, SqlTime.MaxFsp)}\"",
+        };
 
     /// <summary>Writes a point or an exponent. MySQL and TiKV choose differently from 1e-15 to 1e-5, and from 1e15 to 1e16.</summary>
     private static string FormatDouble(double value)

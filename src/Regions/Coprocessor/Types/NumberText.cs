@@ -14,7 +14,8 @@ internal static partial class NumberText
         isWhole = !digits.IsEmpty && digits.Length == text.Length;
         return digits.IsEmpty ? 0
             : Int128.TryParse(digits, CultureInfo.InvariantCulture, out var value) ? value
-            : digits[0] == '-' ? Int128.MinValue : Int128.MaxValue;
+            : digits[0] == '-' ? Int128.MinValue
+            : Int128.MaxValue;
     }
 
     /// <param name="acceptsEmpty">True if an empty text is 0 without a warning.</param>
@@ -58,7 +59,11 @@ internal static partial class NumberText
         }
 
         return exponent == 0 || problem == SqlError.OutOfRange
-            ? SqlDecimal.Of(sign * BigInteger.Parse(digits, CultureInfo.InvariantCulture), fraction.Length, integer.Length)
+            ? SqlDecimal.Of(
+                sign * BigInteger.Parse(digits, CultureInfo.InvariantCulture),
+                fraction.Length,
+                integer.Length
+            )
             : PlacePoint(sign, digits, integer.Length + short.CreateSaturating(exponent), ref problem);
     }
 
@@ -73,7 +78,12 @@ internal static partial class NumberText
         if (text.Split('E') is not [var mantissa, var exponent])
             return sign + text;
         var (digits, point) = (mantissa.Replace(".", ""), 1 + int.Parse(exponent, CultureInfo.InvariantCulture));
-        return sign + (point <= 0 ? $"0.{new string('0', -point)}{digits}" : digits.PadRight(point, '0').Insert(point, ".").TrimEnd('.'));
+        return sign
+            + (
+                point <= 0
+                    ? $"0.{new string('0', -point)}{digits}"
+                    : digits.PadRight(point, '0').Insert(point, ".").TrimEnd('.')
+            );
     }
 
     /// <param name="point">The number of digits before the point. It may lie outside of the digits.</param>
@@ -89,13 +99,19 @@ internal static partial class NumberText
         }
 
         digits = digits.PadRight(Math.Max(point, 0), '0');
-        var kept = Math.Min(digits.Length, point + (SqlDecimal.MaxWords - SqlDecimal.WordsOf(Math.Max(point, 0))) * SqlDecimal.WordDigits);
+        var kept = Math.Min(
+            digits.Length,
+            point + (SqlDecimal.MaxWords - SqlDecimal.WordsOf(Math.Max(point, 0))) * SqlDecimal.WordDigits
+        );
         if (kept < digits.Length)
             problem = SqlError.TruncatedWrongValue;
         if (kept <= 0)
             return SqlDecimal.Zero;
         var carry = kept < digits.Length && digits[kept] >= '5' ? 1 : 0;
-        return SqlDecimal.Of(sign * (BigInteger.Parse(digits[..kept], CultureInfo.InvariantCulture) + carry), kept - point);
+        return SqlDecimal.Of(
+            sign * (BigInteger.Parse(digits[..kept], CultureInfo.InvariantCulture) + carry),
+            kept - point
+        );
     }
 
     [GeneratedRegex("^[+-]?[0-9]+")]

@@ -30,7 +30,8 @@ internal sealed class Session(DAGRequest request)
     public bool IsInsert => _flags.HasFlag(StatementFlags.Insert);
 
     /// <summary>The number of fractional digits that a division adds.</summary>
-    public int DivisionDigits => request.HasDivPrecisionIncrement ? (int)Math.Min(request.DivPrecisionIncrement, SqlDecimal.MaxScale) : 4;
+    public int DivisionDigits =>
+        request.HasDivPrecisionIncrement ? (int)Math.Min(request.DivPrecisionIncrement, SqlDecimal.MaxScale) : 4;
 
     public TimeZoneInfo Zone => field ??= FindZone();
 
@@ -76,7 +77,9 @@ internal sealed class Session(DAGRequest request)
     public void Spend(long work)
     {
         if ((_work += work) > MaxWorkPerRow)
-            throw new RefusalException($"the expressions need too much memory or time for one row: {RefusalException.UseScansOnly}");
+            throw new RefusalException(
+                $"the expressions need too much memory or time for one row: {RefusalException.UseScansOnly}"
+            );
     }
 
     private void WarnOrFail(StatementFlags warns, SqlError code, string message)
@@ -86,13 +89,17 @@ internal sealed class Session(DAGRequest request)
         Warn(code, message);
     }
 
-    private TimeZoneInfo FindZone() => (request.TimeZoneName, request.TimeZoneOffset) switch
-    {
-        ("" or "UTC" or ['+' or '-', ..], >= -14 * 3600 and <= 14 * 3600 and var seconds) when seconds % 60 == 0 =>
-            TimeZoneInfo.CreateCustomTimeZone("session", TimeSpan.FromSeconds(seconds), null, null),
-        // TiDB couldn't find the name of its machine's zone.
-        ("System", _) => TimeZoneInfo.Local,
-        var (name, _) => TimeZoneInfo.TryFindSystemTimeZoneById(name, out var zone) ? zone
-            : throw new RefusalException($"the store's machine does not know the time zone '{name}': install or update tzdata there"),
-    };
+    private TimeZoneInfo FindZone() =>
+        (request.TimeZoneName, request.TimeZoneOffset) switch
+        {
+            ("" or "UTC" or ['+' or '-', ..], >= -14 * 3600 and <= 14 * 3600 and var seconds) when seconds % 60 == 0 =>
+                TimeZoneInfo.CreateCustomTimeZone("session", TimeSpan.FromSeconds(seconds), null, null),
+            // TiDB couldn't find the name of its machine's zone.
+            ("System", _) => TimeZoneInfo.Local,
+            var (name, _) => TimeZoneInfo.TryFindSystemTimeZoneById(name, out var zone)
+                ? zone
+                : throw new RefusalException(
+                    $"the store's machine does not know the time zone '{name}': install or update tzdata there"
+                ),
+        };
 }

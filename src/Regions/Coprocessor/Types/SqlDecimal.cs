@@ -11,14 +11,18 @@ namespace TiKvActors.Regions.Coprocessor.Types;
 /// <param name="Scale">The number of fractional digits.</param>
 /// <param name="DisplayScale">The number of fractional digits that a client sees.</param>
 /// <param name="Width">The number of digits reserved before the point. It decides how many words are left for the fraction.</param>
-internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int DisplayScale, int Width) : IComparable<SqlDecimal>
+internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int DisplayScale, int Width)
+    : IComparable<SqlDecimal>
 {
     public const int WordDigits = 9;
     public const int MaxWords = 9;
     public const int MaxDigits = MaxWords * WordDigits;
     public const int MaxScale = 30;
 
-    private static readonly BigInteger[] _powers = [.. Enumerable.Range(0, 3 * MaxDigits).Select(n => BigInteger.Pow(10, n))];
+    private static readonly BigInteger[] _powers =
+    [
+        .. Enumerable.Range(0, 3 * MaxDigits).Select(n => BigInteger.Pow(10, n)),
+    ];
 
     public static SqlDecimal Zero { get; } = ZeroOf(0);
 
@@ -41,11 +45,17 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
 
     public static int WordsOf(int digits) => (digits + WordDigits - 1) / WordDigits;
 
-    public static SqlDecimal Of(BigInteger integer) => new(integer, 0, 0, Math.Max(1, WordsOf(DigitsOf(integer))) * WordDigits);
+    public static SqlDecimal Of(BigInteger integer) =>
+        new(integer, 0, 0, Math.Max(1, WordsOf(DigitsOf(integer))) * WordDigits);
 
     /// <summary>Returns the number whose last <paramref name="scale"/> digits are its fraction.</summary>
     public static SqlDecimal Of(BigInteger digits, int scale, int width = 0) =>
-        new(digits * _powers[WordsOf(scale) * WordDigits - scale], scale, scale, Math.Max(width, DigitsOf(digits) - scale));
+        new(
+            digits * _powers[WordsOf(scale) * WordDigits - scale],
+            scale,
+            scale,
+            Math.Max(width, DigitsOf(digits) - scale)
+        );
 
     /// <summary>Returns the number of a precision and a sign that is farthest from zero.</summary>
     public static SqlDecimal Limit(int sign, int integerDigits, int scale)
@@ -60,7 +70,8 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     public SqlDecimal Add(SqlDecimal other) => Combine(other, isDifference: IsNegative != other.IsNegative);
 
     /// <inheritdoc cref="Add"/>
-    public SqlDecimal Subtract(SqlDecimal other) => Combine(other.Negate(), isDifference: IsNegative == other.IsNegative);
+    public SqlDecimal Subtract(SqlDecimal other) =>
+        Combine(other.Negate(), isDifference: IsNegative == other.IsNegative);
 
     /// <exception cref="SqlException">The product has too many digits before the point.</exception>
     public SqlDecimal Multiply(SqlDecimal other)
@@ -79,7 +90,10 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
         var scale = Math.Min(Math.Min(Scale + other.Scale, MaxScale + 1), words * WordDigits);
         var integerWords = Math.Max(Math.Sign(Width + other.Width), WordsOf(DigitsOf(product)) - words);
         var digits = Shift(product, WordsOf(scale) - words);
-        return new(digits, scale, displayScale, integerWords * WordDigits) { IsNegativeZero = product.Sign < 0 && digits.IsZero };
+        return new(digits, scale, displayScale, integerWords * WordDigits)
+        {
+            IsNegativeZero = product.Sign < 0 && digits.IsZero,
+        };
     }
 
     /// <param name="divisor">Not zero.</param>
@@ -106,7 +120,12 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     public SqlDecimal Remainder(SqlDecimal divisor)
     {
         var (scale, displayScale) = (Math.Max(Scale, divisor.Scale), Math.Max(DisplayScale, divisor.DisplayScale));
-        var rest = new SqlDecimal(WithFractionWords(WordsOf(scale)) % divisor.WithFractionWords(WordsOf(scale)), scale, displayScale, 0);
+        var rest = new SqlDecimal(
+            WithFractionWords(WordsOf(scale)) % divisor.WithFractionWords(WordsOf(scale)),
+            scale,
+            displayScale,
+            0
+        );
         return Sign == 0 ? ZeroOf(displayScale) : rest with { Width = rest.IntegerDigits };
     }
 
@@ -130,7 +149,9 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     public int CompareTo(SqlDecimal? other)
     {
         var words = Math.Max(FractionWords, other!.FractionWords);
-        return IsNegative == other.IsNegative ? WithFractionWords(words).CompareTo(other.WithFractionWords(words)) : IsNegative ? -1 : 1;
+        return IsNegative == other.IsNegative ? WithFractionWords(words).CompareTo(other.WithFractionWords(words))
+            : IsNegative ? -1
+            : 1;
     }
 
     public double ToDouble() => double.Parse(ToString(), CultureInfo.InvariantCulture);
@@ -154,7 +175,9 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     }
 
     private static BigInteger Shift(BigInteger value, int words) =>
-        words == 0 ? value : words > 0 ? value * _powers[words * WordDigits] : value / _powers[-words * WordDigits];
+        words == 0 ? value
+        : words > 0 ? value * _powers[words * WordDigits]
+        : value / _powers[-words * WordDigits];
 
     private BigInteger WithFractionWords(int words) => Shift(Coefficient, words - FractionWords);
 
@@ -175,11 +198,16 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
             return ZeroOf(displayScale);
         var words = WordsOf(isDifference ? Math.Max(IntegerDigits, other.IntegerDigits) : Math.Max(Width, other.Width));
         // MySQL reserves a word for the carry whenever the first words leave one possible.
-        if (!isDifference && DigitsOf(sum) >= (words + fractionWords) * WordDigits
-            && BigInteger.Abs(WithFractionWords(1 - words) + other.WithFractionWords(1 - words)) >= _powers[WordDigits] - 1)
+        if (
+            !isDifference
+            && DigitsOf(sum) >= (words + fractionWords) * WordDigits
+            && BigInteger.Abs(WithFractionWords(1 - words) + other.WithFractionWords(1 - words))
+                >= _powers[WordDigits] - 1
+        )
             words++;
         return words > MaxWords ? throw SqlException.OutOfRange("DECIMAL", $"({this} + {other})")
-            : words + fractionWords > MaxWords ? throw new SqlException(SqlError.DataTruncated, $"Data truncated in '({this} + {other})'")
+            : words + fractionWords > MaxWords
+                ? throw new SqlException(SqlError.DataTruncated, $"Data truncated in '({this} + {other})'")
             : new(sum, scale, displayScale, words * WordDigits);
     }
 }

@@ -29,7 +29,10 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
 
     public int Microsecond => Field(4, 20);
 
-    public ColumnType Type => Field(1, 3) == 7 ? ColumnType.Date : Field(0, 1) == 1 ? ColumnType.Timestamp : ColumnType.DateTime;
+    public ColumnType Type =>
+        Field(1, 3) == 7 ? ColumnType.Date
+        : Field(0, 1) == 1 ? ColumnType.Timestamp
+        : ColumnType.DateTime;
 
     /// <summary>The number of fractional digits of the second.</summary>
     public int Fsp => Field(1, 3) % 7;
@@ -54,17 +57,25 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
     public static SqlTime Unpack(long packed, SqlType type)
     {
         var (year, month) = Math.DivRem((ulong)packed >> 46, 13);
-        return year > 9999 ? throw RefusalException.Malformed("a year is beyond 9999")
-            : new SqlTime(year << 50 | month << 46 | (ulong)packed & DayToSecond | ((ulong)packed & 0xFFFFF) << 4).As(type.Code, type.Fsp);
+        return year > 9999
+            ? throw RefusalException.Malformed("a year is beyond 9999")
+            : new SqlTime(year << 50 | month << 46 | (ulong)packed & DayToSecond | ((ulong)packed & 0xFFFFF) << 4).As(
+                type.Code,
+                type.Fsp
+            );
     }
 
     /// <summary>Changes the type, but not the value.</summary>
     public SqlTime As(ColumnType type, int fsp) =>
-        new(Bits & ~TypeBits | (type == ColumnType.Date ? DateType : (uint)(fsp << 1 | (type == ColumnType.Timestamp ? 1 : 0))));
+        new(
+            Bits & ~TypeBits
+                | (type == ColumnType.Date ? DateType : (uint)(fsp << 1 | (type == ColumnType.Timestamp ? 1 : 0)))
+        );
 
     public SqlTime FromUtc(TimeZoneInfo zone) => IsZero ? this : Add(zone.GetUtcOffset(ToDateTime(DateTimeKind.Utc)));
 
-    public SqlTime ToUtc(TimeZoneInfo zone) => IsZero ? this : Add(-zone.GetUtcOffset(ToDateTime(DateTimeKind.Unspecified)));
+    public SqlTime ToUtc(TimeZoneInfo zone) =>
+        IsZero ? this : Add(-zone.GetUtcOffset(ToDateTime(DateTimeKind.Unspecified)));
 
     /// <summary>Returns the week, and the year to which it belongs.</summary>
     /// <param name="mode">The second argument of MySQL's <c>WEEK</c>.</param>
@@ -72,7 +83,11 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
     {
         var (beginsOnMonday, hasWeekZero) = ((mode & 1) != 0, (mode & 2) == 0);
         var daysOfFirstWeek = (mode & 4) != 0 == beginsOnMonday ? 7 : 4;
-        var year = hasWeekZero ? Year : DayNumber < FirstWeekOf(Year) ? Year - 1 : DayNumber < FirstWeekOf(Year + 1) ? Year : Year + 1;
+        var year =
+            hasWeekZero ? Year
+            : DayNumber < FirstWeekOf(Year) ? Year - 1
+            : DayNumber < FirstWeekOf(Year + 1) ? Year
+            : Year + 1;
         return (year, (DayNumber - FirstWeekOf(year) + 7) / 7);
 
         int FirstWeekOf(int year)
@@ -88,15 +103,17 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
     public SqlDecimal ToNumber() =>
         IsZero ? SqlDecimal.Zero : NumberText.ParseDecimal(string.Concat(ToString().Split('-', ' ', ':')), out _);
 
-    public override string ToString() => $"{Year:0000}-{Month:00}-{Day:00}{(Type == ColumnType.Date ? "" : $" {TimeOfDay.Format(Fsp)}")}";
+    public override string ToString() =>
+        $"{Year:0000}-{Month:00}-{Day:00}{(Type == ColumnType.Date ? "" : $" {TimeOfDay.Format(Fsp)}")}";
 
     private static int NewYearOf(int year) => 1 + 365 * year + (year - 1) / 4 - (year - 1) / 100 + (year - 1) / 400;
 
     private int Field(int lowestBit, int bits) => (int)(Bits >> lowestBit) & (1 << bits) - 1;
 
-    private DateTime ToDateTime(DateTimeKind kind) => LacksMonthOrDay || Year is < 2 or > 9998
-        ? throw new SqlException(SqlError.TruncatedWrongValue, $"Incorrect time value: '{this}'")
-        : new DateTime(Year, Month, 1, 0, 0, 0, kind) + new TimeSpan(Day - 1, Hour, Minute, Second);
+    private DateTime ToDateTime(DateTimeKind kind) =>
+        LacksMonthOrDay || Year is < 2 or > 9998
+            ? throw new SqlException(SqlError.TruncatedWrongValue, $"Incorrect time value: '{this}'")
+            : new DateTime(Year, Month, 1, 0, 0, 0, kind) + new TimeSpan(Day - 1, Hour, Minute, Second);
 
     private SqlTime Add(TimeSpan offset)
     {

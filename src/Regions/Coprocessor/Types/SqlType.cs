@@ -37,19 +37,27 @@ internal enum ColumnType
 /// <param name="Scale">The number of fractional digits; -1 if it is not declared.</param>
 internal sealed record SqlType(ColumnType Code, uint Flags = 0, int Length = -1, int Scale = -1, int CollationId = 0)
 {
-    public Kind Kind { get; } = Code switch
-    {
-        ColumnType.TinyInt or ColumnType.SmallInt or ColumnType.MediumInt or ColumnType.Int or ColumnType.BigInt or ColumnType.Year
-            or ColumnType.Bit or ColumnType.Enum or ColumnType.Set => Kind.Int,
-        ColumnType.Float or ColumnType.Double => Kind.Real,
-        ColumnType.Decimal => Kind.Decimal,
-        ColumnType.Date or ColumnType.DateTime or ColumnType.Timestamp => Kind.Time,
-        ColumnType.Time => Kind.Duration,
-        ColumnType.Json => Kind.Json,
-        ColumnType.Vector => Kind.Vector,
-        ColumnType.Null => Kind.Null,
-        _ => Kind.String,
-    };
+    public Kind Kind { get; } =
+        Code switch
+        {
+            ColumnType.TinyInt
+            or ColumnType.SmallInt
+            or ColumnType.MediumInt
+            or ColumnType.Int
+            or ColumnType.BigInt
+            or ColumnType.Year
+            or ColumnType.Bit
+            or ColumnType.Enum
+            or ColumnType.Set => Kind.Int,
+            ColumnType.Float or ColumnType.Double => Kind.Real,
+            ColumnType.Decimal => Kind.Decimal,
+            ColumnType.Date or ColumnType.DateTime or ColumnType.Timestamp => Kind.Time,
+            ColumnType.Time => Kind.Duration,
+            ColumnType.Json => Kind.Json,
+            ColumnType.Vector => Kind.Vector,
+            ColumnType.Null => Kind.Null,
+            _ => Kind.String,
+        };
 
     /// <summary>The names of the members of an enum or a set.</summary>
     public IReadOnlyList<string> Members { get; private init; } = [];
@@ -72,15 +80,20 @@ internal sealed record SqlType(ColumnType Code, uint Flags = 0, int Length = -1,
     /// <summary>The number of fractional digits of a second.</summary>
     public int Fsp => Math.Clamp(Scale, 0, SqlTime.MaxFsp);
 
-    public static SqlType Of(FieldType? type) => type is null ? throw RefusalException.Malformed("an expression has no type")
-        : new((ColumnType)type.Tp, type.Flag, type.Flen, type.Decimal, type.Collate)
-        {
-            Members = type.Elems,
-            IsBinary = type.Charset == "binary",
-        };
+    public static SqlType Of(FieldType? type) =>
+        type is null
+            ? throw RefusalException.Malformed("an expression has no type")
+            : new((ColumnType)type.Tp, type.Flag, type.Flen, type.Decimal, type.Collate)
+            {
+                Members = type.Elems,
+                IsBinary = type.Charset == "binary",
+            };
 
     public static SqlType Of(ColumnInfo column) =>
-        new((ColumnType)column.Tp, (uint)column.Flag, column.ColumnLen, column.Decimal, column.Collation) { Members = column.Elems };
+        new((ColumnType)column.Tp, (uint)column.Flag, column.ColumnLen, column.Decimal, column.Collation)
+        {
+            Members = column.Elems,
+        };
 
     /// <summary>Returns the string for a value of a hybrid type.</summary>
     public byte[] StringOf(long value)

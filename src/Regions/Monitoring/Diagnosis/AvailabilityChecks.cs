@@ -16,14 +16,20 @@ internal static class AvailabilityChecks
         if (report.PdError.Length > 0)
         {
             yield return Found(
-                Severity.Critical, Checks.Pd, $"PD does not serve ({report.PdError}), so clients can't connect or begin transactions",
-                "PD needs a few seconds to start or to move to another node. If this lasts longer, read the logs of the PD nodes");
+                Severity.Critical,
+                Checks.Pd,
+                $"PD does not serve ({report.PdError}), so clients can't connect or begin transactions",
+                "PD needs a few seconds to start or to move to another node. If this lasts longer, read the logs of the PD nodes"
+            );
         }
         else if (report.Meta is null && report.Cluster.Members.Count > 0)
         {
             yield return Found(
-                Severity.Warning, Checks.Pd, "the meta group, which stores PD's state, does not answer",
-                "an election takes a few seconds. If this lasts longer, check the disks and the logs of the PD nodes");
+                Severity.Warning,
+                Checks.Pd,
+                "the meta group, which stores PD's state, does not answer",
+                "an election takes a few seconds. If this lasts longer, check the disks and the logs of the PD nodes"
+            );
         }
     }
 
@@ -39,7 +45,9 @@ internal static class AvailabilityChecks
         var (broken, endangered, related) = (new List<string>(), new List<string>(), new List<string>());
         if (outage.PdLacksMajority || (isPdAway && outage.HasLostPdNode))
         {
-            broken.Add(outage.PdLacksMajority ? "PD has no majority" : "PD does not serve until another node has taken over");
+            broken.Add(
+                outage.PdLacksMajority ? "PD has no majority" : "PD does not serve until another node has taken over"
+            );
             related.Add(Checks.Pd);
         }
 
@@ -54,10 +62,16 @@ internal static class AvailabilityChecks
         if (outage.RegionsWithLostVoter > 0 || outage.HasLostPdNode)
             related.Add(Checks.Redundancy);
 
-        var effect = broken.Count > 0 ? $", so {List(broken)}"
+        var effect =
+            broken.Count > 0 ? $", so {List(broken)}"
             : endangered.Count > 0 ? $", so one more failure could stop {List(endangered)}"
             : "";
-        var finding = Found(broken.Count > 0 ? Severity.Critical : Severity.Warning, Checks.Nodes, List(causes) + effect, Remedy(outage));
+        var finding = Found(
+            broken.Count > 0 ? Severity.Critical : Severity.Warning,
+            Checks.Nodes,
+            List(causes) + effect,
+            Remedy(outage)
+        );
         finding.RelatedChecks.AddRange(related);
         return finding.Quoting(outage.Silent.SelectMany(n => n.Problems));
     }
@@ -65,9 +79,12 @@ internal static class AvailabilityChecks
     private static string Remedy(Outage outage)
     {
         var isOne = outage.Absent.Count + outage.Silent.Count == 1;
-        var first = outage.Absent.Count == 0 ? $"read the {(isOne ? "node's log" : "nodes' logs")}, and check the network"
-            : $"start the {(isOne ? "node" : "nodes")} again, or check the network";
-        var (what, section) = outage.PdLacksMajority ? ("recover PD", "recover-pd-after-most-pd-nodes-are-lost")
+        var first =
+            outage.Absent.Count == 0
+                ? $"read the {(isOne ? "node's log" : "nodes' logs")}, and check the network"
+                : $"start the {(isOne ? "node" : "nodes")} again, or check the network";
+        var (what, section) =
+            outage.PdLacksMajority ? ("recover PD", "recover-pd-after-most-pd-nodes-are-lost")
             : outage.RegionsWithoutMajority > 0 ? ("recover the regions", "recover-regions-that-lost-their-majority")
             : (isOne ? "replace the node" : "replace the nodes", "replace-a-dead-node");
         return $"{first}. If the data is lost for good, {what} ({Operations}#{section})";

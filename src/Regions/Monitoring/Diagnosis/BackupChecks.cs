@@ -11,11 +11,11 @@ internal static class BackupChecks
     private const int MaxIdleMinutes = 5;
 
     public static IEnumerable<Finding?> Run(ClusterReport report) =>
-    [
-        .. report.BackupSchedules?.Schedules.Select(Check) ?? [],
-        .. report.Feeds?.Feeds.Select(Check) ?? [],
-        .. report.Imports?.Imports.Select(import => Check(import, report.Imports.NowMillis)) ?? [],
-    ];
+        [
+            .. report.BackupSchedules?.Schedules.Select(Check) ?? [],
+            .. report.Feeds?.Feeds.Select(Check) ?? [],
+            .. report.Imports?.Imports.Select(import => Check(import, report.Imports.NowMillis)) ?? [],
+        ];
 
     private static Finding? Check(BackupScheduleStatus status)
     {
@@ -23,24 +23,37 @@ internal static class BackupChecks
         var lastGood = schedule.LastGood is { StartedAt: var time }
             ? string.Create(
                 CultureInfo.InvariantCulture,
-                $"its last good backup is from {DateTimeOffset.FromUnixTimeMilliseconds(time):yyyy-MM-dd HH:mm} UTC")
+                $"its last good backup is from {DateTimeOffset.FromUnixTimeMilliseconds(time):yyyy-MM-dd HH:mm} UTC"
+            )
             : "it has never made a backup";
         return schedule switch
         {
             { IsPaused: true } => Found(
-                Severity.Note, Checks.Backups, $"backup schedule {name} is paused, and {lastGood}",
-                $"resume it with BackupScheduleApi.ResumeAsync(\"{name}\")"),
+                Severity.Note,
+                Checks.Backups,
+                $"backup schedule {name} is paused, and {lastGood}",
+                $"resume it with BackupScheduleApi.ResumeAsync(\"{name}\")"
+            ),
             { Failures: > 0 } => Found(
-                Severity.Warning, Checks.Backups,
-                $"backup schedule {name} has had {Count((ulong)schedule.Failures, "failed attempt")}, and {lastGood}",
-                $"PD keeps trying. Remove the cause on all PD nodes, and try at once with BackupScheduleApi.RunAsync(\"{name}\")")
+                    Severity.Warning,
+                    Checks.Backups,
+                    $"backup schedule {name} has had {Count((ulong)schedule.Failures, "failed attempt")}, and {lastGood}",
+                    $"PD keeps trying. Remove the cause on all PD nodes, and try at once with BackupScheduleApi.RunAsync(\"{name}\")"
+                )
                 .Quoting(schedule.LastError),
             _ when status.IsOverdue => Found(
-                Severity.Warning, Checks.Backups, $"backup schedule {name} is overdue: {lastGood}",
-                "look at its progress with BackupScheduleApi.ListAsync(). If backups take too long, raise their rate or make fewer"),
+                Severity.Warning,
+                Checks.Backups,
+                $"backup schedule {name} is overdue: {lastGood}",
+                "look at its progress with BackupScheduleApi.ListAsync(). If backups take too long, raise their rate or make fewer"
+            ),
             { LastGood.Error.Length: > 0 } => Found(
-                Severity.Warning, Checks.Backups, $"backup schedule {name} cannot delete its old backups",
-                "allow the PD nodes to delete in its location. They try again with the next backup").Quoting(schedule.LastGood.Error),
+                    Severity.Warning,
+                    Checks.Backups,
+                    $"backup schedule {name} cannot delete its old backups",
+                    "allow the PD nodes to delete in its location. They try again with the next backup"
+                )
+                .Quoting(schedule.LastGood.Error),
             _ => null,
         };
     }
@@ -53,21 +66,39 @@ internal static class BackupChecks
         return feed.State switch
         {
             FeedStatus.Types.State.Paused => Found(
-                minutes < MaxIdleMinutes ? Severity.Note : Severity.Warning, Checks.Backups,
+                minutes < MaxIdleMinutes ? Severity.Note : Severity.Warning,
+                Checks.Backups,
                 $"feed {name} is paused, and its log is {behind}",
-                $"it keeps old versions on the stores' disks, up to its limit. Resume it with FeedApi.ResumeAsync(\"{name}\")"),
+                $"it keeps old versions on the stores' disks, up to its limit. Resume it with FeedApi.ResumeAsync(\"{name}\")"
+            ),
             FeedStatus.Types.State.Failing => Found(
-                Severity.Warning, Checks.Backups, $"feed {name} fails, and its log is {behind}",
-                "PD keeps trying. Remove the cause on all PD nodes").Quoting(progress.Error),
+                    Severity.Warning,
+                    Checks.Backups,
+                    $"feed {name} fails, and its log is {behind}",
+                    "PD keeps trying. Remove the cause on all PD nodes"
+                )
+                .Quoting(progress.Error),
             _ when minutes > 0 => Found(
-                Severity.Warning, Checks.Backups, $"the log of feed {name} is {behind}", "the changes since then can't be restored yet")
+                    Severity.Warning,
+                    Checks.Backups,
+                    $"the log of feed {name} is {behind}",
+                    "the changes since then can't be restored yet"
+                )
                 .Quoting(progress.WaitingFor.Length > 0 ? $"it waits for {progress.WaitingFor}" : ""),
             FeedStatus.Types.State.Starting => Found(
-                Severity.Warning, Checks.Backups, $"the end of the log of feed {name} can't be restored yet",
-                "the feed is making a full backup").Quoting(progress.GapReason),
+                    Severity.Warning,
+                    Checks.Backups,
+                    $"the end of the log of feed {name} can't be restored yet",
+                    "the feed is making a full backup"
+                )
+                .Quoting(progress.GapReason),
             _ when progress.GapEnd != 0 => Found(
-                Severity.Note, Checks.Backups, $"the log of feed {name} has a gap, which can't be restored",
-                "the feed has begun again with a full backup").Quoting(progress.GapReason),
+                    Severity.Note,
+                    Checks.Backups,
+                    $"the log of feed {name} has a gap, which can't be restored",
+                    "the feed has begun again with a full backup"
+                )
+                .Quoting(progress.GapReason),
             _ => null,
         };
     }
@@ -75,11 +106,15 @@ internal static class BackupChecks
     private static Finding? Check(Import import, long now)
     {
         var minutes = (now - import.ChangedAt) / TimeSpan.MillisecondsPerMinute;
-        return minutes < MaxIdleMinutes ? null : Found(
-            Severity.Warning, Checks.Backups,
-            $"import {import.Id} has made no progress for {Count((ulong)minutes, "minute")}, and its keys are closed to clients",
-            import.State is ImportState.Committed or ImportState.Aborted
-                ? "PD keeps trying to open them. The log of its node says why it cannot (TKA465)"
-                : $"run the same restore or bulk load again to resume it, or give it up with ImportApi.AbortAsync({import.Id})");
+        return minutes < MaxIdleMinutes
+            ? null
+            : Found(
+                Severity.Warning,
+                Checks.Backups,
+                $"import {import.Id} has made no progress for {Count((ulong)minutes, "minute")}, and its keys are closed to clients",
+                import.State is ImportState.Committed or ImportState.Aborted
+                    ? "PD keeps trying to open them. The log of its node says why it cannot (TKA465)"
+                    : $"run the same restore or bulk load again to resume it, or give it up with ImportApi.AbortAsync({import.Id})"
+            );
     }
 }

@@ -16,5 +16,5 @@ internal static class Checks
     public const string Backups = "backups";
 
     public static IReadOnlyList<string> All { get; } =
-        [Nodes, Pd, Regions, Redundancy, Disks, Clocks, Descriptors, Memory, Versions, Settings, Backups];
+    [Nodes, Pd, Regions, Redundancy, Disks, Clocks, Descriptors, Memory, Versions, Settings, Backups];
 }

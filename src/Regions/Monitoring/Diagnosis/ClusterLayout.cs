@@ -8,7 +8,11 @@ namespace TiKvActors.Regions.Monitoring.Diagnosis;
 /// <param name="Stores">All stores but tombstones.</param>
 /// <param name="PdNodes">The host:port of each voter of the meta group.</param>
 /// <param name="VoterSets">The stores on which the regions have their voters. Null if that is unknown.</param>
-internal sealed record ClusterLayout(IReadOnlyList<Store> Stores, IReadOnlyList<string> PdNodes, IReadOnlyList<VoterSet>? VoterSets)
+internal sealed record ClusterLayout(
+    IReadOnlyList<Store> Stores,
+    IReadOnlyList<string> PdNodes,
+    IReadOnlyList<VoterSet>? VoterSets
+)
 {
     public static IReadOnlyList<string> VotersOf(MetaMembersResponse meta) =>
         [.. meta.Members.Where(m => m.Role is Role.Voter or Role.Incoming).Select(m => m.Address)];
@@ -17,14 +21,21 @@ internal sealed record ClusterLayout(IReadOnlyList<Store> Stores, IReadOnlyList<
     /// <returns>All nodes, ordered by address.</returns>
     public IEnumerable<NodeReport> Complete(IReadOnlyCollection<NodeReport> asked, ClusterStateResponse cluster)
     {
-        var others = Stores.Select(s => s.Address).Concat(PdNodes).Concat(cluster.Members.Select(m => m.Address))
+        var others = Stores
+            .Select(s => s.Address)
+            .Concat(PdNodes)
+            .Concat(cluster.Members.Select(m => m.Address))
             .Except(asked.Select(n => n.Address));
-        var nodes = asked.Concat(others.Select(a => new NodeReport { Address = a, Error = "it is not a member of the cluster" })).ToList();
+        var nodes = asked
+            .Concat(others.Select(a => new NodeReport { Address = a, Error = "it is not a member of the cluster" }))
+            .ToList();
         // A new store can have the address of one that was destroyed.
         foreach (var node in nodes.Where(n => n.Error.Length > 0))
             node.StoreId = Stores.Where(s => s.Address == node.Address).MinBy(s => s.PhysicallyDestroyed)?.Id ?? 0;
         foreach (var node in nodes)
-            node.Site = Stores.FirstOrDefault(s => s.Id == node.StoreId) is { } store ? Sites.Of(store.Labels) : Sites.OfRoles(node.Roles);
+            node.Site = Stores.FirstOrDefault(s => s.Id == node.StoreId) is { } store
+                ? Sites.Of(store.Labels)
+                : Sites.OfRoles(node.Roles);
         return nodes.OrderBy(n => n.Address, StringComparer.Ordinal);
     }
 }

@@ -12,9 +12,11 @@ internal static class KeyspaceChecks
         let size = report.Limits!.Sizes.GetValueOrDefault(limit.KeyspaceId)
         where limit.MaxBytes > 0 && size >= limit.MaxBytes / 10 * 9
         select Found(
-            Severity.Warning, Checks.Disks,
+            Severity.Warning,
+            Checks.Disks,
             size >= limit.MaxBytes
                 ? $"keyspace {limit.Keyspace} has reached its size limit, and refuses writes that add data"
                 : $"keyspace {limit.Keyspace} has used nine tenths of its size limit",
-            $"delete keys, or raise the limit with AccessApi.SetLimitsAsync(\"{limit.Keyspace}\", maxBytes: SIZE)");
+            $"delete keys, or raise the limit with AccessApi.SetLimitsAsync(\"{limit.Keyspace}\", maxBytes: SIZE)"
+        );
 }

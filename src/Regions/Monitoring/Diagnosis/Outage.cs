@@ -7,11 +7,19 @@ internal sealed class Outage
 {
     public Outage(ClusterReport report, ClusterLayout layout)
     {
-        var silentStores = report.Stores.Where(s => s.Condition is StoreCondition.Disconnected or StoreCondition.Down).ToList();
+        var silentStores = report
+            .Stores.Where(s => s.Condition is StoreCondition.Disconnected or StoreCondition.Down)
+            .ToList();
         Absent = [.. report.Nodes.Where(n => n.Error.Length > 0)];
-        Silent = [.. report.Nodes.Where(n => n.Error.Length == 0 && silentStores.Exists(s => s.Store.Address == n.Address))];
+        Silent =
+        [
+            .. report.Nodes.Where(n => n.Error.Length == 0 && silentStores.Exists(s => s.Store.Address == n.Address)),
+        ];
         var addresses = Absent.Concat(Silent).Select(n => n.Address).ToHashSet();
-        var lostStores = layout.Stores.Where(s => s.PhysicallyDestroyed || addresses.Contains(s.Address)).Select(s => s.Id).ToHashSet();
+        var lostStores = layout
+            .Stores.Where(s => s.PhysicallyDestroyed || addresses.Contains(s.Address))
+            .Select(s => s.Id)
+            .ToHashSet();
         foreach (var set in layout.VoterSets ?? [])
         {
             var lost = set.StoreIds.Count(lostStores.Contains);
@@ -52,8 +60,13 @@ internal sealed class Outage
     public ulong RegionsAtRisk { get; }
 
     /// <summary>Returns whether the problems of a node that answers are a part of the outage, or follow from it.</summary>
-    public bool Explains(NodeReport node) => Silent.Contains(node)
-        || (PdLacksMajority && node.Problems is [var only] && only.Contains("not a member of the cluster", StringComparison.Ordinal));
+    public bool Explains(NodeReport node) =>
+        Silent.Contains(node)
+        || (
+            PdLacksMajority
+            && node.Problems is [var only]
+            && only.Contains("not a member of the cluster", StringComparison.Ordinal)
+        );
 
     /// <summary>Returns how many more voters a group can lose and keep its majority; less than 0 if it has no majority.</summary>
     private static int Spare(int voters, int lost) => voters - lost - ((voters / 2) + 1);

@@ -11,7 +11,12 @@ internal static class RedundancyChecks
 
     /// <summary>Phrases of those warnings of PD that the checks find by themselves, in the figures of the report.</summary>
     private static readonly string[] _knownWarnings =
-        ["fewer replicas than they should", "each region has only", "is stored on a single node", "has a damaged file"];
+    [
+        "fewer replicas than they should",
+        "each region has only",
+        "is stored on a single node",
+        "has a damaged file",
+    ];
 
     public static IEnumerable<Finding> Run(ClusterReport report, ClusterLayout layout, Outage outage)
     {
@@ -23,15 +28,21 @@ internal static class RedundancyChecks
         if (incomplete > 0)
         {
             yield return Found(
-                Severity.Warning, Checks.Redundancy, $"{RegionsHave(incomplete)} too few replicas",
-                "PD adds them as soon as there are stores that can take them").Quoting(replication.WaitsFor);
+                    Severity.Warning,
+                    Checks.Redundancy,
+                    $"{RegionsHave(incomplete)} too few replicas",
+                    "PD adds them as soon as there are stores that can take them"
+                )
+                .Quoting(replication.WaitsFor);
         }
         else if (outage is { HasNodes: false, RegionsAtRisk: > 0 })
         {
             yield return Found(
-                Severity.Warning, Checks.Redundancy,
+                Severity.Warning,
+                Checks.Redundancy,
                 $"a store was destroyed, so one more failure could stop {Count(outage.RegionsAtRisk, "region")}",
-                "stop no node until PD has replaced the lost replicas");
+                "stop no node until PD has replaced the lost replicas"
+            );
         }
 
         if (!outage.HasNodes && TooSmall(report, layout) is { } small)
@@ -39,10 +50,15 @@ internal static class RedundancyChecks
 
         // PD has a warning for each region with different or damaged replicas. The check of the regions counts them.
         var hasSuspects = problems.Any(p => p.Problem is RegionProblem.InconsistentPeer or RegionProblem.DamagedPeer);
-        var others = replication.Warnings.Where(w => !Array.Exists(_knownWarnings, known => w.Contains(known, StringComparison.Ordinal))
-            && !(hasSuspects && w.Contains("region", StringComparison.Ordinal))).ToList();
+        var others = replication
+            .Warnings.Where(w =>
+                !Array.Exists(_knownWarnings, known => w.Contains(known, StringComparison.Ordinal))
+                && !(hasSuspects && w.Contains("region", StringComparison.Ordinal))
+            )
+            .ToList();
         if (others.Count > 0)
-            yield return Found(Severity.Warning, Checks.Pd, $"PD has {Count((ulong)others.Count, "warning")}", "").Quoting(others);
+            yield return Found(Severity.Warning, Checks.Pd, $"PD has {Count((ulong)others.Count, "warning")}", "")
+                .Quoting(others);
     }
 
     /// <summary>Returns a finding if the cluster was set up so that it can't lose a node.</summary>
@@ -54,7 +70,9 @@ internal static class RedundancyChecks
         if (replicas < SafeReplicas)
         {
             lacks.Add($"each region has only {Count(replicas, "replica")}");
-            steps.Add($"{(stores < SafeReplicas ? $"run {SafeReplicas} stores and " : "")}raise the number of replicas to {SafeReplicas}");
+            steps.Add(
+                $"{(stores < SafeReplicas ? $"run {SafeReplicas} stores and " : "")}raise the number of replicas to {SafeReplicas}"
+            );
         }
 
         if (layout.PdNodes.Count is > 0 and < SafeReplicas)
@@ -64,9 +82,13 @@ internal static class RedundancyChecks
         }
 
         // It is probably a mistake if the stores are there, and the replicas are not.
-        return lacks.Count == 0 ? null : Found(
-            replicas < SafeReplicas && stores >= SafeReplicas ? Severity.Warning : Severity.Note, Checks.Redundancy,
-            $"{List(lacks)}, so the failure of one node could stop the cluster",
-            $"to survive that, {string.Join(", then ", steps)} ({Operations}#add-a-node)");
+        return lacks.Count == 0
+            ? null
+            : Found(
+                replicas < SafeReplicas && stores >= SafeReplicas ? Severity.Warning : Severity.Note,
+                Checks.Redundancy,
+                $"{List(lacks)}, so the failure of one node could stop the cluster",
+                $"to survive that, {string.Join(", then ", steps)} ({Operations}#add-a-node)"
+            );
     }
 }

@@ -15,27 +15,41 @@ internal static class ResourceChecks
     /// <param name="IsShort">Returns whether the resource is running out.</param>
     /// <param name="Left">Returns the part of the resource that is left.</param>
     private sealed record Resource(
-        string Check, string Name, Func<NodeResources, bool> IsShort, Func<NodeResources, double> Left,
-        Func<NodeResources, string> Figures, string Remedy);
+        string Check,
+        string Name,
+        Func<NodeResources, bool> IsShort,
+        Func<NodeResources, double> Left,
+        Func<NodeResources, string> Figures,
+        string Remedy
+    );
 
     private static readonly Resource[] _resources =
     [
         new(
-            Checks.Disks, "disk space", r => r.AvailableBytes < Math.Min(r.DiskBytes / 10, Math.Max(r.UsedBytes, AmpleBytes)),
+            Checks.Disks,
+            "disk space",
+            r => r.AvailableBytes < Math.Min(r.DiskBytes / 10, Math.Max(r.UsedBytes, AmpleBytes)),
             r => (double)r.AvailableBytes / r.DiskBytes,
             r => $"{Sizes.Text(r.AvailableBytes)} of {Sizes.Text(r.DiskBytes)} are free",
-            $"free some space or add a store, before writes are refused ({Operations}#free-a-full-disk)"),
-
+            $"free some space or add a store, before writes are refused ({Operations}#free-a-full-disk)"
+        ),
         // A node refuses new clients from a little more than half of the limit: it keeps the rest for its files.
         new(
-            Checks.Descriptors, "file descriptors", r => r.OpenFilesLimit > 0 && r.OpenFiles > r.OpenFilesLimit / 2,
-            r => 1 - ((double)r.OpenFiles / r.OpenFilesLimit), r => $"{r.OpenFiles} of {r.OpenFilesLimit} are in use",
-            $"raise the limit of open files to 65536, or find the program that holds the connections ({Relieve})"),
+            Checks.Descriptors,
+            "file descriptors",
+            r => r.OpenFilesLimit > 0 && r.OpenFiles > r.OpenFilesLimit / 2,
+            r => 1 - ((double)r.OpenFiles / r.OpenFilesLimit),
+            r => $"{r.OpenFiles} of {r.OpenFilesLimit} are in use",
+            $"raise the limit of open files to 65536, or find the program that holds the connections ({Relieve})"
+        ),
         new(
-            Checks.Memory, "memory", r => r.MemoryLimitBytes > 0 && r.MemoryBytes > r.MemoryLimitBytes / 10 * 9,
+            Checks.Memory,
+            "memory",
+            r => r.MemoryLimitBytes > 0 && r.MemoryBytes > r.MemoryLimitBytes / 10 * 9,
             r => 1 - ((double)r.MemoryBytes / r.MemoryLimitBytes),
             r => $"{Sizes.Text(r.MemoryBytes)} of {Sizes.Text(r.MemoryLimitBytes)} are in use",
-            $"add memory, or lower tikv.resources.memory ({Operations}#memory)"),
+            $"add memory, or lower tikv.resources.memory ({Operations}#memory)"
+        ),
     ];
 
     /// <param name="nodes">The nodes that have answered.</param>
@@ -46,9 +60,14 @@ internal static class ResourceChecks
         {
             var what = troubled.TrueForAll(HasFullDisk) ? "a full disk" : "a problem";
             var finding = Found(
-                troubled.Exists(HasFullDisk) ? Severity.Critical : Severity.Warning, Checks.Nodes,
-                $"{Nodes(troubled)} {(troubled.Count == 1 ? "has" : "have")} {what}", remedy: "");
-            finding.RelatedChecks.AddRange(_resources.Where(r => troubled.Exists(n => IsShort(n, r))).Select(r => r.Check));
+                troubled.Exists(HasFullDisk) ? Severity.Critical : Severity.Warning,
+                Checks.Nodes,
+                $"{Nodes(troubled)} {(troubled.Count == 1 ? "has" : "have")} {what}",
+                remedy: ""
+            );
+            finding.RelatedChecks.AddRange(
+                _resources.Where(r => troubled.Exists(n => IsShort(n, r))).Select(r => r.Check)
+            );
             yield return finding.Quoting(troubled.SelectMany(n => n.Problems));
         }
 
@@ -59,12 +78,16 @@ internal static class ResourceChecks
                 continue;
             var (verb, where) = needy.Count == 1 ? ("is", "") : ("are", $" on {worst.Address}");
             yield return Found(
-                Severity.Warning, resource.Check,
-                $"{Nodes(needy)} {verb} short of {resource.Name}: {resource.Figures(worst.Resources)}{where}", resource.Remedy);
+                Severity.Warning,
+                resource.Check,
+                $"{Nodes(needy)} {verb} short of {resource.Name}: {resource.Figures(worst.Resources)}{where}",
+                resource.Remedy
+            );
         }
     }
 
-    private static bool IsShort(NodeReport node, Resource resource) => node.Resources is { } resources && resource.IsShort(resources);
+    private static bool IsShort(NodeReport node, Resource resource) =>
+        node.Resources is { } resources && resource.IsShort(resources);
 
     private static bool HasFullDisk(NodeReport node) => node.Resources is { DiskBytes: > 0, AvailableBytes: 0 };
 }

@@ -15,18 +15,29 @@ internal static class SurvivalCheck
         yield return Judge("any two nodes", [], anyNodes: 2);
 
         var sites = report.Nodes.Where(node => node.Site.Length > 0 && !away.Contains(node.Address));
-        foreach (var site in sites.GroupBy(node => node.Site, node => node.Address).OrderBy(site => site.Key, StringComparer.Ordinal))
+        foreach (
+            var site in sites
+                .GroupBy(node => node.Site, node => node.Address)
+                .OrderBy(site => site.Key, StringComparer.Ordinal)
+        )
             yield return Judge($"site {site.Key}", [.. site], anyNodes: 0);
 
         Survival Judge(string failure, HashSet<string> lost, int anyNodes)
         {
-            var regions = (ulong)layout.VoterSets.Where(set => Fails([.. set.StoreIds.Select(stores.GetValueOrDefault)]))
-                .Sum(set => (long)set.Regions);
-            string?[] victims = [Fails([.. layout.PdNodes]) ? "PD" : null, regions > 0 ? Wording.Count(regions, "region") : null];
+            var regions = (ulong)
+                layout
+                    .VoterSets.Where(set => Fails([.. set.StoreIds.Select(stores.GetValueOrDefault)]))
+                    .Sum(set => (long)set.Regions);
+            string?[] victims =
+            [
+                Fails([.. layout.PdNodes]) ? "PD" : null,
+                regions > 0 ? Wording.Count(regions, "region") : null,
+            ];
             return new Survival { Failure = failure, Stops = Wording.List(victims.OfType<string>()) };
 
             bool Fails(List<string?> voters) =>
-                voters.Count(node => node is not null && !away.Contains(node) && !lost.Contains(node)) - anyNodes <= voters.Count / 2;
+                voters.Count(node => node is not null && !away.Contains(node) && !lost.Contains(node)) - anyNodes
+                <= voters.Count / 2;
         }
     }
 }

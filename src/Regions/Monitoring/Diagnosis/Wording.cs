@@ -13,7 +13,13 @@ internal static class Wording
 
     /// <param name="problem">A sentence without its full stop. It may begin in lower case, and so may the remedy.</param>
     public static Finding Found(Severity severity, string check, string problem, string remedy) =>
-        new() { Severity = severity, Check = check, Problem = Sentence(problem), Remedy = Sentence(remedy) };
+        new()
+        {
+            Severity = severity,
+            Check = check,
+            Problem = Sentence(problem),
+            Remedy = Sentence(remedy),
+        };
 
     /// <summary>Adds messages of a node or of PD before the remedy.</summary>
     public static Finding Quoting(this Finding finding, params IEnumerable<string> messages)
@@ -34,7 +40,8 @@ internal static class Wording
 
     /// <summary>Returns "node a (store 1)", or "nodes a (store 1) and b (store 2)", and their site if they share one.</summary>
     public static string Nodes(IReadOnlyCollection<NodeReport> nodes) =>
-        (nodes.Count == 1 ? "node " : "nodes ") + List(nodes.Select(n => n.StoreId == 0 ? n.Address : $"{n.Address} (store {n.StoreId})"))
+        (nodes.Count == 1 ? "node " : "nodes ")
+        + List(nodes.Select(n => n.StoreId == 0 ? n.Address : $"{n.Address} (store {n.StoreId})"))
         + (nodes.Select(n => n.Site).Distinct().ToList() is [{ Length: > 0 } site] ? $" in site {site}" : "");
 
     /// <summary>Returns "1 region", or "2 regions".</summary>
@@ -45,5 +52,7 @@ internal static class Wording
     public static string RegionsHave(ulong count) => $"{Count(count, "region")} {(count == 1 ? "has" : "have")}";
 
     private static string Sentence(string text) =>
-        text.Length == 0 ? "" : $"{char.ToUpperInvariant(text[0])}{text[1..].TrimEnd('.')}{(text[^1] == '?' ? "" : ".")}";
+        text.Length == 0
+            ? ""
+            : $"{char.ToUpperInvariant(text[0])}{text[1..].TrimEnd('.')}{(text[^1] == '?' ? "" : ".")}";
 }

@@ -14,14 +14,16 @@ internal static class HeatGrid
     private sealed record Located(long From, long To, RangeValue[] Values);
 
     /// <returns>Null if the request is valid.</returns>
-    public static string? WhyInvalid(HeatMapRequest request) => request switch
-    {
-        _ when !Enum.IsDefined(request.Metric) => $"there is no metric {request.Metric}",
-        { FromMillis: < 0 } or { ToMillis: < 0 } => "from_millis and to_millis must not be negative",
-        { ToMillis: > 0 } when request.FromMillis >= request.ToMillis => "from_millis must be before to_millis",
-        { EndKey.IsEmpty: false } when KeyRanges.Compare(request.StartKey, request.EndKey) >= 0 => "start_key must be before end_key",
-        _ => null,
-    };
+    public static string? WhyInvalid(HeatMapRequest request) =>
+        request switch
+        {
+            _ when !Enum.IsDefined(request.Metric) => $"there is no metric {request.Metric}",
+            { FromMillis: < 0 } or { ToMillis: < 0 } => "from_millis and to_millis must not be negative",
+            { ToMillis: > 0 } when request.FromMillis >= request.ToMillis => "from_millis must be before to_millis",
+            { EndKey.IsEmpty: false } when KeyRanges.Compare(request.StartKey, request.EndKey) >= 0 =>
+                "start_key must be before end_key",
+            _ => null,
+        };
 
     /// <param name="request">A valid request. The grid is widened to the borders of the ranges and intervals in which it ends.</param>
     public static HeatMap Join(HeatMapRequest request, IReadOnlyList<HeatRecordsResponse> stores)
@@ -29,11 +31,21 @@ internal static class HeatGrid
         var times = ChooseTimes(request, stores);
         if (times.Count == 0)
             return new HeatMap();
-        var records = stores.SelectMany(s => s.Records).Select(r => (Record: r, Profile: KeyProfile.Decode(r.Ranges))).ToList();
+        var records = stores
+            .SelectMany(s => s.Records)
+            .Select(r => (Record: r, Profile: KeyProfile.Decode(r.Ranges)))
+            .ToList();
         // A store may have recorded several regions as one range. Their borders let the grid give each region an equal share.
-        var borders = KeyBorders.Of(stores.SelectMany(s => KeyBorders.Decode(HeatRanges.Parser.ParseFrom(s.Borders)).Starts)
-            .Concat(records.SelectMany(r => r.Profile.Borders.Starts)));
-        var located = records.ConvertAll(r => new Located(r.Record.FromMillis, r.Record.ToMillis, r.Profile.Locate(borders)));
+        var borders = KeyBorders.Of(
+            stores
+                .SelectMany(s => KeyBorders.Decode(HeatRanges.Parser.ParseFrom(s.Borders)).Starts)
+                .Concat(records.SelectMany(r => r.Profile.Borders.Starts))
+        );
+        var located = records.ConvertAll(r => new Located(
+            r.Record.FromMillis,
+            r.Record.ToMillis,
+            r.Profile.Locate(borders)
+        ));
         var (first, end) = (borders.IndexOf(request.StartKey), borders.IndexAfter(request.EndKey));
 
         var peaks = new double[end - first];
@@ -48,7 +60,8 @@ internal static class HeatGrid
         foreach (var (index, column) in Columns(times, located, borders.Count).Index())
         {
             for (var row = 0; row < rows.Count - 1; row++)
-                values[row * (times.Count - 1) + index] = (float)new ArraySegment<double>(column)[rows[row]..rows[row + 1]].Sum();
+                values[row * (times.Count - 1) + index] = (float)
+                    new ArraySegment<double>(column)[rows[row]..rows[row + 1]].Sum();
         }
 
         return new HeatMap
@@ -86,8 +99,10 @@ internal static class HeatGrid
         var to = stores.Select(s => s.RecordedUntilMillis).Where(until => until >= newest - Interval).Min();
         if (request.ToMillis > 0 && request.ToMillis < to)
             to = RoundUp(request.ToMillis, Interval);
-        var from = Math.Max(Math.Max(request.FromMillis, records.Min(r => r.FromMillis)), to - HeatSeries.RetentionMillis)
-            / Interval * Interval;
+        var from =
+            Math.Max(Math.Max(request.FromMillis, records.Min(r => r.FromMillis)), to - HeatSeries.RetentionMillis)
+            / Interval
+            * Interval;
         if (from >= to)
             return [];
         // Inner borders are multiples of the step, so that the columns stay the same from one request to the next.

@@ -20,14 +20,16 @@ internal sealed class HeatRecorder
     /// <summary>A timer may fire a little before the wall clock reaches the end of an interval.</summary>
     private const long EarlyMillis = 500;
 
-    private readonly Dictionary<HeatMetric, HeatSeries> _series = Enum.GetValues<HeatMetric>().ToDictionary(m => m, _ => new HeatSeries());
+    private readonly Dictionary<HeatMetric, HeatSeries> _series = Enum.GetValues<HeatMetric>()
+        .ToDictionary(m => m, _ => new HeatSeries());
     private ByteString _borders = ByteString.Empty;
     private ByteString _sizes = ByteString.Empty;
     private int _layoutHash;
     private long _recordedUntil;
 
     /// <summary>Returns the time until the next call of <see cref="Record"/>.</summary>
-    public static TimeSpan UntilNextRecord(long nowMillis) => TimeSpan.FromMilliseconds(EndAt(nowMillis) + IntervalMillis - nowMillis);
+    public static TimeSpan UntilNextRecord(long nowMillis) =>
+        TimeSpan.FromMilliseconds(EndAt(nowMillis) + IntervalMillis - nowMillis);
 
     /// <param name="readings">In any order. Ranges overlap if a region has split or merged since the last call.</param>
     public void Record(long nowMillis, IReadOnlyList<RegionReading> readings)
@@ -46,23 +48,29 @@ internal sealed class HeatRecorder
 
         foreach (var (metric, series) in _series)
         {
-            var ranges = metric == HeatMetric.StoredBytes ? _sizes
+            var ranges =
+                metric == HeatMetric.StoredBytes ? _sizes
                 : readings.Any(r => r[metric] > 0) ? layout.Value.Encode(metric, 1000.0 / (to - from))
                 : ByteString.Empty;
             series.Add(from, to, ranges, () => layout.Value.Borders);
         }
     }
 
-    public HeatRecordsResponse Answer(HeatRecordsRequest request) => new()
-    {
-        Records =
+    public HeatRecordsResponse Answer(HeatRecordsRequest request) =>
+        new()
         {
-            _series.GetValueOrDefault(request.Metric)?.Records
-                .Where(r => r.ToMillis > request.FromMillis && (request.ToMillis == 0 || r.FromMillis < request.ToMillis)) ?? [],
-        },
-        Borders = _borders,
-        RecordedUntilMillis = _recordedUntil,
-    };
+            Records =
+            {
+                _series
+                    .GetValueOrDefault(request.Metric)
+                    ?.Records.Where(r =>
+                        r.ToMillis > request.FromMillis && (request.ToMillis == 0 || r.FromMillis < request.ToMillis)
+                    )
+                    ?? [],
+            },
+            Borders = _borders,
+            RecordedUntilMillis = _recordedUntil,
+        };
 
     private static long EndAt(long nowMillis) => (nowMillis + EarlyMillis) / IntervalMillis * IntervalMillis;
 
@@ -101,14 +109,21 @@ internal sealed class HeatRecorder
         public ByteString Encode(HeatMetric metric, double weight)
         {
             var sums = new RangeSums(Borders.Count);
-            sums.Add(_places.Select((p, i) => new RangeValue(p.From, p.To, _readings[i][metric])).Where(r => r.Value > 0), weight);
-            return new KeyProfile(Borders, sums.TakeInto(new double[Borders.Count])).EncodeWithin(HeatSeries.MaxRecordBytes);
+            sums.Add(
+                _places.Select((p, i) => new RangeValue(p.From, p.To, _readings[i][metric])).Where(r => r.Value > 0),
+                weight
+            );
+            return new KeyProfile(Borders, sums.TakeInto(new double[Borders.Count])).EncodeWithin(
+                HeatSeries.MaxRecordBytes
+            );
         }
 
         private static (ByteString Start, ByteString End) RangeOf(RegionReading reading)
         {
             var (start, end) = (Shorten(reading.StartKey), Shorten(reading.EndKey));
-            return start == end ? (start, UnsafeByteOperations.UnsafeWrap(KeyRanges.EndOfPrefix(start.Span))) : (start, end);
+            return start == end
+                ? (start, UnsafeByteOperations.UnsafeWrap(KeyRanges.EndOfPrefix(start.Span)))
+                : (start, end);
         }
     }
 }

@@ -32,7 +32,14 @@ internal sealed class HeatSeries
             _records[^1] = new HeatRecord(last) { ToMillis = from };
         }
 
-        _records.Add(new HeatRecord { FromMillis = from, ToMillis = to, Ranges = ranges });
+        _records.Add(
+            new HeatRecord
+            {
+                FromMillis = from,
+                ToMillis = to,
+                Ranges = ranges,
+            }
+        );
         if (_records.Count > MaxRecords)
             Thin(to, regions());
     }
@@ -40,7 +47,8 @@ internal sealed class HeatSeries
     /// <summary>Merges the two neighbours that cover the least time for their age.</summary>
     private void Thin(long now, KeyBorders regions)
     {
-        var index = Enumerable.Range(0, _records.Count - 2)
+        var index = Enumerable
+            .Range(0, _records.Count - 2)
             .MinBy(i => (double)(_records[i + 1].ToMillis - _records[i].FromMillis) / (now - _records[i + 1].ToMillis));
         _records[index] = Merge(_records[index], _records[index + 1], regions);
         _records.RemoveAt(index + 1);

@@ -13,16 +13,25 @@ internal sealed class KeyProfile(KeyBorders borders, double[] values)
     public static KeyProfile Decode(ByteString encoded)
     {
         var ranges = HeatRanges.Parser.ParseFrom(encoded);
-        return new KeyProfile(KeyBorders.Decode(ranges), encoded.IsEmpty ? [0] : [.. ranges.Values.Select(v => (double)v)]);
+        return new KeyProfile(
+            KeyBorders.Decode(ranges),
+            encoded.IsEmpty ? [0] : [.. ranges.Values.Select(v => (double)v)]
+        );
     }
 
     /// <summary>Returns the ranges that have a value, as indexes of finer borders.</summary>
     /// <param name="finer">Includes all borders of this profile.</param>
     public RangeValue[] Locate(KeyBorders finer) =>
-    [
-        .. Enumerable.Range(0, borders.Count).Where(i => values[i] > 0)
-            .Select(i => new RangeValue(finer.IndexOf(borders.Starts[i]), finer.IndexAfter(borders.EndOf(i)), values[i])),
-    ];
+        [
+            .. Enumerable
+                .Range(0, borders.Count)
+                .Where(i => values[i] > 0)
+                .Select(i => new RangeValue(
+                    finer.IndexOf(borders.Starts[i]),
+                    finer.IndexAfter(borders.EndOf(i)),
+                    values[i]
+                )),
+        ];
 
     /// <summary>
     /// Encodes the profile, and merges ranges as far as needed to fit it into a size. The total stays the same. The result is empty if all
@@ -32,7 +41,7 @@ internal sealed class KeyProfile(KeyBorders borders, double[] values)
     {
         if (!values.Any(v => v > 0))
             return ByteString.Empty;
-        for (var rows = borders.Count; ;)
+        for (var rows = borders.Count; ; )
         {
             var ranges = Encode(RowChoice.Choose(values, rows));
             var size = ranges.CalculateSize();
@@ -48,7 +57,11 @@ internal sealed class KeyProfile(KeyBorders borders, double[] values)
         for (var row = 0; row < rowStarts.Count; row++)
         {
             var total = 0.0;
-            foreach (var value in values.AsSpan(rowStarts[row]..(row + 1 < rowStarts.Count ? rowStarts[row + 1] : values.Length)))
+            foreach (
+                var value in values.AsSpan(
+                    rowStarts[row]..(row + 1 < rowStarts.Count ? rowStarts[row + 1] : values.Length)
+                )
+            )
                 total += value;
             // Neighbours without a value need no border between them.
             if (total == 0 && totals is [.., 0])

@@ -25,7 +25,12 @@ public sealed class EventLog(TimeProvider time)
         ArgumentNullException.ThrowIfNull(text);
         if (!Enum.IsDefined(kind))
             throw new ArgumentOutOfRangeException(nameof(kind), kind, "there is no such kind of event");
-        var recorded = new NodeEvent { Kind = kind, RegionId = regionId, Text = ReportSize.Shorten(text, MaxTextLength) };
+        var recorded = new NodeEvent
+        {
+            Kind = kind,
+            RegionId = regionId,
+            Text = ReportSize.Shorten(text, MaxTextLength),
+        };
         lock (_gate)
         {
             recorded.TimeMillis = time.GetUtcNow().ToUnixTimeMilliseconds();

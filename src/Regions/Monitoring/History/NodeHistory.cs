@@ -21,7 +21,8 @@ internal sealed class NodeHistory
     public static long EndAt(long nowMillis) => (nowMillis + ToleranceMillis) / IntervalMillis * IntervalMillis;
 
     /// <summary>Returns the time until the next sample is due.</summary>
-    public static TimeSpan UntilNext(long nowMillis) => TimeSpan.FromMilliseconds(EndAt(nowMillis) + IntervalMillis - nowMillis);
+    public static TimeSpan UntilNext(long nowMillis) =>
+        TimeSpan.FromMilliseconds(EndAt(nowMillis) + IntervalMillis - nowMillis);
 
     /// <summary>Keeps a sample, which the caller must not change afterwards.</summary>
     public void Add(NodeSample sample)
@@ -30,8 +31,10 @@ internal sealed class NodeHistory
         {
             if (sample.EndMillis < _lastEnd)
                 ForgetAfter(sample.EndMillis);
-            while (_samples.TryPeek(out var oldest)
-                && (_samples.Count >= KeptMillis / IntervalMillis || oldest.EndMillis <= sample.EndMillis - KeptMillis))
+            while (
+                _samples.TryPeek(out var oldest)
+                && (_samples.Count >= KeptMillis / IntervalMillis || oldest.EndMillis <= sample.EndMillis - KeptMillis)
+            )
             {
                 _samples.Dequeue();
             }

@@ -35,12 +35,18 @@ internal static class ReportSize
 
     /// <summary>Cuts a text that is too long, and marks the cut.</summary>
     public static string Shorten(string text, int maxLength) =>
-        text.Length <= maxLength ? text : $"{text.AsSpan(0, maxLength - (char.IsHighSurrogate(text[maxLength - 2]) ? 2 : 1))}…";
+        text.Length <= maxLength
+            ? text
+            : $"{text.AsSpan(0, maxLength - (char.IsHighSurrogate(text[maxLength - 2]) ? 2 : 1))}…";
 
     private static (long, Action) Part<T>(RepeatedField<T> list, Func<RepeatedField<T>, IEnumerable<T>> keep)
         where T : IMessage => Part(list, keep, item => CodedOutputStream.ComputeMessageSize(item));
 
-    private static (long, Action) Part<T>(RepeatedField<T> list, Func<RepeatedField<T>, IEnumerable<T>> keep, Func<T, int> sizeOf)
+    private static (long, Action) Part<T>(
+        RepeatedField<T> list,
+        Func<RepeatedField<T>, IEnumerable<T>> keep,
+        Func<T, int> sizeOf
+    )
     {
         return (list.Sum(item => (long)sizeOf(item)), Shrink);
 

@@ -10,7 +10,8 @@ internal sealed class RecentLatencies
 
     private readonly long[] _counts = new long[BucketOf(uint.MaxValue) + 1];
 
-    public void Add(double seconds) => Interlocked.Increment(ref _counts[BucketOf((uint)Math.Clamp(seconds * 1e6, 1, uint.MaxValue))]);
+    public void Add(double seconds) =>
+        Interlocked.Increment(ref _counts[BucketOf((uint)Math.Clamp(seconds * 1e6, 1, uint.MaxValue))]);
 
     /// <summary>Removes the durations, and returns their number and their 99th percentile, rounded up. Both are 0 without any.</summary>
     public (ulong Count, uint P99Micros) Take()

@@ -39,14 +39,19 @@ internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
     public void OnSending(RaftMessage message)
     {
         ForgetAnswered();
-        if (_submitted is null || message.Message is not { MsgType: MessageType.MsgAppend, Entries: [var first, ..] entries })
+        if (
+            _submitted is null
+            || message.Message is not { MsgType: MessageType.MsgAppend, Entries: [var first, ..] entries }
+        )
             return;
         foreach (var write in _submitted)
         {
             if (write.EntryIndex < first.Index || write.EntryIndex > entries[^1].Index)
                 continue;
             message.Traces ??= new TracedEntries();
-            message.Traces.Entries.Add(new TracedEntry { Index = write.EntryIndex, TraceParent = write.Trace!.TraceParent });
+            message.Traces.Entries.Add(
+                new TracedEntry { Index = write.EntryIndex, TraceParent = write.Trace!.TraceParent }
+            );
         }
     }
 
@@ -57,8 +62,12 @@ internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
             return;
         foreach (var entry in traces.Entries)
         {
-            if (entry.Index > lastIndex && ActivityContext.TryParse(entry.TraceParent, traceState: null, isRemote: true, out var parent)
-                && (_received ??= []).Count < MaxTraced && !_received.Exists(e => e.Index == entry.Index && e.Parent == parent))
+            if (
+                entry.Index > lastIndex
+                && ActivityContext.TryParse(entry.TraceParent, traceState: null, isRemote: true, out var parent)
+                && (_received ??= []).Count < MaxTraced
+                && !_received.Exists(e => e.Index == entry.Index && e.Parent == parent)
+            )
                 _received.Add(new ReceivedEntry(entry.Index, parent, monitor.Time.GetTimestamp()));
         }
     }
@@ -76,7 +85,13 @@ internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
         {
             var duration = monitor.Time.GetElapsedTime(entry.ReceivedAt);
             RequestTrace.RecordRemoteWork(
-                "follower_persist", entry.Parent, monitor.Time.GetUtcNow() - duration, duration, monitor.Node, regionId);
+                "follower_persist",
+                entry.Parent,
+                monitor.Time.GetUtcNow() - duration,
+                duration,
+                monitor.Node,
+                regionId
+            );
         }
 
         if (_received.RemoveAll(IsPersisted) > 0 && _received.Count == 0)

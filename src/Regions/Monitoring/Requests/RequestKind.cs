@@ -68,7 +68,8 @@ internal sealed class RequestKind
     public int Index { get; private set; }
 
     /// <returns>Null for a request that is about the store, and not about data.</returns>
-    public static RequestKind? Of(IRegionRequest request) => _byType.TryGetValue(request.GetType(), out var kind) ? kind : null;
+    public static RequestKind? Of(IRegionRequest request) =>
+        _byType.TryGetValue(request.GetType(), out var kind) ? kind : null;
 
     /// <summary>Returns the first key of a request of this kind, or null, and the start timestamp of its transaction, or 0.</summary>
     public (ByteString? Key, ulong StartTs) SubjectOf(IRegionRequest request) => _subject(request);

@@ -14,22 +14,46 @@ internal sealed class RequestMetrics : IDisposable
     private static readonly ConcurrentDictionary<RequestMetrics, bool> _nodes = [];
 
     private static readonly Histogram<double> _duration = NewHistogram(
-        "tikv.grpc.msg.duration", "Time from the arrival of a client's request to its answer", 5e-5, 20);
+        "tikv.grpc.msg.duration",
+        "Time from the arrival of a client's request to its answer",
+        5e-5,
+        20
+    );
 
     private static readonly Histogram<double> _stages = NewHistogram(
-        "tikv.request.stage.duration", $"Time in each stage, of every write and of one in {ReadsPerSample} reads", 1e-5, 22);
+        "tikv.request.stage.duration",
+        $"Time in each stage, of every write and of one in {ReadsPerSample} reads",
+        1e-5,
+        22
+    );
 
     private static readonly Histogram<double> _latchWait = NewHistogram(
-        "tikv.scheduler.latch_wait.duration", "Time that writes wait for other writes to their keys", 1e-5, 22);
+        "tikv.scheduler.latch_wait.duration",
+        "Time that writes wait for other writes to their keys",
+        1e-5,
+        22
+    );
 
     private static readonly Histogram<double> _commit = NewHistogram(
-        "tikv.raftstore.commit_log.duration", "Time from the start of the leader's journal write to the commit of a write", 1e-5, 22);
+        "tikv.raftstore.commit_log.duration",
+        "Time from the start of the leader's journal write to the commit of a write",
+        1e-5,
+        22
+    );
 
     private static readonly Histogram<double> _append = NewHistogram(
-        "tikv.raftstore.append_log.duration", "Time that a leader or follower waits for a write to the journal", 1e-5, 22);
+        "tikv.raftstore.append_log.duration",
+        "Time that a leader or follower waits for a write to the journal",
+        1e-5,
+        22
+    );
 
     private static readonly Histogram<double> _apply = NewHistogram(
-        "tikv.raftstore.apply.duration", "Time from the commit of entries until the leader has applied them", 1e-5, 22);
+        "tikv.raftstore.apply.duration",
+        "Time from the commit of entries until the leader has applied them",
+        1e-5,
+        22
+    );
 
     private readonly KeyValuePair<string, object?> _node;
 
@@ -39,10 +63,17 @@ internal sealed class RequestMetrics : IDisposable
     static RequestMetrics()
     {
         _meter.CreateObservableCounter(
-            "tikv.requests", () => _nodes.Keys.SelectMany(node => node.ObserveResults()), unit: null, "Answered requests of clients");
+            "tikv.requests",
+            () => _nodes.Keys.SelectMany(node => node.ObserveResults()),
+            unit: null,
+            "Answered requests of clients"
+        );
         _meter.CreateObservableCounter(
-            "tikv.grpc.msg.fail", () => _nodes.Keys.SelectMany(node => node.ObserveFailures()), unit: null,
-            "Requests of clients that got a region error or were refused");
+            "tikv.grpc.msg.fail",
+            () => _nodes.Keys.SelectMany(node => node.ObserveFailures()),
+            unit: null,
+            "Requests of clients that got a region error or were refused"
+        );
     }
 
     /// <param name="node">host:port of the node.</param>
@@ -85,7 +116,12 @@ internal sealed class RequestMetrics : IDisposable
     private static Histogram<double> NewHistogram(string name, string description, double first, int buckets)
     {
         double[] ends = [.. Enumerable.Range(0, buckets).Select(i => first * (1 << i))];
-        return _meter.CreateHistogram(name, "s", description, advice: new InstrumentAdvice<double> { HistogramBucketBoundaries = ends });
+        return _meter.CreateHistogram(
+            name,
+            "s",
+            description,
+            advice: new InstrumentAdvice<double> { HistogramBucketBoundaries = ends }
+        );
     }
 
     private IEnumerable<Measurement<long>> ObserveResults() =>
@@ -102,5 +138,6 @@ internal sealed class RequestMetrics : IDisposable
         let failures = RequestResult.All.Where(result => result.IsFailure).Sum(result => CountOf(kind, result))
         select new Measurement<long>(failures, _node, new("type", kind.Name));
 
-    private long CountOf(RequestKind kind, RequestResult result) => Volatile.Read(ref _counts[kind.Index][result.Index]);
+    private long CountOf(RequestKind kind, RequestResult result) =>
+        Volatile.Read(ref _counts[kind.Index][result.Index]);
 }

@@ -25,7 +25,12 @@ public sealed class RequestMonitor : IDisposable
 
     /// <param name="node">host:port of the node.</param>
     /// <param name="logSlow">See <see cref="SlowLog"/>. Called on any thread.</param>
-    internal RequestMonitor(string node, RequestMonitorSettings settings, TimeProvider time, Action<SlowRequest, int> logSlow)
+    internal RequestMonitor(
+        string node,
+        RequestMonitorSettings settings,
+        TimeProvider time,
+        Action<SlowRequest, int> logSlow
+    )
     {
         (Node, _settings, Time) = (node, settings, time);
         _slowSeconds = settings.SlowThreshold.TotalSeconds;
@@ -99,12 +104,20 @@ public sealed class RequestMonitor : IDisposable
     {
         var parent = default(ActivityContext);
         // W3C's rule for a malformed context is to ignore it.
-        var isSampled = context is { TraceParent.Length: > 0 }
+        var isSampled =
+            context is { TraceParent.Length: > 0 }
             && ActivityContext.TryParse(context.TraceParent, traceState: null, isRemote: true, out parent)
                 ? parent.TraceFlags.HasFlag(ActivityTraceFlags.Recorded)
-                : context?.Sender != RequestSender.RoutedPart && Random.Shared.NextDouble() < _settings.TraceSampleRatio;
+                : context?.Sender != RequestSender.RoutedPart
+                    && Random.Shared.NextDouble() < _settings.TraceSampleRatio;
         return isSampled
-            ? RequestTrace.Start(kind.Name, parent, Time.GetUtcNow() - Time.GetElapsedTime(arrivedAt), Node, context?.RegionId ?? 0)
+            ? RequestTrace.Start(
+                kind.Name,
+                parent,
+                Time.GetUtcNow() - Time.GetElapsedTime(arrivedAt),
+                Node,
+                context?.RegionId ?? 0
+            )
             : null;
     }
 

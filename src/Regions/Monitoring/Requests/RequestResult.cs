@@ -20,7 +20,11 @@ internal sealed class RequestResult
     /// <summary>The results of region errors, by <see cref="RegionErrorKind"/>.</summary>
     private static readonly RequestResult[] _regionErrors = Array.ConvertAll(
         Enum.GetValues<RegionErrorKind>(),
-        kind => new RequestResult(kind == RegionErrorKind.Unknown ? "region_error" : ToSnakeCase(kind.ToString()), isFailure: true));
+        kind => new RequestResult(
+            kind == RegionErrorKind.Unknown ? "region_error" : ToSnakeCase(kind.ToString()),
+            isFailure: true
+        )
+    );
 
     private RequestResult(string name, bool isFailure)
     {
@@ -39,16 +43,17 @@ internal sealed class RequestResult
     public int Index { get; }
 
     /// <summary>Returns the result of a response. If several keys have errors, the first one decides.</summary>
-    public static RequestResult Of(IMessage response) => response switch
-    {
-        IRegionResponse { RegionError: { } error } => _regionErrors[(int)error.Kind()],
-        Protocol.Coprocessorpb.Response { Locked: not null } => _locked,
-        IErrorTextResponse text => text.Error.Length == 0 ? _ok : _refused,
-        IKeyErrorResponse { Error: { } error } => Of(error),
-        IKeyErrorsResponse { Errors: [var error, ..] } => Of(error),
-        IPairsResponse pairs => Of(pairs),
-        _ => _ok,
-    };
+    public static RequestResult Of(IMessage response) =>
+        response switch
+        {
+            IRegionResponse { RegionError: { } error } => _regionErrors[(int)error.Kind()],
+            Protocol.Coprocessorpb.Response { Locked: not null } => _locked,
+            IErrorTextResponse text => text.Error.Length == 0 ? _ok : _refused,
+            IKeyErrorResponse { Error: { } error } => Of(error),
+            IKeyErrorsResponse { Errors: [var error, ..] } => Of(error),
+            IPairsResponse pairs => Of(pairs),
+            _ => _ok,
+        };
 
     private static RequestResult Of(IPairsResponse response)
     {
@@ -62,15 +67,16 @@ internal sealed class RequestResult
         return _ok;
     }
 
-    private static RequestResult Of(KeyError error) => error switch
-    {
-        { Deadlock: not null } => _deadlock,
-        { Locked: not null } => _locked,
-        { Conflict: not null } => _writeConflict,
-        { AlreadyExist: not null } => _alreadyExists,
-        { Abort.Length: > 0 } => _refused,
-        _ => _keyError,
-    };
+    private static RequestResult Of(KeyError error) =>
+        error switch
+        {
+            { Deadlock: not null } => _deadlock,
+            { Locked: not null } => _locked,
+            { Conflict: not null } => _writeConflict,
+            { AlreadyExist: not null } => _alreadyExists,
+            { Abort.Length: > 0 } => _refused,
+            _ => _keyError,
+        };
 
     private static string ToSnakeCase(string name)
     {

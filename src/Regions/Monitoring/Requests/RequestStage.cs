@@ -53,8 +53,20 @@ internal static class RequestStages
 
     private static readonly string[] _names =
     [
-        "queue", "route", "leader_wait", "latch", "read_index", "apply_wait", "reader_wait", "read", "timestamp_wait", "lock_wait",
-        "propose", "persist", "commit", "apply",
+        "queue",
+        "route",
+        "leader_wait",
+        "latch",
+        "read_index",
+        "apply_wait",
+        "reader_wait",
+        "read",
+        "timestamp_wait",
+        "lock_wait",
+        "propose",
+        "persist",
+        "commit",
+        "apply",
     ];
 
     public static string Name(this RequestStage stage) => _names[(int)stage];

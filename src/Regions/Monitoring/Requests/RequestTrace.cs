@@ -36,7 +36,13 @@ internal sealed class RequestTrace
     /// <param name="parent">The caller's span. With the default value, a new trace begins.</param>
     /// <param name="regionId">0 if the request names no region.</param>
     /// <returns>Null if no listener records the span.</returns>
-    public static RequestTrace? Start(string kind, ActivityContext parent, DateTimeOffset start, string node, ulong regionId)
+    public static RequestTrace? Start(
+        string kind,
+        ActivityContext parent,
+        DateTimeOffset start,
+        string node,
+        ulong regionId
+    )
     {
         using var outside = OutsideOfSpans.Enter();
         var span = _source.StartActivity(kind, ActivityKind.Server, parent, startTime: start);
@@ -52,11 +58,21 @@ internal sealed class RequestTrace
 
     /// <summary>Records a span for work that this node has done for a request on another node.</summary>
     public static void RecordRemoteWork(
-        string name, ActivityContext parent, DateTimeOffset start, TimeSpan duration, string node, ulong regionId)
+        string name,
+        ActivityContext parent,
+        DateTimeOffset start,
+        TimeSpan duration,
+        string node,
+        ulong regionId
+    )
     {
         using var outside = OutsideOfSpans.Enter();
-        _source.StartActivity(name, ActivityKind.Consumer, parent, startTime: start)
-            ?.SetTag(NodeTag, node).SetTag(RegionTag, (long)regionId).SetEndTime(start.UtcDateTime + duration).Stop();
+        _source
+            .StartActivity(name, ActivityKind.Consumer, parent, startTime: start)
+            ?.SetTag(NodeTag, node)
+            .SetTag(RegionTag, (long)regionId)
+            .SetEndTime(start.UtcDateTime + duration)
+            .Stop();
     }
 
     /// <param name="end">The time from the start of the request to the end of the stage.</param>
@@ -72,8 +88,10 @@ internal sealed class RequestTrace
         var (origin, start) = (_span.StartTimeUtc, TimeSpan.Zero);
         foreach (var (stage, end) in _stages)
         {
-            _source.StartActivity(stage.Name(), ActivityKind.Internal, _span.Context, startTime: origin + start)
-                ?.SetEndTime(origin + end).Stop();
+            _source
+                .StartActivity(stage.Name(), ActivityKind.Internal, _span.Context, startTime: origin + start)
+                ?.SetEndTime(origin + end)
+                .Stop();
             start = end;
         }
 

@@ -12,32 +12,45 @@ internal static class BulkKeys
     private static readonly ByteString _rawStart = ByteString.CopyFrom(RawKeySpace.RawPrefix);
     private static readonly ByteString _rawEnd = ByteString.CopyFrom(RawKeySpace.RawPrefix + 1);
 
-    public static string? CheckKind(KeyKind kind, APIVersion mode) => kind switch
-    {
-        KeyKind.Raw => null,
-        KeyKind.Transactional => mode == APIVersion.V1Ttl ? "a cluster of API mode v1ttl has no transactional keys" : null,
-        _ => "the request must say whether its keys are raw or transactional",
-    };
+    public static string? CheckKind(KeyKind kind, APIVersion mode) =>
+        kind switch
+        {
+            KeyKind.Raw => null,
+            KeyKind.Transactional => mode == APIVersion.V1Ttl
+                ? "a cluster of API mode v1ttl has no transactional keys"
+                : null,
+            _ => "the request must say whether its keys are raw or transactional",
+        };
 
     public static string? CheckSpace(RowSpace? space, APIVersion mode) =>
-        CheckKind(space?.Kind ?? KeyKind.Unknown, mode) ?? RawKeys.CheckFamily(space!.Cf, mode)
-            ?? (space.Prefix.Length <= 4 ? null : "the prefix is longer than that of a keyspace");
+        CheckKind(space?.Kind ?? KeyKind.Unknown, mode)
+        ?? RawKeys.CheckFamily(space!.Cf, mode)
+        ?? (space.Prefix.Length <= 4 ? null : "the prefix is longer than that of a keyspace");
 
     /// <summary>Checks that all keys of a range have the prefix, and are of the right kind.</summary>
     public static string? CheckRange(RowSpace space, ByteString start, ByteString end, APIVersion mode)
     {
-        var isOfKind = mode != APIVersion.V2
-            || (space.Kind == KeyKind.Raw ? HasPrefix(start, end, _rawStart) : !KeyRanges.Overlaps(start, end, _rawStart, _rawEnd));
-        return isOfKind && HasPrefix(start, end, space.Prefix) && (end.IsEmpty || KeyRanges.Compare(start, end) < 0) ? null
+        var isOfKind =
+            mode != APIVersion.V2
+            || (
+                space.Kind == KeyKind.Raw
+                    ? HasPrefix(start, end, _rawStart)
+                    : !KeyRanges.Overlaps(start, end, _rawStart, _rawEnd)
+            );
+        return isOfKind && HasPrefix(start, end, space.Prefix) && (end.IsEmpty || KeyRanges.Compare(start, end) < 0)
+            ? null
             : $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} is empty, or has keys of another kind or prefix";
     }
 
     /// <summary>Returns whether region keys of this kind are memcomparable. Otherwise they are the request keys.</summary>
-    public static bool IsEncoded(KeyKind kind, APIVersion mode) => kind == KeyKind.Transactional || mode == APIVersion.V2;
+    public static bool IsEncoded(KeyKind kind, APIVersion mode) =>
+        kind == KeyKind.Transactional || mode == APIVersion.V2;
 
     private static bool HasPrefix(ByteString start, ByteString end, ByteString prefix) =>
         start.Span.StartsWith(prefix.Span)
         // A keyspace ends where the next one begins, which may be the end of its prefix followed by zeros.
         && RegionKeys.CompareEnds(
-            end.Length == prefix.Length ? end.Span.TrimEnd((byte)0) : end.Span, KeyRanges.EndOfPrefix(prefix.Span)) <= 0;
+            end.Length == prefix.Length ? end.Span.TrimEnd((byte)0) : end.Span,
+            KeyRanges.EndOfPrefix(prefix.Span)
+        ) <= 0;
 }

@@ -29,7 +29,12 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
 
     public ExportRowsResponse ReadRaw(IDataSnapshot snapshot, long aliveAt)
     {
-        using var cursor = snapshot.OpenCursor(RawKeys.Family(request.Space.Cf), start.Span, end.Span, fillCache: false);
+        using var cursor = snapshot.OpenCursor(
+            RawKeys.Family(request.Space.Cf),
+            start.Span,
+            end.Span,
+            fillCache: false
+        );
         var passed = 0;
         for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
         {
@@ -81,20 +86,20 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
         {
             if (scanner.Row.Error is { } error)
                 response.Locks.Add(error.Locked);
-        }
-        while (scanner.KeysPassed < last && scanner.MoveNext(maxKeys: 1) != false);
+        } while (scanner.KeysPassed < last && scanner.MoveNext(maxKeys: 1) != false);
         return response;
     }
 
-    private ExportRowsResponse EndAt(ReadOnlySpan<byte> regionKey, bool hasMore) => new()
-    {
-        Rows = request.ChecksumOnly ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(_rows.WrittenMemory),
-        RowCount = (ulong)_sum.Keys,
-        RowBytes = (ulong)_sum.Bytes,
-        Checksum = _sum.Checksum,
-        EndKey = ByteString.CopyFrom(RequestKeyOf(regionKey)),
-        HasMore = hasMore,
-    };
+    private ExportRowsResponse EndAt(ReadOnlySpan<byte> regionKey, bool hasMore) =>
+        new()
+        {
+            Rows = request.ChecksumOnly ? ByteString.Empty : UnsafeByteOperations.UnsafeWrap(_rows.WrittenMemory),
+            RowCount = (ulong)_sum.Keys,
+            RowBytes = (ulong)_sum.Bytes,
+            Checksum = _sum.Checksum,
+            EndKey = ByteString.CopyFrom(RequestKeyOf(regionKey)),
+            HasMore = hasMore,
+        };
 
     private ReadOnlySpan<byte> RequestKeyOf(ReadOnlySpan<byte> regionKey) =>
         !regionKey.IsEmpty && BulkKeys.IsEncoded(request.Kind, mode) ? Memcomparable.Decode(regionKey) : regionKey;

@@ -15,8 +15,12 @@ namespace TiKvActors.Regions.Transactions.Bulk;
 
 /// <summary>Reads a page of rows for a backup, or their checksum. It leaves the block cache alone, and makes no region split.</summary>
 /// <param name="pins">Null if the store cannot pin snapshots.</param>
-internal sealed class ExportRows(ExportRowsRequest request, TimeSpan deadline, RequestScope scope, PinnedSnapshots? pins)
-    : TxnRead(request, deadline, scope)
+internal sealed class ExportRows(
+    ExportRowsRequest request,
+    TimeSpan deadline,
+    RequestScope scope,
+    PinnedSnapshots? pins
+) : TxnRead(request, deadline, scope)
 {
     private readonly ByteString _start = RegionKeyOf(request.StartKey, request.Kind, scope.Mode);
     private readonly ByteString _end = RegionKeyOf(request.EndKey, request.Kind, scope.Mode);
@@ -28,11 +32,14 @@ internal sealed class ExportRows(ExportRowsRequest request, TimeSpan deadline, R
     public override ulong ReadTs => request.Kind == KeyKind.Transactional ? request.Version : 0;
 
     public static string? Check(ExportRowsRequest request, APIVersion mode) =>
-        BulkKeys.CheckSpace(request.Space, mode) ?? BulkKeys.CheckRange(request.Space, request.StartKey, request.EndKey, mode)
-        ?? (request.Context?.StaleRead == true ? "rows cannot be exported by a stale read"
+        BulkKeys.CheckSpace(request.Space, mode)
+        ?? BulkKeys.CheckRange(request.Space, request.StartKey, request.EndKey, mode)
+        ?? (
+            request.Context?.StaleRead == true ? "rows cannot be exported by a stale read"
             : request.Kind == KeyKind.Transactional && (request.Version == 0 || request.SnapshotId != 0)
                 ? "transactional rows are exported at a timestamp, not from a pinned snapshot"
-            : null);
+            : null
+        );
 
     public override bool Covers(ByteString key) => RegionKeys.Contains(_start.Span, _end.Span, key.Span);
 
@@ -70,16 +77,25 @@ internal sealed class ExportRows(ExportRowsRequest request, TimeSpan deadline, R
     /// <param name="current">The region with which the peer checked the request. The snapshot may be newer or, if pinned, older.</param>
     private ExportRowsResponse Read(IDataSnapshot snapshot, ulong regionId, Region current, MonotonicClock clock)
     {
-        if (snapshot.ReadRegionState(regionId) is not { State: PeerState.Normal, Region: var region }
-            || (!request.Continues && region.RegionEpoch.Version != current.RegionEpoch.Version) || !KeyRanges.Contains(region, _start))
-            return new ExportRowsResponse { RegionError = RegionErrors.StaleCommand($"region {regionId} changed while it was read") };
+        if (
+            snapshot.ReadRegionState(regionId) is not { State: PeerState.Normal, Region: var region }
+            || (!request.Continues && region.RegionEpoch.Version != current.RegionEpoch.Version)
+            || !KeyRanges.Contains(region, _start)
+        )
+            return new ExportRowsResponse
+            {
+                RegionError = RegionErrors.StaleCommand($"region {regionId} changed while it was read"),
+            };
 
         var page = new ExportPage(request, Scope.Mode, _start, KeyRanges.MinEnd(_end, region.EndKey));
         if (request.Kind == KeyKind.Raw)
             return page.ReadRaw(snapshot, request.AliveAt != 0 ? request.AliveAt : clock.UnixMilliseconds);
         var safePoint = Math.Max(current.GcSafePoint, region.GcSafePoint);
         if (request.Version < safePoint)
-            return new ExportRowsResponse { Error = new KeyError { Abort = BelowSafePoint.Describe(request.Version, safePoint) } };
+            return new ExportRowsResponse
+            {
+                Error = new KeyError { Abort = BelowSafePoint.Describe(request.Version, safePoint) },
+            };
         var response = page.ReadTransactional(snapshot);
         response.ErasedAt = region.ErasedAt;
         if (request.ImportId != 0 && !request.ChecksumOnly)

@@ -8,9 +8,13 @@ namespace TiKvActors.Regions.Transactions.Bulk;
 internal sealed class FenceRegion(FenceRegionRequest request, TimeSpan deadline, RequestScope scope)
     : FenceRequest(request.Context, deadline, request.Fence)
 {
-    public static string? Check(FenceRegionRequest request, APIVersion mode) => BulkKeys.CheckKind(request.Kind, mode)
-        ?? (request.Fence is { ImportId: > 0 and <= long.MaxValue } fence && Enum.IsDefined(fence.Change)
-            ? null : "the request must name an import and a change");
+    public static string? Check(FenceRegionRequest request, APIVersion mode) =>
+        BulkKeys.CheckKind(request.Kind, mode)
+        ?? (
+            request.Fence is { ImportId: > 0 and <= long.MaxValue } fence && Enum.IsDefined(fence.Change)
+                ? null
+                : "the request must name an import and a change"
+        );
 
     public override void Succeed() => scope.Responder.Respond(new FenceRegionResponse());
 

@@ -18,7 +18,8 @@ namespace TiKvActors.Regions.Transactions.Bulk;
 /// Writes rows to a region that an import has closed. Transactional rows are written as committed, without locks: their start timestamp is
 /// the import's id.
 /// </summary>
-internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, RequestScope scope) : WriteRequest(request.Context, deadline)
+internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, RequestScope scope)
+    : WriteRequest(request.Context, deadline)
 {
     private static readonly string _writeFamily = ColumnFamilies.NameOf(ColumnFamily.Write);
 
@@ -28,22 +29,37 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
     private byte[]? _highestKey;
     private int _bytes;
 
-    public override IReadOnlyList<Request> Mutations => field ??= [.. _rows.Select(family => new Request
-    {
-        CmdType = CmdType.PutRows,
-        PutRows = new PutRowsRequest { Cf = family.Key, Rows = UnsafeByteOperations.UnsafeWrap(family.Value.WrittenMemory) },
-    })];
+    public override IReadOnlyList<Request> Mutations =>
+        field ??= [
+            .. _rows.Select(family => new Request
+            {
+                CmdType = CmdType.PutRows,
+                PutRows = new PutRowsRequest
+                {
+                    Cf = family.Key,
+                    Rows = UnsafeByteOperations.UnsafeWrap(family.Value.WrittenMemory),
+                },
+            }),
+        ];
 
     public override int Bytes => _bytes;
 
     public override bool IsImport => true;
 
-    public static string? Check(ImportRowsRequest request, APIVersion mode) => BulkKeys.CheckSpace(request.Space, mode)
-        ?? (request.CommitTs is var commitTs && commitTs > request.ImportId && commitTs <= long.MaxValue
-            ? null : "the commit timestamp must be later than the import's id");
+    public static string? Check(ImportRowsRequest request, APIVersion mode) =>
+        BulkKeys.CheckSpace(request.Space, mode)
+        ?? (
+            request.CommitTs is var commitTs && commitTs > request.ImportId && commitTs <= long.MaxValue
+                ? null
+                : "the commit timestamp must be later than the import's id"
+        );
 
     /// <returns>The request, or the reason why its rows are invalid.</returns>
-    public static (RegionRequest? Request, string? Refusal) Create(ImportRowsRequest request, TimeSpan deadline, RequestScope scope)
+    public static (RegionRequest? Request, string? Refusal) Create(
+        ImportRowsRequest request,
+        TimeSpan deadline,
+        RequestScope scope
+    )
     {
         var import = new ImportRows(request, deadline, scope);
         try
@@ -65,8 +81,13 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
     }
 
     public override Error? CheckKeys(Region region) =>
-        new[] { _lowestKey, _highestKey }.OfType<byte[]>().Select(key => UnsafeByteOperations.UnsafeWrap(key))
-            .FirstOrDefault(key => !KeyRanges.Contains(region, key)) is { } outside ? RegionErrors.KeyNotInRegion(outside, region) : null;
+        new[] { _lowestKey, _highestKey }
+            .OfType<byte[]>()
+            .Select(key => UnsafeByteOperations.UnsafeWrap(key))
+            .FirstOrDefault(key => !KeyRanges.Contains(region, key))
+            is { } outside
+            ? RegionErrors.KeyNotInRegion(outside, region)
+            : null;
 
     public override Error? CheckOpen(Region region) => ImportFence.CheckClosedBy(region, request.ImportId);
 
@@ -79,7 +100,10 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
     private static string? CheckRow(ReadOnlySpan<byte> key, PackedRow row, KeyKind kind, APIVersion mode)
     {
         var hasKeyspace = mode == APIVersion.V2 && key is [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, ..];
-        if (RequestLimits.CheckEntry(hasKeyspace ? key[Math.Min(4, key.Length)..] : key, row.Value.Length) is { } refusal)
+        if (
+            RequestLimits.CheckEntry(hasKeyspace ? key[Math.Min(4, key.Length)..] : key, row.Value.Length) is
+            { } refusal
+        )
             return refusal;
         if (mode == APIVersion.V2 && (key[0] == RawKeySpace.RawPrefix) != (kind == KeyKind.Raw))
             return $"invalid key mode: key {KeyText.Brief(key)} is not of the request's kind";
@@ -104,7 +128,12 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
         var shortValue = row.Value.Length <= WriteRecord.MaxShortValueBytes ? ByteString.CopyFrom(row.Value) : null;
         if (shortValue is null)
             Put("", MvccKeys.Versioned(regionKey, request.ImportId), row.Value);
-        var record = new WriteRecord { Kind = WriteKind.Put, StartTs = request.ImportId, ShortValue = shortValue };
+        var record = new WriteRecord
+        {
+            Kind = WriteKind.Put,
+            StartTs = request.ImportId,
+            ShortValue = shortValue,
+        };
         Put(_writeFamily, MvccKeys.Versioned(regionKey, request.CommitTs), record.Encode());
     }
 

@@ -34,7 +34,14 @@ internal sealed class CheckSecondaryLocks(CheckSecondaryLocksRequest request) : 
             var writes = new TxnWrites();
             if (isOwn)
                 writes.DeleteLock(key);
-            var record = KeyRollbacks.RollBackUnlocked(reader, writes, key, request.StartVersion, isOwn ? null : found, isProtected: true);
+            var record = KeyRollbacks.RollBackUnlocked(
+                reader,
+                writes,
+                key,
+                request.StartVersion,
+                isOwn ? null : found,
+                isProtected: true
+            );
             return new TxnDecision.Answer(new CheckSecondaryLocksResponse { CommitTs = record.CommitTs }, writes);
         }
 

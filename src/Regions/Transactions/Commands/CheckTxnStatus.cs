@@ -21,7 +21,8 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
     /// stands for the latest version). CurrentTs doesn't count: it may be an estimate, good enough only for the age of a lock. If commits
     /// had to be above it, they could be above everything that PD has issued, and the next snapshots would miss them.
     /// </summary>
-    public override ulong ReadTs => Math.Max(request.LockTs, request.CallerStartTs == ulong.MaxValue ? 0 : request.CallerStartTs);
+    public override ulong ReadTs =>
+        Math.Max(request.LockTs, request.CallerStartTs == ulong.MaxValue ? 0 : request.CallerStartTs);
 
     private ByteString Key => Keys[0];
 
@@ -29,7 +30,10 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
     {
         var writes = new TxnWrites();
         var found = reader.ReadLock(Key.Span);
-        var response = found?.StartTs == request.LockTs ? DecideLocked(reader, writes, found) : DecideMissing(reader, writes, found);
+        var response =
+            found?.StartTs == request.LockTs
+                ? DecideLocked(reader, writes, found)
+                : DecideMissing(reader, writes, found);
         return new TxnDecision.Answer(response, writes);
     }
 
@@ -40,7 +44,10 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
         // An async commit is decided by all of its locks, not by the age of the primary's.
         if (found.UseAsyncCommit && !request.ForceSyncCommit)
             return StillLocked(found, isPushed: false);
-        if (found.IsLockedWithConflict && reader.FindTransaction(Key.Span, found.StartTs) is { Fate: not TxnFate.Unknown } record)
+        if (
+            found.IsLockedWithConflict
+            && reader.FindTransaction(Key.Span, found.StartTs) is { Fate: not TxnFate.Unknown } record
+        )
         {
             // The lock was set by a request that arrived after the end of the transaction.
             writes.DeleteLock(Key);
@@ -75,7 +82,9 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
         }
 
         var record = KeyRollbacks.RollBack(reader, writes, Key, found);
-        return record.Fate == TxnFate.Committed ? Decided(record) : new CheckTxnStatusResponse { Action = Action.TtlexpireRollback };
+        return record.Fate == TxnFate.Committed
+            ? Decided(record)
+            : new CheckTxnStatusResponse { Action = Action.TtlexpireRollback };
     }
 
     private CheckTxnStatusResponse PushMinCommitTs(TxnWrites writes, LockRecord found)
@@ -107,17 +116,20 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
         }
 
         var record = KeyRollbacks.RollBackUnlocked(reader, writes, Key, request.LockTs, other, isProtected: true);
-        return record.Fate == TxnFate.Unknown ? new CheckTxnStatusResponse { Action = Action.LockNotExistRollback } : Decided(record);
+        return record.Fate == TxnFate.Unknown
+            ? new CheckTxnStatusResponse { Action = Action.LockNotExistRollback }
+            : Decided(record);
     }
 
     /// <summary>Reports a decided transaction: a commit timestamp of 0 means that it was rolled back.</summary>
     private static CheckTxnStatusResponse Decided(TxnRecord record) => new() { CommitVersion = record.CommitTs };
 
-    private static CheckTxnStatusResponse StillLocked(LockRecord found, bool isPushed) => new()
-    {
-        // A TTL of 0 would mean that the transaction is over.
-        LockTtl = Math.Max(1, found.TtlMs),
-        Action = isPushed ? Action.MinCommitTspushed : Action.NoAction,
-        LockInfo = found.ToLockInfo(found.Primary),
-    };
+    private static CheckTxnStatusResponse StillLocked(LockRecord found, bool isPushed) =>
+        new()
+        {
+            // A TTL of 0 would mean that the transaction is over.
+            LockTtl = Math.Max(1, found.TtlMs),
+            Action = isPushed ? Action.MinCommitTspushed : Action.NoAction,
+            LockInfo = found.ToLockInfo(found.Primary),
+        };
 }

@@ -19,8 +19,12 @@ internal sealed class Cleanup(CleanupRequest request) : TxnCommand
 
     public override TxnDecision Decide(MvccReader reader, Region region)
     {
-        if (request.CurrentTs != 0 && reader.ReadLock(Key.Span) is { } found && found.StartTs == request.StartVersion
-            && !TxnTimes.IsExpired(found, request.CurrentTs))
+        if (
+            request.CurrentTs != 0
+            && reader.ReadLock(Key.Span) is { } found
+            && found.StartTs == request.StartVersion
+            && !TxnTimes.IsExpired(found, request.CurrentTs)
+        )
         {
             return new TxnDecision.Answer(new CleanupResponse { Error = KeyErrors.Locked(Key, found) });
         }

@@ -26,9 +26,8 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
     private const int KeysScannedPerPage = 2_000;
     private const int BytesPerPage = 8 * 1024;
 
-    public CollectGarbage(GCRequest request) : this(request, request.StartKey)
-    {
-    }
+    public CollectGarbage(GCRequest request)
+        : this(request, request.StartKey) { }
 
     public override IReadOnlyList<ByteString> Keys => [];
 
@@ -38,8 +37,13 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
         if (!region.EndKey.IsEmpty && KeyRanges.Compare(from, region.EndKey) >= 0)
             return AnswerWithNextKey(request, next: null, moreLater: false);
         var (keys, last) = reader.FindGarbage(
-            KeyRanges.MaxStart(from, region.StartKey), region.EndKey, request.SafePoint, request.OnePage ? RecordsPerPage : RecordsPerStep,
-            request.OnePage ? KeysScannedPerPage : KeysScannedPerStep, out var moreLater);
+            KeyRanges.MaxStart(from, region.StartKey),
+            region.EndKey,
+            request.SafePoint,
+            request.OnePage ? RecordsPerPage : RecordsPerStep,
+            request.OnePage ? KeysScannedPerPage : KeysScannedPerStep,
+            out var moreLater
+        );
         var next = last is null ? null : UnsafeByteOperations.UnsafeWrap(MvccKeys.EndOf(last.Span));
         return keys.Count > 0
             ? new TxnDecision.Next(new Step(request, keys, next, moreLater))
@@ -47,7 +51,12 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
     }
 
     /// <param name="next">The region key to go on from; null when the whole region has been searched.</param>
-    private static TxnDecision AnswerWithNextKey(GCRequest request, ByteString? next, bool moreLater, TxnWrites? writes = null) =>
+    private static TxnDecision AnswerWithNextKey(
+        GCRequest request,
+        ByteString? next,
+        bool moreLater,
+        TxnWrites? writes = null
+    ) =>
         next is not null && !request.OnePage
             ? new TxnDecision.Next(new CollectGarbage(request, next), writes)
             : new TxnDecision.Answer(
@@ -59,7 +68,8 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
                         MoreLater = moreLater,
                     }
                     : new GCResponse(),
-                writes);
+                writes
+            );
 
     private sealed class Step(GCRequest request, List<ByteString> keys, ByteString? next, bool moreLater) : TxnCommand
     {
@@ -83,7 +93,11 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
         private bool Collect(MvccReader reader, TxnWrites writes, ByteString key)
         {
             CommittedWrite? lastChange = null;
-            for (var found = reader.SeekWrite(key.Span, request.SafePoint); found is { } write; found = reader.NextWrite(key.Span))
+            for (
+                var found = reader.SeekWrite(key.Span, request.SafePoint);
+                found is { } write;
+                found = reader.NextWrite(key.Span)
+            )
             {
                 if (writes.Bytes >= (request.OnePage ? BytesPerPage : BytesPerStep))
                     return false;
@@ -94,8 +108,11 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
             }
 
             // Remove a delete record last: until then it hides the older versions.
-            if (lastChange is { } last && last.CommitTs < request.SafePoint
-                && (last.Write.Kind == WriteKind.Delete || !last.Write.IsNewestFor(request.SafePoint)))
+            if (
+                lastChange is { } last
+                && last.CommitTs < request.SafePoint
+                && (last.Write.Kind == WriteKind.Delete || !last.Write.IsNewestFor(request.SafePoint))
+            )
                 Remove(writes, key, last);
             return true;
         }

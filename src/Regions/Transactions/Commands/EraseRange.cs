@@ -10,16 +10,26 @@ namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>Deletes all versions and locks in ranges of region keys, without regard to transactions.</summary>
 internal sealed class EraseRange(
-    IRegionRequest request, IEnumerable<(ByteString Start, ByteString End)> ranges, TimeSpan deadline, RequestScope scope)
-    : EraseRequest(request.Context, deadline)
+    IRegionRequest request,
+    IEnumerable<(ByteString Start, ByteString End)> ranges,
+    TimeSpan deadline,
+    RequestScope scope
+) : EraseRequest(request.Context, deadline)
 {
     public override IReadOnlyList<Request> Mutations { get; } =
     [
-        .. ranges.SelectMany(range => ColumnFamilies.OfData.Select(family => new Request
-        {
-            CmdType = CmdType.DeleteRange,
-            DeleteRange = new() { Cf = ColumnFamilies.NameOf(family), StartKey = range.Start, EndKey = range.End },
-        })),
+        .. ranges.SelectMany(range =>
+            ColumnFamilies.OfData.Select(family => new Request
+            {
+                CmdType = CmdType.DeleteRange,
+                DeleteRange = new()
+                {
+                    Cf = ColumnFamilies.NameOf(family),
+                    StartKey = range.Start,
+                    EndKey = range.End,
+                },
+            })
+        ),
     ];
 
     public override int Bytes => 0;
@@ -28,7 +38,10 @@ internal sealed class EraseRange(
     {
         foreach (var range in Mutations.Select(m => m.DeleteRange))
         {
-            if (range.Cf != ColumnFamilies.NameOf(ColumnFamily.Write) || (!range.EndKey.IsEmpty && range.StartKey == range.EndKey))
+            if (
+                range.Cf != ColumnFamilies.NameOf(ColumnFamily.Write)
+                || (!range.EndKey.IsEmpty && range.StartKey == range.EndKey)
+            )
                 continue;
             range.CommitTs = timestamp;
             // A destroyed range is never read again, so it doesn't spoil a backup.

@@ -29,12 +29,24 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
             return new TxnDecision.Answer(new FlashbackToVersionResponse());
         // Garbage collection may have removed the values of that version.
         if (request.Version < region.GcSafePoint)
-            return new TxnDecision.Answer(new FlashbackToVersionResponse
-            { Error = Protocol.Errors.BelowSafePoint.Describe(request.Version, region.GcSafePoint) });
+            return new TxnDecision.Answer(
+                new FlashbackToVersionResponse
+                {
+                    Error = Protocol.Errors.BelowSafePoint.Describe(request.Version, region.GcSafePoint),
+                }
+            );
         var (start, end) = RequestKeys.RangeOf(request.StartKey, request.EndKey);
-        start = after is null ? KeyRanges.MaxStart(start, region.StartKey) : ByteString.CopyFrom(MvccKeys.EndOf(after.Span));
+        start = after is null
+            ? KeyRanges.MaxStart(start, region.StartKey)
+            : ByteString.CopyFrom(MvccKeys.EndOf(after.Span));
         var (keys, last) = reader.FindChanged(
-            start, KeyRanges.MinEnd(end, region.EndKey), request.Version, request.CommitTs, KeysPerStep, KeysScannedPerStep);
+            start,
+            KeyRanges.MinEnd(end, region.EndKey),
+            request.Version,
+            request.CommitTs,
+            KeysPerStep,
+            KeysScannedPerStep
+        );
         var next = last is null ? null : new Flashback(request, last);
         if (keys.Count > 0)
             return new TxnDecision.Next(new Step(request, keys, next));
@@ -74,16 +86,23 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
                 return false;
             // An earlier attempt with another commit timestamp may have left a record that refers to the same value. Remove it, or garbage
             // collection would delete the value with it.
-            if (reader.SeekWrite(key.Span, ulong.MaxValue) is (var commitTs, { } newest) && newest.StartTs == request.StartTs)
+            if (
+                reader.SeekWrite(key.Span, ulong.MaxValue) is (var commitTs, { } newest)
+                && newest.StartTs == request.StartTs
+            )
                 writes.DeleteWrite(key, commitTs);
             if (longValue is not null)
                 writes.PutValue(key, request.StartTs, longValue);
-            writes.PutWrite(key, request.CommitTs, new WriteRecord
-            {
-                Kind = was is null ? WriteKind.Delete : WriteKind.Put,
-                StartTs = request.StartTs,
-                ShortValue = was?.ShortValue,
-            });
+            writes.PutWrite(
+                key,
+                request.CommitTs,
+                new WriteRecord
+                {
+                    Kind = was is null ? WriteKind.Delete : WriteKind.Put,
+                    StartTs = request.StartTs,
+                    ShortValue = was?.ShortValue,
+                }
+            );
             return true;
         }
     }

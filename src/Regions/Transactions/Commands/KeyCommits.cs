@@ -11,13 +11,20 @@ internal static class KeyCommits
     /// then: otherwise the lock would stay forever.</param>
     /// <returns>Null if the key is committed, by this call or an earlier one.</returns>
     public static KeyError? Commit(
-        MvccReader reader, TxnWrites writes, ByteString key, ulong startTs, ulong commitTs, bool isDecided = false)
+        MvccReader reader,
+        TxnWrites writes,
+        ByteString key,
+        ulong startTs,
+        ulong commitTs,
+        bool isDecided = false
+    )
     {
         var found = reader.ReadLock(key.Span);
         if (found is null || found.StartTs != startTs)
         {
             return reader.FindTransaction(key.Span, startTs).Fate == TxnFate.Committed
-                ? null : KeyErrors.TxnLockNotFound(key, startTs, commitTs);
+                ? null
+                : KeyErrors.TxnLockNotFound(key, startTs, commitTs);
         }
 
         if (commitTs < found.MinCommitTs && !isDecided)
@@ -29,19 +36,23 @@ internal static class KeyCommits
         return null;
     }
 
-    public static WriteRecord RecordOf(LockRecord prewritten, ulong commitTs) => new()
-    {
-        Kind = prewritten.Kind switch
+    public static WriteRecord RecordOf(LockRecord prewritten, ulong commitTs) =>
+        new()
         {
-            LockKind.Put => WriteKind.Put,
-            LockKind.Delete => WriteKind.Delete,
-            LockKind.Lock => WriteKind.Lock,
-            _ => throw new ArgumentException($"a lock of kind {prewritten.Kind} cannot be committed", nameof(prewritten)),
-        },
-        StartTs = prewritten.StartTs,
-        ShortValue = prewritten.ShortValue,
-        HasOverlappedRollback = prewritten.RollbackTs.Count > 0 && prewritten.RollbackTs.Contains(commitTs),
-        LastChange = prewritten.LastChange,
-        TxnSource = prewritten.TxnSource,
-    };
+            Kind = prewritten.Kind switch
+            {
+                LockKind.Put => WriteKind.Put,
+                LockKind.Delete => WriteKind.Delete,
+                LockKind.Lock => WriteKind.Lock,
+                _ => throw new ArgumentException(
+                    $"a lock of kind {prewritten.Kind} cannot be committed",
+                    nameof(prewritten)
+                ),
+            },
+            StartTs = prewritten.StartTs,
+            ShortValue = prewritten.ShortValue,
+            HasOverlappedRollback = prewritten.RollbackTs.Count > 0 && prewritten.RollbackTs.Contains(commitTs),
+            LastChange = prewritten.LastChange,
+            TxnSource = prewritten.TxnSource,
+        };
 }

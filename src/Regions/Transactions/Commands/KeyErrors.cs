@@ -13,7 +13,13 @@ internal static class KeyErrors
 
     /// <param name="found">The record that is too new.</param>
     /// <param name="primary">The primary key of the transaction that is refused.</param>
-    public static KeyError Conflict(ByteString key, ulong startTs, CommittedWrite found, ByteString primary, Reason reason)
+    public static KeyError Conflict(
+        ByteString key,
+        ulong startTs,
+        CommittedWrite found,
+        ByteString primary,
+        Reason reason
+    )
     {
         var userKey = RegionKeys.ToTxnKey(key);
         return new KeyError
@@ -27,7 +33,8 @@ internal static class KeyErrors
                 Primary = primary,
                 Reason = reason,
             },
-            Retryable = $"write conflict ({reason}) on key {KeyText.Brief(userKey.Span)}: transaction {startTs} found a record "
+            Retryable =
+                $"write conflict ({reason}) on key {KeyText.Brief(userKey.Span)}: transaction {startTs} found a record "
                 + $"of transaction {found.Write.StartTs} at timestamp {found.CommitTs}",
         };
     }
@@ -50,11 +57,12 @@ internal static class KeyErrors
             },
             Retryable =
                 $"write conflict ({Reason.PessimisticRetry}) on key {KeyText.Brief(userKey.Span)}: transaction {holderTs} has released "
-                    + $"the lock, so transaction {startTs} must try again to lock the key",
+                + $"the lock, so transaction {startTs} must try again to lock the key",
         };
     }
 
-    public static KeyError AlreadyExists(ByteString key) => new() { AlreadyExist = new AlreadyExist { Key = RegionKeys.ToTxnKey(key) } };
+    public static KeyError AlreadyExists(ByteString key) =>
+        new() { AlreadyExist = new AlreadyExist { Key = RegionKeys.ToTxnKey(key) } };
 
     public static KeyError TxnLockNotFound(ByteString key, ulong startTs, ulong commitTs)
     {
@@ -62,37 +70,48 @@ internal static class KeyErrors
         return new KeyError
         {
             TxnLockNotFound = new TxnLockNotFound { Key = userKey },
-            Retryable = $"transaction {startTs} has no lock on key {KeyText.Brief(userKey.Span)} that could be committed at {commitTs}: "
+            Retryable =
+                $"transaction {startTs} has no lock on key {KeyText.Brief(userKey.Span)} that could be committed at {commitTs}: "
                 + "it was rolled back",
         };
     }
 
     public static KeyError TxnNotFound(ByteString key, ulong startTs) =>
-        new() { TxnNotFound = new TxnNotFound { StartTs = startTs, PrimaryKey = RegionKeys.ToTxnKey(key) } };
-
-    public static KeyError CommitTsExpired(ByteString key, LockRecord found, ulong commitTs) => new()
-    {
-        CommitTsExpired = new CommitTsExpired
+        new()
         {
-            StartTs = found.StartTs,
-            AttemptedCommitTs = commitTs,
-            Key = RegionKeys.ToTxnKey(key),
-            MinCommitTs = found.MinCommitTs,
-        },
-    };
+            TxnNotFound = new TxnNotFound { StartTs = startTs, PrimaryKey = RegionKeys.ToTxnKey(key) },
+        };
+
+    public static KeyError CommitTsExpired(ByteString key, LockRecord found, ulong commitTs) =>
+        new()
+        {
+            CommitTsExpired = new CommitTsExpired
+            {
+                StartTs = found.StartTs,
+                AttemptedCommitTs = commitTs,
+                Key = RegionKeys.ToTxnKey(key),
+                MinCommitTs = found.MinCommitTs,
+            },
+        };
 
     /// <param name="existing">The key's last put or delete; null if there is none.</param>
-    public static KeyError AssertionFailed(ByteString key, ulong startTs, Assertion assertion, CommittedWrite? existing) => new()
-    {
-        AssertionFailed = new AssertionFailed
+    public static KeyError AssertionFailed(
+        ByteString key,
+        ulong startTs,
+        Assertion assertion,
+        CommittedWrite? existing
+    ) =>
+        new()
         {
-            StartTs = startTs,
-            Key = RegionKeys.ToTxnKey(key),
-            Assertion = assertion,
-            ExistingStartTs = existing?.Write.StartTs ?? 0,
-            ExistingCommitTs = existing?.CommitTs ?? 0,
-        },
-    };
+            AssertionFailed = new AssertionFailed
+            {
+                StartTs = startTs,
+                Key = RegionKeys.ToTxnKey(key),
+                Assertion = assertion,
+                ExistingStartTs = existing?.Write.StartTs ?? 0,
+                ExistingCommitTs = existing?.CommitTs ?? 0,
+            },
+        };
 
     public static KeyError PrimaryMismatch(ByteString key, LockRecord found) =>
         new() { PrimaryMismatch = new PrimaryMismatch { LockInfo = found.ToLockInfo(key.Span) } };

@@ -13,11 +13,18 @@ internal static class KeyRollbacks
 {
     /// <summary>Rolls back a key, whether the transaction has a lock on it or not.</summary>
     /// <param name="isProtected">Whether to protect the rollback record of a key without a lock.</param>
-    public static TxnRecord RollBackAny(MvccReader reader, TxnWrites writes, ByteString key, ulong startTs, bool isProtected)
+    public static TxnRecord RollBackAny(
+        MvccReader reader,
+        TxnWrites writes,
+        ByteString key,
+        ulong startTs,
+        bool isProtected
+    )
     {
         var found = reader.ReadLock(key.Span);
         return found?.StartTs == startTs
-            ? RollBack(reader, writes, key, found) : RollBackUnlocked(reader, writes, key, startTs, found, isProtected);
+            ? RollBack(reader, writes, key, found)
+            : RollBackUnlocked(reader, writes, key, startTs, found, isProtected);
     }
 
     /// <param name="found">The transaction's lock on the key.</param>
@@ -37,29 +44,55 @@ internal static class KeyRollbacks
     /// <summary>Rolls back a key on which the transaction has no lock, or only a pessimistic one that the caller removes.</summary>
     /// <param name="other">Another transaction's lock on the key.</param>
     public static TxnRecord RollBackUnlocked(
-        MvccReader reader, TxnWrites writes, ByteString key, ulong startTs, LockRecord? other, bool isProtected)
+        MvccReader reader,
+        TxnWrites writes,
+        ByteString key,
+        ulong startTs,
+        LockRecord? other,
+        bool isProtected
+    )
     {
         var record = reader.FindTransaction(key.Span, startTs);
         if (record.Fate != TxnFate.Unknown)
             return record;
         // An async commit may get this start timestamp as its commit timestamp. Its write record would then replace the rollback record, so
         // its lock has to remember the rollback.
-        if (isProtected && record.Overlapped is null && other is { UseAsyncCommit: true } && startTs >= other.MinCommitTs)
+        if (
+            isProtected
+            && record.Overlapped is null
+            && other is { UseAsyncCommit: true }
+            && startTs >= other.MinCommitTs
+        )
             writes.PutLock(key, other with { RollbackTs = [.. other.RollbackTs, startTs] });
         PutRecord(reader, writes, key, startTs, record, isProtected);
         return record;
     }
 
     public static bool IsPrimary(ByteString key, LockRecord found) =>
-        key.Length == Memcomparable.EncodedLength(found.Primary.Length) && key.Equals(RegionKeys.FromTxnKey(found.Primary));
+        key.Length == Memcomparable.EncodedLength(found.Primary.Length)
+        && key.Equals(RegionKeys.FromTxnKey(found.Primary));
 
     private static void PutRecord(
-        MvccReader reader, TxnWrites writes, ByteString key, ulong startTs, TxnRecord record, bool isProtected)
+        MvccReader reader,
+        TxnWrites writes,
+        ByteString key,
+        ulong startTs,
+        TxnRecord record,
+        bool isProtected
+    )
     {
         if (record.Overlapped is null)
             writes.PutWrite(key, startTs, WriteRecord.Rollback(startTs, isProtected));
         else if (isProtected)
-            writes.PutWrite(key, startTs, record.Overlapped with { HasOverlappedRollback = true, GcFence = record.NewerChangeTs });
+            writes.PutWrite(
+                key,
+                startTs,
+                record.Overlapped with
+                {
+                    HasOverlappedRollback = true,
+                    GcFence = record.NewerChangeTs,
+                }
+            );
         if (reader.SeekWrite(key.Span, startTs) is (var commitTs, { Kind: WriteKind.Rollback, IsProtected: false }))
             writes.DeleteWrite(key, commitTs);
     }

@@ -35,11 +35,17 @@ internal sealed class LockSweep(ILockSweep sweep, ByteString? after = null) : Tx
     {
         var (start, end) = sweep.Range;
         start = after is null ? KeyRanges.MaxStart(start, region.StartKey) : ByteString.CopyFrom([.. after.Span, 0]);
-        var keys = reader.ReadLocks(start, KeyRanges.MinEnd(end, region.EndKey)).Where(l => sweep.Covers(l.Lock)).Select(l => l.Key)
-            .Take(LocksPerStep).ToList();
+        var keys = reader
+            .ReadLocks(start, KeyRanges.MinEnd(end, region.EndKey))
+            .Where(l => sweep.Covers(l.Lock))
+            .Select(l => l.Key)
+            .Take(LocksPerStep)
+            .ToList();
         if (keys.Count == 0)
             return new TxnDecision.Answer(sweep.Respond(null));
-        return new TxnDecision.Next(new Step(sweep, keys, keys.Count < LocksPerStep ? null : new LockSweep(sweep, keys[^1])));
+        return new TxnDecision.Next(
+            new Step(sweep, keys, keys.Count < LocksPerStep ? null : new LockSweep(sweep, keys[^1]))
+        );
     }
 
     private sealed class Step(ILockSweep sweep, List<ByteString> keys, LockSweep? next) : TxnCommand
@@ -54,11 +60,17 @@ internal sealed class LockSweep(ILockSweep sweep, ByteString? after = null) : Tx
                 if (writes.Bytes >= BytesPerStep)
                     return new TxnDecision.Next(new Step(sweep, keys[i..], next), writes);
                 var key = keys[i];
-                if (reader.ReadLock(key.Span) is { } found && sweep.Covers(found) && sweep.End(reader, writes, key, found) is { } error)
+                if (
+                    reader.ReadLock(key.Span) is { } found
+                    && sweep.Covers(found)
+                    && sweep.End(reader, writes, key, found) is { } error
+                )
                     return new TxnDecision.Answer(sweep.Respond(error));
             }
 
-            return next is null ? new TxnDecision.Answer(sweep.Respond(null), writes) : new TxnDecision.Next(next, writes);
+            return next is null
+                ? new TxnDecision.Answer(sweep.Respond(null), writes)
+                : new TxnDecision.Next(next, writes);
         }
     }
 }

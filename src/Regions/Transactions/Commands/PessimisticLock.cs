@@ -48,8 +48,17 @@ internal sealed class PessimisticLock : TxnCommand
     public override TxnDecision Decide(MvccReader reader, Region region)
     {
         if (_awaited is var (awaited, holder) && reader.ReadLock(awaited.Span) is null)
-            return new TxnDecision.Answer(Fail(KeyErrors.Released(
-                awaited, _request.StartVersion, holder, reader.FindTransaction(awaited.Span, holder).CommitTs, _request.PrimaryLock)));
+            return new TxnDecision.Answer(
+                Fail(
+                    KeyErrors.Released(
+                        awaited,
+                        _request.StartVersion,
+                        holder,
+                        reader.FindTransaction(awaited.Span, holder).CommitTs,
+                        _request.PrimaryLock
+                    )
+                )
+            );
         var writes = new TxnWrites();
         var response = new PessimisticLockResponse();
         for (var i = 0; i < _requestKeys.Length; i++)
@@ -59,9 +68,13 @@ internal sealed class PessimisticLock : TxnCommand
             if (found is not null && found.StartTs != _request.StartVersion)
                 return Wait(reader, i, found);
             if (found is null && _request.StartVersion < region.GcSafePoint)
-                return new TxnDecision.Answer(Fail(KeyErrors.BelowSafePoint(_request.StartVersion, region.GcSafePoint)));
+                return new TxnDecision.Answer(
+                    Fail(KeyErrors.BelowSafePoint(_request.StartVersion, region.GcSafePoint))
+                );
             var mustNotExist = _request.Mutations[i].Assertion == Assertion.NotExist;
-            var result = found is null ? Lock(reader, writes, key, mustNotExist) : LockAgain(reader, writes, key, found, mustNotExist);
+            var result = found is null
+                ? Lock(reader, writes, key, mustNotExist)
+                : LockAgain(reader, writes, key, found, mustNotExist);
             if (result.Error is not null)
                 return new TxnDecision.Answer(Fail(result.Error));
             Add(response, result);
@@ -86,7 +99,8 @@ internal sealed class PessimisticLock : TxnCommand
 
         if (_request.WaitTimeout < 0)
             return new TxnDecision.Answer(refusal);
-        TimeSpan? timeout = _request.WaitTimeout == 0 ? null : TimeSpan.FromMilliseconds(Math.Min(_request.WaitTimeout, int.MaxValue));
+        TimeSpan? timeout =
+            _request.WaitTimeout == 0 ? null : TimeSpan.FromMilliseconds(Math.Min(_request.WaitTimeout, int.MaxValue));
         var then = IsForced ? this : new PessimisticLock(_request) { _awaited = (key, found.StartTs) };
         return new TxnDecision.WaitForLock(key, _request.StartVersion, found, refusal, timeout, then);
     }
@@ -107,25 +121,31 @@ internal sealed class PessimisticLock : TxnCommand
                 return Result.Fail(KeyErrors.Abort(key, _request.StartVersion, "PessimisticLockRolledBack"));
         }
 
-        var put = newest is { } last && (ReadTs != 0 || conflict is not null)
-            ? reader.FindPut(key.Span, last.CommitTs, ulong.MaxValue) : null;
+        var put =
+            newest is { } last && (ReadTs != 0 || conflict is not null)
+                ? reader.FindPut(key.Span, last.CommitTs, ulong.MaxValue)
+                : null;
         // After a conflict the client has to read again, whether it expected the key to exist or not.
         if (put is not null && mustNotExist)
             return conflict is { } newer ? Conflict(key, newer) : Result.Fail(KeyErrors.AlreadyExists(key));
         if (put is null && _request.LockOnlyIfExists)
             return conflict is { } newer ? Conflict(key, newer) : new Result();
 
-        writes.PutLock(key, new LockRecord
-        {
-            Kind = LockKind.Pessimistic,
-            Primary = _request.PrimaryLock,
-            StartTs = _request.StartVersion,
-            TtlMs = _request.LockTtl,
-            ForUpdateTs = Math.Max(_request.ForUpdateTs, conflict?.CommitTs ?? 0),
-            MinCommitTs = _request.MinCommitTs,
-            LastChange = newest is { } write ? reader.LastChangeAfter(key.Span, write) : LastChange.None,
-            IsLockedWithConflict = conflict is not null,
-        }, isNew: true);
+        writes.PutLock(
+            key,
+            new LockRecord
+            {
+                Kind = LockKind.Pessimistic,
+                Primary = _request.PrimaryLock,
+                StartTs = _request.StartVersion,
+                TtlMs = _request.LockTtl,
+                ForUpdateTs = Math.Max(_request.ForUpdateTs, conflict?.CommitTs ?? 0),
+                MinCommitTs = _request.MinCommitTs,
+                LastChange = newest is { } write ? reader.LastChangeAfter(key.Span, write) : LastChange.None,
+                IsLockedWithConflict = conflict is not null,
+            },
+            isNew: true
+        );
         return Found(reader, key, put, conflict?.CommitTs ?? 0);
     }
 
@@ -137,21 +157,31 @@ internal sealed class PessimisticLock : TxnCommand
     {
         if (found.Kind != LockKind.Pessimistic)
             return Result.Fail(
-                KeyErrors.Abort(key, _request.StartVersion, "the key is already prewritten, so it cannot get a pessimistic lock"));
+                KeyErrors.Abort(
+                    key,
+                    _request.StartVersion,
+                    "the key is already prewritten, so it cannot get a pessimistic lock"
+                )
+            );
         var conflictTs = IsForced && _request.ForUpdateTs < found.ForUpdateTs ? found.ForUpdateTs : 0;
         var forUpdateTs = Math.Max(_request.ForUpdateTs, conflictTs);
         var put = ReadTs != 0 || conflictTs != 0 ? reader.FindPut(key.Span, forUpdateTs, forUpdateTs) : null;
         if (put is { } existing && mustNotExist)
-            return existing.CommitTs > _request.ForUpdateTs ? Conflict(key, existing) : Result.Fail(KeyErrors.AlreadyExists(key));
+            return existing.CommitTs > _request.ForUpdateTs
+                ? Conflict(key, existing)
+                : Result.Fail(KeyErrors.AlreadyExists(key));
         if (forUpdateTs > found.ForUpdateTs)
         {
-            writes.PutLock(key, found with
-            {
-                Primary = _request.PrimaryLock,
-                ForUpdateTs = forUpdateTs,
-                TtlMs = Math.Max(found.TtlMs, _request.LockTtl),
-                MinCommitTs = Math.Max(found.MinCommitTs, _request.MinCommitTs),
-            });
+            writes.PutLock(
+                key,
+                found with
+                {
+                    Primary = _request.PrimaryLock,
+                    ForUpdateTs = forUpdateTs,
+                    TtlMs = Math.Max(found.TtlMs, _request.LockTtl),
+                    MinCommitTs = Math.Max(found.MinCommitTs, _request.MinCommitTs),
+                }
+            );
         }
 
         return Found(reader, key, put, conflictTs);
@@ -169,7 +199,9 @@ internal sealed class PessimisticLock : TxnCommand
     }
 
     private Result Conflict(ByteString key, CommittedWrite found) =>
-        Result.Fail(KeyErrors.Conflict(key, _request.StartVersion, found, _request.PrimaryLock, Reason.PessimisticRetry));
+        Result.Fail(
+            KeyErrors.Conflict(key, _request.StartVersion, found, _request.PrimaryLock, Reason.PessimisticRetry)
+        );
 
     private PessimisticLockResponse Fail(KeyError error)
     {
@@ -183,14 +215,18 @@ internal sealed class PessimisticLock : TxnCommand
     {
         if (IsForced)
         {
-            response.Results.Add(new PessimisticLockKeyResult
-            {
-                Type = result.ConflictTs == 0
-                    ? PessimisticLockKeyResultType.LockResultNormal : PessimisticLockKeyResultType.LockResultLockedWithConflict,
-                Existence = result.Exists,
-                Value = result.Value,
-                LockedWithConflictTs = result.ConflictTs,
-            });
+            response.Results.Add(
+                new PessimisticLockKeyResult
+                {
+                    Type =
+                        result.ConflictTs == 0
+                            ? PessimisticLockKeyResultType.LockResultNormal
+                            : PessimisticLockKeyResultType.LockResultLockedWithConflict,
+                    Existence = result.Exists,
+                    Value = result.Value,
+                    LockedWithConflictTs = result.ConflictTs,
+                }
+            );
             return;
         }
 

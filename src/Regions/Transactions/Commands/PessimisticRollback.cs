@@ -30,7 +30,9 @@ internal sealed class PessimisticRollback(PessimisticRollbackRequest request) : 
     }
 
     public bool Covers(LockRecord found) =>
-        found.Kind == LockKind.Pessimistic && found.StartTs == request.StartVersion && found.ForUpdateTs <= request.ForUpdateTs;
+        found.Kind == LockKind.Pessimistic
+        && found.StartTs == request.StartVersion
+        && found.ForUpdateTs <= request.ForUpdateTs;
 
     public KeyError? End(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found)
     {

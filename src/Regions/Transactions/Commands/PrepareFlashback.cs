@@ -18,10 +18,16 @@ internal sealed class PrepareFlashback(PrepareFlashbackToVersionRequest request)
     public override TxnDecision Decide(MvccReader reader, Region region)
     {
         if (region.FlashbackStartTs == request.StartTs)
-            return region.IsInFlashback ? new LockSweep(this).Decide(reader, region) : new TxnDecision.Answer(Respond(null));
+            return region.IsInFlashback
+                ? new LockSweep(this).Decide(reader, region)
+                : new TxnDecision.Answer(Respond(null));
         return request.Version < region.GcSafePoint
-            ? new TxnDecision.Answer(new PrepareFlashbackToVersionResponse
-            { Error = Protocol.Errors.BelowSafePoint.Describe(request.Version, region.GcSafePoint) })
+            ? new TxnDecision.Answer(
+                new PrepareFlashbackToVersionResponse
+                {
+                    Error = Protocol.Errors.BelowSafePoint.Describe(request.Version, region.GcSafePoint),
+                }
+            )
             : new TxnDecision.SetFlashback(request.StartTs, new TxnDecision.Next(this));
     }
 

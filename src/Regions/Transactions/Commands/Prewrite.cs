@@ -52,7 +52,9 @@ internal sealed class Prewrite : TxnCommand
                 case PrewriteOutcome.CanLock when _request.StartVersion < region.GcSafePoint:
                     return Refuse(KeyErrors.BelowSafePoint(_request.StartVersion, region.GcSafePoint));
                 case PrewriteOutcome.CanLock:
-                    plan.Locks.Add(new PlannedLock(_mutationKeys[i], _request.Mutations[i], found.Lock!, found.ReplacesLock));
+                    plan.Locks.Add(
+                        new PlannedLock(_mutationKeys[i], _request.Mutations[i], found.Lock!, found.ReplacesLock)
+                    );
                     break;
                 case PrewriteOutcome.Prewritten:
                     plan.AddPrewritten(found.Lock!);
@@ -99,11 +101,14 @@ internal sealed class Prewrite : TxnCommand
         }
 
         /// <summary>Answers a request whose transaction is already committed by an earlier attempt.</summary>
-        public TxnDecision.Answer Committed(ulong commitTs) => new(new PrewriteResponse
-        {
-            MinCommitTs = request.UseAsyncCommit ? commitTs : 0,
-            OnePcCommitTs = request.TryOnePc ? commitTs : 0,
-        });
+        public TxnDecision.Answer Committed(ulong commitTs) =>
+            new(
+                new PrewriteResponse
+                {
+                    MinCommitTs = request.UseAsyncCommit ? commitTs : 0,
+                    OnePcCommitTs = request.TryOnePc ? commitTs : 0,
+                }
+            );
 
         public TxnDecision Decide()
         {
@@ -152,12 +157,15 @@ internal sealed class Prewrite : TxnCommand
             foreach (var planned in Locks)
             {
                 PutLongValue(writes, planned);
-                writes.PutLock(planned.Key, planned.Lock with
-                {
-                    MinCommitTs = minCommitTs,
-                    UseAsyncCommit = true,
-                    Secondaries = planned.Mutation.Key.Equals(request.PrimaryLock) ? request.Secondaries : [],
-                });
+                writes.PutLock(
+                    planned.Key,
+                    planned.Lock with
+                    {
+                        MinCommitTs = minCommitTs,
+                        UseAsyncCommit = true,
+                        Secondaries = planned.Mutation.Key.Equals(request.PrimaryLock) ? request.Secondaries : [],
+                    }
+                );
             }
 
             return writes;

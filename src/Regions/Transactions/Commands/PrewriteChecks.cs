@@ -33,7 +33,12 @@ internal enum PrewriteOutcome
 
 /// <param name="Lock">The lock to write, or the one that an earlier attempt has prewritten.</param>
 internal readonly record struct PrewriteFinding(
-    PrewriteOutcome Outcome, KeyError? Error = null, LockRecord? Lock = null, bool ReplacesLock = false, ulong CommitTs = 0);
+    PrewriteOutcome Outcome,
+    KeyError? Error = null,
+    LockRecord? Lock = null,
+    bool ReplacesLock = false,
+    ulong CommitTs = 0
+);
 
 /// <summary>
 /// Checks whether a transaction may write a key. An optimistic transaction may if the key has no record since its start. A pessimistic
@@ -52,7 +57,8 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     private bool? _isRangeUnwritten;
 
     private bool IsRangeUnwritten =>
-        _isRangeUnwritten ??= sortedKeys.Length > ManyKeys && !reader.AnyWrites(sortedKeys[0].Span, sortedKeys[^1].Span);
+        _isRangeUnwritten ??=
+            sortedKeys.Length > ManyKeys && !reader.AnyWrites(sortedKeys[0].Span, sortedKeys[^1].Span);
 
     public PrewriteFinding Check(int index, ByteString key)
     {
@@ -62,10 +68,17 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
             return finding;
 
         var isProtected = found is not null && MustBeLocked(index);
-        var asserts = mutation.Assertion != Assertion.None
-            && (isProtected ? request.AssertionLevel == AssertionLevel.Strict : request.AssertionLevel != AssertionLevel.Off);
-        var newest = (!asserts && (isProtected || IsUnwritten(mutation, key))) || IsRangeUnwritten
-            ? null : reader.SeekWrite(key.Span, ulong.MaxValue);
+        var asserts =
+            mutation.Assertion != Assertion.None
+            && (
+                isProtected
+                    ? request.AssertionLevel == AssertionLevel.Strict
+                    : request.AssertionLevel != AssertionLevel.Off
+            );
+        var newest =
+            (!asserts && (isProtected || IsUnwritten(mutation, key))) || IsRangeUnwritten
+                ? null
+                : reader.SeekWrite(key.Span, ulong.MaxValue);
         if (!isProtected && CheckNewest(index, key, newest) is { } refused)
             return refused;
         if (asserts && CheckAssertion(mutation, key, newest) is { } failed)
@@ -73,11 +86,16 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         if (mutation.Op == Op.CheckNotExists)
             return new PrewriteFinding(PrewriteOutcome.Passed);
 
-        var lastChange = mutation.Op != Op.Lock ? LastChange.Unknown
+        var lastChange =
+            mutation.Op != Op.Lock ? LastChange.Unknown
             : isProtected ? found!.LastChange
-            : newest is { } write ? reader.LastChangeAfter(key.Span, write) : LastChange.None;
+            : newest is { } write ? reader.LastChangeAfter(key.Span, write)
+            : LastChange.None;
         return new PrewriteFinding(
-            PrewriteOutcome.CanLock, Lock: NewLock(mutation, found, lastChange, newest?.CommitTs ?? 0), ReplacesLock: found is not null);
+            PrewriteOutcome.CanLock,
+            Lock: NewLock(mutation, found, lastChange, newest?.CommitTs ?? 0),
+            ReplacesLock: found is not null
+        );
     }
 
     /// <summary>
@@ -93,13 +111,19 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         if (found.StartTs != _startTs)
         {
             return UnlessCommitted(
-                key, MustBeLocked(index) ? LostLock(key, $"transaction {found.StartTs} holds the lock now") : Locked(key, found));
+                key,
+                MustBeLocked(index)
+                    ? LostLock(key, $"transaction {found.StartTs} holds the lock now")
+                    : Locked(key, found)
+            );
         }
 
         if (found.Kind != LockKind.Pessimistic)
             return new PrewriteFinding(PrewriteOutcome.Prewritten, Lock: found);
         if (!_isPessimistic)
-            return Refused(KeyErrors.Abort(key, _startTs, "an optimistic prewrite found the transaction's own pessimistic lock"));
+            return Refused(
+                KeyErrors.Abort(key, _startTs, "an optimistic prewrite found the transaction's own pessimistic lock")
+            );
         foreach (var constraint in request.ForUpdateTsConstraints)
         {
             // The client expects a lock that was taken in spite of a conflict. The one found may be another,
@@ -107,7 +131,12 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
             if (constraint.Index == index && constraint.ExpectedForUpdateTs != found.ForUpdateTs)
             {
                 return UnlessCommitted(
-                    key, LostLock(key, $"the lock has for_update_ts {found.ForUpdateTs}, not {constraint.ExpectedForUpdateTs}"));
+                    key,
+                    LostLock(
+                        key,
+                        $"the lock has for_update_ts {found.ForUpdateTs}, not {constraint.ExpectedForUpdateTs}"
+                    )
+                );
             }
         }
 
@@ -123,7 +152,9 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         // If the key had to be locked first, the lock request has checked whether it exists.
         if (request.Mutations[index].Op is not (Op.Insert or Op.CheckNotExists) || MustBeLocked(index))
             return null;
-        return reader.FindPut(key.Span, found.CommitTs, ulong.MaxValue) is null ? null : Refused(KeyErrors.AlreadyExists(key));
+        return reader.FindPut(key.Span, found.CommitTs, ulong.MaxValue) is null
+            ? null
+            : Refused(KeyErrors.AlreadyExists(key));
     }
 
     /// <summary>
@@ -134,11 +165,17 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         if (CheckDecided(key) is { } decided)
             return decided;
         if (!_isPessimistic)
-            return found.CommitTs > _startTs && !request.SkipConstraintCheck ? Conflict(key, found, Reason.Optimistic) : null;
+            return found.CommitTs > _startTs && !request.SkipConstraintCheck
+                ? Conflict(key, found, Reason.Optimistic)
+                : null;
         return ActionOf(index) switch
         {
             PessimisticAction.DoPessimisticCheck => LostLock(key, $"the key was written at {found.CommitTs}"),
-            PessimisticAction.DoConstraintCheck when found.CommitTs > _startTs => Conflict(key, found, Reason.LazyUniquenessCheck),
+            PessimisticAction.DoConstraintCheck when found.CommitTs > _startTs => Conflict(
+                key,
+                found,
+                Reason.LazyUniquenessCheck
+            ),
             // Only a first attempt can be sure that the locks that protect this key still stand.
             _ when request.Context?.IsRetryRequest == true => CheckUnlocked(key, found),
             _ => null,
@@ -159,8 +196,11 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
 
     private PrewriteFinding? CheckUnlocked(ByteString key, CommittedWrite newest)
     {
-        for (CommittedWrite? found = newest; found is var (commitTs, write) && commitTs > request.ForUpdateTs;
-            found = reader.SeekWrite(key.Span, commitTs - 1))
+        for (
+            CommittedWrite? found = newest;
+            found is var (commitTs, write) && commitTs > request.ForUpdateTs;
+            found = reader.SeekWrite(key.Span, commitTs - 1)
+        )
         {
             // A rollback needs no lock, so its record doesn't show that the lock was lost.
             if (write.Kind != WriteKind.Rollback)
@@ -172,13 +212,18 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
 
     private PrewriteFinding? CheckAssertion(Mutation mutation, ByteString key, CommittedWrite? newest)
     {
-        var last = newest is { Write.ChangesData: false } change ? reader.FindPut(key.Span, change.CommitTs, ulong.MaxValue) : newest;
+        var last = newest is { Write.ChangesData: false } change
+            ? reader.FindPut(key.Span, change.CommitTs, ulong.MaxValue)
+            : newest;
         if (last?.Write.IsNewestFor(ulong.MaxValue) == false)
             last = null;
         var exists = last?.Write.Kind == WriteKind.Put;
         if (exists == (mutation.Assertion == Assertion.Exist))
             return null;
-        return new PrewriteFinding(PrewriteOutcome.AssertionFailed, KeyErrors.AssertionFailed(key, _startTs, mutation.Assertion, last));
+        return new PrewriteFinding(
+            PrewriteOutcome.AssertionFailed,
+            KeyErrors.AssertionFailed(key, _startTs, mutation.Assertion, last)
+        );
     }
 
     /// <param name="newestTs">
@@ -186,28 +231,37 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     /// be on a key that a pessimistic transaction has not locked, the transaction has to commit above it: a hint in that record may lead
     /// readers past everything below.
     /// </param>
-    private LockRecord NewLock(Mutation mutation, LockRecord? replaced, LastChange lastChange, ulong newestTs) => new()
-    {
-        Kind = mutation.Op switch
+    private LockRecord NewLock(Mutation mutation, LockRecord? replaced, LastChange lastChange, ulong newestTs) =>
+        new()
         {
-            Op.Put or Op.Insert => LockKind.Put,
-            Op.Del => LockKind.Delete,
-            _ => LockKind.Lock,
-        },
-        Primary = request.PrimaryLock,
-        StartTs = _startTs,
-        TtlMs = Math.Max(request.LockTtl, replaced?.TtlMs ?? 0),
-        ShortValue = mutation.Op is Op.Put or Op.Insert && mutation.Value.Length <= WriteRecord.MaxShortValueBytes ? mutation.Value : null,
-        ForUpdateTs = Math.Max(request.ForUpdateTs, replaced?.ForUpdateTs ?? 0),
-        TxnSize = request.TxnSize,
-        MinCommitTs = Math.Max(Math.Max(request.MinCommitTs, replaced?.MinCommitTs ?? 0), newestTs > _startTs ? newestTs + 1 : 0),
-        LastChange = lastChange,
-    };
+            Kind = mutation.Op switch
+            {
+                Op.Put or Op.Insert => LockKind.Put,
+                Op.Del => LockKind.Delete,
+                _ => LockKind.Lock,
+            },
+            Primary = request.PrimaryLock,
+            StartTs = _startTs,
+            TtlMs = Math.Max(request.LockTtl, replaced?.TtlMs ?? 0),
+            ShortValue =
+                mutation.Op is Op.Put or Op.Insert && mutation.Value.Length <= WriteRecord.MaxShortValueBytes
+                    ? mutation.Value
+                    : null,
+            ForUpdateTs = Math.Max(request.ForUpdateTs, replaced?.ForUpdateTs ?? 0),
+            TxnSize = request.TxnSize,
+            MinCommitTs = Math.Max(
+                Math.Max(request.MinCommitTs, replaced?.MinCommitTs ?? 0),
+                newestTs > _startTs ? newestTs + 1 : 0
+            ),
+            LastChange = lastChange,
+        };
 
     private bool MustBeLocked(int index) => ActionOf(index) == PessimisticAction.DoPessimisticCheck;
 
-    private PessimisticAction ActionOf(int index) => _isPessimistic && request.PessimisticActions.Count > 0
-        ? request.PessimisticActions[index] : PessimisticAction.SkipPessimisticCheck;
+    private PessimisticAction ActionOf(int index) =>
+        _isPessimistic && request.PessimisticActions.Count > 0
+            ? request.PessimisticActions[index]
+            : PessimisticAction.SkipPessimisticCheck;
 
     /// <summary>
     /// Replaces the finding if the transaction is already committed: the lock or record in the way may be newer than its commit.
@@ -215,7 +269,9 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     private PrewriteFinding UnlessCommitted(ByteString key, PrewriteFinding finding)
     {
         var own = reader.FindTransaction(key.Span, _startTs);
-        return own.Fate == TxnFate.Committed ? new PrewriteFinding(PrewriteOutcome.Committed, CommitTs: own.CommitTs) : finding;
+        return own.Fate == TxnFate.Committed
+            ? new PrewriteFinding(PrewriteOutcome.Committed, CommitTs: own.CommitTs)
+            : finding;
     }
 
     private PrewriteFinding Locked(ByteString key, LockRecord found)

@@ -13,32 +13,48 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// <param name="checkEntry">Checks a key, and the length of its value.</param>
 internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntry)
 {
-    public string? Check(IRegionRequest message) => message switch
-    {
-        PrewriteRequest m => Check(m),
-        CommitRequest m => CheckStart(m.StartVersion) ?? CheckCommit(m.StartVersion, m.CommitVersion) ?? CheckKeys(m.Keys),
-        BatchRollbackRequest m => CheckStart(m.StartVersion) ?? CheckKeys(m.Keys),
-        CleanupRequest m => CheckStart(m.StartVersion) ?? checkEntry(m.Key, 0),
-        PessimisticLockRequest m => Check(m),
-        PessimisticRollbackRequest m => CheckStart(m.StartVersion) ?? (m.Keys.Count == 0 ? null : CheckKeys(m.Keys)),
-        TxnHeartBeatRequest m => CheckStart(m.StartVersion) ?? checkEntry(m.PrimaryLock, 0) ?? CheckTtl(m.AdviseLockTtl),
-        CheckTxnStatusRequest m => CheckStart(m.LockTs) ?? checkEntry(m.PrimaryKey, 0),
-        CheckSecondaryLocksRequest m => CheckStart(m.StartVersion) ?? CheckKeys(m.Keys),
-        ResolveLockRequest m => Check(m),
-        PrepareFlashbackToVersionRequest m => CheckStart(m.StartTs) ?? CheckVersion(m.Version, m.StartTs),
-        FlashbackToVersionRequest m =>
-            CheckStart(m.StartTs) ?? CheckCommit(m.StartTs, m.CommitTs) ?? CheckVersion(m.Version, m.StartTs),
-        GCRequest m => m.SafePoint is not 0 and not ulong.MaxValue ? null : $"safe point {m.SafePoint} is not a valid timestamp",
-        _ => null,
-    };
+    public string? Check(IRegionRequest message) =>
+        message switch
+        {
+            PrewriteRequest m => Check(m),
+            CommitRequest m => CheckStart(m.StartVersion)
+                ?? CheckCommit(m.StartVersion, m.CommitVersion)
+                ?? CheckKeys(m.Keys),
+            BatchRollbackRequest m => CheckStart(m.StartVersion) ?? CheckKeys(m.Keys),
+            CleanupRequest m => CheckStart(m.StartVersion) ?? checkEntry(m.Key, 0),
+            PessimisticLockRequest m => Check(m),
+            PessimisticRollbackRequest m => CheckStart(m.StartVersion)
+                ?? (m.Keys.Count == 0 ? null : CheckKeys(m.Keys)),
+            TxnHeartBeatRequest m => CheckStart(m.StartVersion)
+                ?? checkEntry(m.PrimaryLock, 0)
+                ?? CheckTtl(m.AdviseLockTtl),
+            CheckTxnStatusRequest m => CheckStart(m.LockTs) ?? checkEntry(m.PrimaryKey, 0),
+            CheckSecondaryLocksRequest m => CheckStart(m.StartVersion) ?? CheckKeys(m.Keys),
+            ResolveLockRequest m => Check(m),
+            PrepareFlashbackToVersionRequest m => CheckStart(m.StartTs) ?? CheckVersion(m.Version, m.StartTs),
+            FlashbackToVersionRequest m => CheckStart(m.StartTs)
+                ?? CheckCommit(m.StartTs, m.CommitTs)
+                ?? CheckVersion(m.Version, m.StartTs),
+            GCRequest m => m.SafePoint is not 0 and not ulong.MaxValue
+                ? null
+                : $"safe point {m.SafePoint} is not a valid timestamp",
+            _ => null,
+        };
 
     private string? Check(PrewriteRequest request)
     {
-        if ((CheckStart(request.StartVersion) ?? CheckTtl(request.LockTtl) ?? CheckPrimary(request.PrimaryLock)) is { } why)
+        if (
+            (CheckStart(request.StartVersion) ?? CheckTtl(request.LockTtl) ?? CheckPrimary(request.PrimaryLock)) is
+            { } why
+        )
             return why;
         if (request.Mutations.Count == 0)
             return "no mutations: a prewrite needs at least one";
-        if (request.ForUpdateTs != 0 && request.PessimisticActions.Count is not 0 and var actions && actions != request.Mutations.Count)
+        if (
+            request.ForUpdateTs != 0
+            && request.PessimisticActions.Count is not 0 and var actions
+            && actions != request.Mutations.Count
+        )
             return $"{actions} pessimistic actions for {request.Mutations.Count} mutations: send none, or one for each mutation";
         foreach (var constraint in request.ForUpdateTsConstraints)
         {
@@ -75,13 +91,17 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
         if (bytes > RequestLimits.MaxEntryBytes)
             return $"entry too large: the mutations have {bytes} bytes, the limit is {RequestLimits.MaxEntryBytes}";
         // A one-phase commit needs all keys in one request, and the list of secondaries is stored in the primary's lock.
-        return hasPrimary || !(request.TryOnePc || request.Secondaries.Count > 0) ? null
+        return hasPrimary || !(request.TryOnePc || request.Secondaries.Count > 0)
+            ? null
             : $"the primary {KeyText.Brief(request.PrimaryLock.Span)} is not among the mutations";
     }
 
     private string? Check(PessimisticLockRequest request)
     {
-        if ((CheckStart(request.StartVersion) ?? CheckTtl(request.LockTtl) ?? CheckPrimary(request.PrimaryLock)) is { } why)
+        if (
+            (CheckStart(request.StartVersion) ?? CheckTtl(request.LockTtl) ?? CheckPrimary(request.PrimaryLock)) is
+            { } why
+        )
             return why;
         if (request.ForUpdateTs is 0 or ulong.MaxValue)
             return $"for_update_ts {request.ForUpdateTs} is not a valid timestamp";
@@ -105,7 +125,8 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
     private string? Check(ResolveLockRequest request)
     {
         if (request.StartVersion != 0 || request.Keys.Count > 0)
-            return CheckStart(request.StartVersion) ?? CheckOutcome(request.StartVersion, request.CommitVersion)
+            return CheckStart(request.StartVersion)
+                ?? CheckOutcome(request.StartVersion, request.CommitVersion)
                 ?? (request.Keys.Count == 0 ? null : CheckKeys(request.Keys));
         foreach (var transaction in request.TxnInfos)
         {
@@ -116,19 +137,24 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
         return request.TxnInfos.Count > 0 ? null : "the request names no transaction whose locks it should resolve";
     }
 
-    private static string? CheckOutcome(ulong startTs, ulong commitTs) => commitTs == 0 ? null : CheckCommit(startTs, commitTs);
+    private static string? CheckOutcome(ulong startTs, ulong commitTs) =>
+        commitTs == 0 ? null : CheckCommit(startTs, commitTs);
 
     private static string? CheckStart(ulong startTs) =>
         startTs is not 0 and not ulong.MaxValue ? null : $"start timestamp {startTs} is not a valid timestamp";
 
-    private static string? CheckCommit(ulong startTs, ulong commitTs) => commitTs > startTs && commitTs != ulong.MaxValue ? null
-        : $"invalid transaction tso: the commit timestamp {commitTs} must be above the start timestamp {startTs}";
+    private static string? CheckCommit(ulong startTs, ulong commitTs) =>
+        commitTs > startTs && commitTs != ulong.MaxValue
+            ? null
+            : $"invalid transaction tso: the commit timestamp {commitTs} must be above the start timestamp {startTs}";
 
     private static string? CheckVersion(ulong version, ulong startTs) =>
         version < startTs ? null : $"version {version} must be below the flashback's start timestamp {startTs}";
 
-    private static string? CheckTtl(ulong milliseconds) => milliseconds <= RequestLimits.MaxLockTtl.TotalMilliseconds ? null
-        : $"lock TTL of {milliseconds} ms is too long: the limit is {RequestLimits.MaxLockTtl.TotalHours} hours";
+    private static string? CheckTtl(ulong milliseconds) =>
+        milliseconds <= RequestLimits.MaxLockTtl.TotalMilliseconds
+            ? null
+            : $"lock TTL of {milliseconds} ms is too long: the limit is {RequestLimits.MaxLockTtl.TotalHours} hours";
 
     private string? CheckPrimary(ByteString key) => key.IsEmpty ? "the request has no primary key" : checkEntry(key, 0);
 

@@ -59,7 +59,10 @@ internal sealed class ResolveLock : TxnCommand, ILockSweep
     {
         if (_outcomes[_startTs] is not 0 and var commitTs)
             return KeyCommits.Commit(reader, writes, key, _startTs, commitTs, isDecided: true);
-        return KeyRollbacks.RollBackAny(reader, writes, key, _startTs, isProtected: false) is { Fate: TxnFate.Committed } record
-            ? KeyErrors.AlreadyCommitted(key, _startTs, record) : null;
+        return
+            KeyRollbacks.RollBackAny(reader, writes, key, _startTs, isProtected: false)
+                is { Fate: TxnFate.Committed } record
+            ? KeyErrors.AlreadyCommitted(key, _startTs, record)
+            : null;
     }
 }

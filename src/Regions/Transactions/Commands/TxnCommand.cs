@@ -64,5 +64,11 @@ internal abstract record TxnDecision
     /// <param name="Timeout">How long the caller is willing to wait; null for the longest time that the server allows.</param>
     /// <param name="Then">The command that decides after the wait.</param>
     internal sealed record WaitForLock(
-        ByteString Key, ulong StartTs, LockRecord Lock, IMessage Refusal, TimeSpan? Timeout, TxnCommand Then) : TxnDecision;
+        ByteString Key,
+        ulong StartTs,
+        LockRecord Lock,
+        IMessage Refusal,
+        TimeSpan? Timeout,
+        TxnCommand Then
+    ) : TxnDecision;
 }

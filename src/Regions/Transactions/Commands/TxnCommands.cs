@@ -35,12 +35,15 @@ internal static class TxnCommands
     /// </param>
     /// <returns>A command, or the reason why the request is invalid.</returns>
     public static (TxnCommand? Command, string? Refusal) Create(
-        IRegionRequest message, Func<ByteString, long, string?> checkEntry)
+        IRegionRequest message,
+        Func<ByteString, long, string?> checkEntry
+    )
     {
         if (new RequestChecks(checkEntry).Check(message) is { } refusal)
             return (null, refusal);
         var command = _all[message.GetType()](message);
         return command is Prewrite && command.Keys.Count < ((PrewriteRequest)message).Mutations.Count
-            ? (null, "a key occurs twice among the mutations") : (command, null);
+            ? (null, "a key occurs twice among the mutations")
+            : (command, null);
     }
 }

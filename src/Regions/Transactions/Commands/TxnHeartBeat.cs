@@ -17,7 +17,9 @@ internal sealed class TxnHeartBeat(TxnHeartBeatRequest request) : TxnCommand
     {
         var found = reader.ReadLock(Key.Span);
         if (found?.StartTs != request.StartVersion)
-            return new TxnDecision.Answer(new TxnHeartBeatResponse { Error = KeyErrors.TxnNotFound(Key, request.StartVersion) });
+            return new TxnDecision.Answer(
+                new TxnHeartBeatResponse { Error = KeyErrors.TxnNotFound(Key, request.StartVersion) }
+            );
         if (found.TtlMs >= request.AdviseLockTtl)
             return new TxnDecision.Answer(new TxnHeartBeatResponse { LockTtl = found.TtlMs });
         var writes = new TxnWrites();

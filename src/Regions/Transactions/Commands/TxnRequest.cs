@@ -31,7 +31,11 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
     public override bool AddsData => message is PrewriteRequest or PessimisticLockRequest or FlashbackToVersionRequest;
 
     public override bool ClientWillRetry =>
-        _response is PessimisticLockResponse { Errors: [{ Conflict.Reason: WriteConflict.Types.Reason.PessimisticRetry }, ..] };
+        _response
+            is PessimisticLockResponse
+            {
+                Errors: [{ Conflict.Reason: WriteConflict.Types.Reason.PessimisticRetry }, ..]
+            };
 
     public override ulong ReleasingStartTs => message is PessimisticRollbackRequest given ? given.StartVersion : 0;
 
@@ -46,26 +50,32 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
         _decision = _command.Decide(reader, region);
     }
 
-    public override Error? CheckOpen(Region region) => ImportFence.CheckOpen(region) ?? (message, _command) switch
-    {
-        // A new flashback may replace one that was abandoned.
-        (PrepareFlashbackToVersionRequest, PrepareFlashback) => null,
-        (PrepareFlashbackToVersionRequest m, _) => CheckFlashback(region, m.StartTs),
-        // The flashback may have finished already, and its client repeats the request.
-        (FlashbackToVersionRequest m, Flashback { IsFirst: true }) when m.StartTs == region.FlashbackStartTs => null,
-        (FlashbackToVersionRequest m, _) => CheckFlashback(region, m.StartTs),
-        _ => base.CheckOpen(region),
-    };
+    public override Error? CheckOpen(Region region) =>
+        ImportFence.CheckOpen(region)
+        ?? (message, _command) switch
+        {
+            // A new flashback may replace one that was abandoned.
+            (PrepareFlashbackToVersionRequest, PrepareFlashback) => null,
+            (PrepareFlashbackToVersionRequest m, _) => CheckFlashback(region, m.StartTs),
+            // The flashback may have finished already, and its client repeats the request.
+            (FlashbackToVersionRequest m, Flashback { IsFirst: true }) when m.StartTs == region.FlashbackStartTs =>
+                null,
+            (FlashbackToVersionRequest m, _) => CheckFlashback(region, m.StartTs),
+            _ => base.CheckOpen(region),
+        };
 
     private static Error? CheckFlashback(Region region, ulong startTs) =>
-        region.IsInFlashback && region.FlashbackStartTs == startTs ? null
+        region.IsInFlashback && region.FlashbackStartTs == startTs
+            ? null
             : RegionState.CheckFlashback(region, region.IsInFlashback ? 0 : RegionState.FlashbackFlag);
 
     public override bool CommitsAboveReads => _decision is TxnDecision.CommitAboveReads;
 
     public override LatchedStep Conclude(ulong? highestReadTs)
     {
-        var decision = _decision is TxnDecision.CommitAboveReads timed ? timed.ChooseCommitTs(highestReadTs) : _decision;
+        var decision = _decision is TxnDecision.CommitAboveReads timed
+            ? timed.ChooseCommitTs(highestReadTs)
+            : _decision;
         if (decision is not TxnDecision.SetFlashback flashback)
             return Conclude(decision);
         Conclude(flashback.Then);
@@ -87,7 +97,9 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
                 _command = wait.Then;
                 return new LatchedStep.Wait(wait.Key, wait.StartTs, wait.Lock.StartTs, wait.Timeout);
             default:
-                throw new InvalidOperationException($"{_command.GetType().Name} returned an unknown decision: {decision}");
+                throw new InvalidOperationException(
+                    $"{_command.GetType().Name} returned an unknown decision: {decision}"
+                );
         }
     }
 
@@ -112,13 +124,14 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
 
     public override void FailRead(string why) => scope.Responder.Respond(scope.Fail(message, why));
 
-    private static LatchedStep.Write Write(TxnWrites? writes) => writes is null
-        ? new LatchedStep.Write([], 0)
-        : new LatchedStep.Write(writes.Mutations, writes.Bytes)
-        {
-            Unlocked = writes.Unlocked,
-            Locked = writes.Locked,
-            Pessimistic = writes.Pessimistic,
-            GcSafePoint = writes.GcSafePoint,
-        };
+    private static LatchedStep.Write Write(TxnWrites? writes) =>
+        writes is null
+            ? new LatchedStep.Write([], 0)
+            : new LatchedStep.Write(writes.Mutations, writes.Bytes)
+            {
+                Unlocked = writes.Unlocked,
+                Locked = writes.Locked,
+                Pessimistic = writes.Pessimistic,
+                GcSafePoint = writes.GcSafePoint,
+            };
 }

@@ -19,7 +19,9 @@ internal sealed class TxnWrites
 
     /// <summary>All locks that are written, if the command writes nothing but pessimistic locks; else empty.</summary>
     public IReadOnlyList<TakenLock> Pessimistic =>
-        _locked.Count == _mutations.Count && _locked.TrueForAll(l => l.Lock.Kind == LockKind.Pessimistic) ? _locked : [];
+        _locked.Count == _mutations.Count && _locked.TrueForAll(l => l.Lock.Kind == LockKind.Pessimistic)
+            ? _locked
+            : [];
 
     /// <summary>Keys whose locks are deleted: requests that wait for them can go on.</summary>
     public IReadOnlyList<ByteString> Unlocked => _unlocked;
@@ -51,32 +53,43 @@ internal sealed class TxnWrites
 
     public void DeleteWrite(ByteString key, ulong commitTs) => Delete(ColumnFamily.Write, VersionedKey(key, commitTs));
 
-    public void PutValue(ByteString key, ulong startTs, ByteString value) => Put(ColumnFamily.Default, VersionedKey(key, startTs), value);
+    public void PutValue(ByteString key, ulong startTs, ByteString value) =>
+        Put(ColumnFamily.Default, VersionedKey(key, startTs), value);
 
     public void DeleteValue(ByteString key, ulong startTs) => Delete(ColumnFamily.Default, VersionedKey(key, startTs));
 
     private static ByteString VersionedKey(ByteString key, ulong timestamp) =>
         UnsafeByteOperations.UnsafeWrap(MvccKeys.Versioned(key.Span, timestamp));
 
-    private void Put(ColumnFamily family, ByteString key, byte[] value) => Put(family, key, UnsafeByteOperations.UnsafeWrap(value));
+    private void Put(ColumnFamily family, ByteString key, byte[] value) =>
+        Put(family, key, UnsafeByteOperations.UnsafeWrap(value));
 
     private void Put(ColumnFamily family, ByteString key, ByteString value)
     {
-        _mutations.Add(new Request
-        {
-            CmdType = CmdType.Put,
-            Put = new PutRequest { Cf = ColumnFamilies.NameOf(family), Key = key, Value = value },
-        });
+        _mutations.Add(
+            new Request
+            {
+                CmdType = CmdType.Put,
+                Put = new PutRequest
+                {
+                    Cf = ColumnFamilies.NameOf(family),
+                    Key = key,
+                    Value = value,
+                },
+            }
+        );
         Bytes += key.Length + value.Length;
     }
 
     private void Delete(ColumnFamily family, ByteString key)
     {
-        _mutations.Add(new Request
-        {
-            CmdType = CmdType.Delete,
-            Delete = new DeleteRequest { Cf = ColumnFamilies.NameOf(family), Key = key },
-        });
+        _mutations.Add(
+            new Request
+            {
+                CmdType = CmdType.Delete,
+                Delete = new DeleteRequest { Cf = ColumnFamilies.NameOf(family), Key = key },
+            }
+        );
         Bytes += key.Length;
     }
 }

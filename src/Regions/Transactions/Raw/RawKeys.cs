@@ -21,21 +21,28 @@ internal static class RawKeys
     /// <param name="context">The context of the request. Null: the request uses the cluster's API mode.</param>
     public static string? CheckMode(Context? context, APIVersion cluster)
     {
-        if (context is null || context.ApiVersion == cluster || (cluster == APIVersion.V1Ttl && context.ApiVersion == APIVersion.V1))
+        if (
+            context is null
+            || context.ApiVersion == cluster
+            || (cluster == APIVersion.V1Ttl && context.ApiVersion == APIVersion.V1)
+        )
             return null;
-        return $"the request has API mode {Name(context.ApiVersion)}, but the cluster runs {Name(cluster)}: " + context.ApiVersion switch
-        {
-            APIVersion.V1 or APIVersion.V1Ttl when cluster == APIVersion.V2 =>
-                "set context.api_version to V2 and begin keys with 'r' and the keyspace's three bytes. "
-                    + "A client without keyspaces needs a cluster that was created with tikv.pd.api-version = v1 (or v1ttl)",
-            APIVersion.V1Ttl => "TTLs need a cluster that was created with tikv.pd.api-version = v1ttl",
-            APIVersion.V2 => "keyspaces need a cluster that was created with tikv.pd.api-version = v2, which is the default. "
-                + "To use this cluster, set API V1 in the client",
-            _ => "the API modes are v1, v1ttl and v2",
-        };
+        return $"the request has API mode {Name(context.ApiVersion)}, but the cluster runs {Name(cluster)}: "
+            + context.ApiVersion switch
+            {
+                APIVersion.V1 or APIVersion.V1Ttl when cluster == APIVersion.V2 =>
+                    "set context.api_version to V2 and begin keys with 'r' and the keyspace's three bytes. "
+                        + "A client without keyspaces needs a cluster that was created with tikv.pd.api-version = v1 (or v1ttl)",
+                APIVersion.V1Ttl => "TTLs need a cluster that was created with tikv.pd.api-version = v1ttl",
+                APIVersion.V2 =>
+                    "keyspaces need a cluster that was created with tikv.pd.api-version = v2, which is the default. "
+                        + "To use this cluster, set API V1 in the client",
+                _ => "the API modes are v1, v1ttl and v2",
+            };
     }
 
-    public static string? CheckKey(ByteString key, APIVersion mode) => CheckPrefix(key, mode) ?? RequestLimits.CheckKey(UserKey(key, mode));
+    public static string? CheckKey(ByteString key, APIVersion mode) =>
+        CheckPrefix(key, mode) ?? RequestLimits.CheckKey(UserKey(key, mode));
 
     public static string? CheckEntry(ByteString key, long valueBytes, APIVersion mode) =>
         CheckPrefix(key, mode) ?? RequestLimits.CheckEntry(UserKey(key, mode), valueBytes);
@@ -48,10 +55,13 @@ internal static class RawKeys
     {
         if (mode == APIVersion.V2 && CheckBounds(start, end) is { } outside)
             return outside;
-        return CheckBound(start, mode) ?? CheckBound(end, mode)
-            ?? (end.IsEmpty || KeyRanges.Compare(start, end) <= 0
-                ? null
-                : $"inverted range: start {KeyText.Brief(start.Span)} is greater than end {KeyText.Brief(end.Span)}");
+        return CheckBound(start, mode)
+            ?? CheckBound(end, mode)
+            ?? (
+                end.IsEmpty || KeyRanges.Compare(start, end) <= 0
+                    ? null
+                    : $"inverted range: start {KeyText.Brief(start.Span)} is greater than end {KeyText.Brief(end.Span)}"
+            );
     }
 
     private static string? CheckBounds(ByteString start, ByteString end)
@@ -73,7 +83,8 @@ internal static class RawKeys
         // The last keyspace ends at the byte after 'r'.
         if (mode == APIVersion.V2 && key.Length == 1 && key[0] == RawKeySpace.RawPrefix + 1)
             return null;
-        return CheckPrefix(key, mode) ?? (UserKey(key, mode).Length <= MaxBoundBytes ? null : RequestLimits.CheckKey(UserKey(key, mode)));
+        return CheckPrefix(key, mode)
+            ?? (UserKey(key, mode).Length <= MaxBoundBytes ? null : RequestLimits.CheckKey(UserKey(key, mode)));
     }
 
     /// <summary>
@@ -84,12 +95,16 @@ internal static class RawKeys
     {
         if (mode == APIVersion.V2 && cf.Length > 0)
             return $"column family \"{cf}\" is not allowed: in API mode v2 a raw request must not name one";
-        return ColumnFamilies.TryParse(cf, out _) ? null : $"column family \"{cf}\" is unknown: raw data is in default, lock or write";
+        return ColumnFamilies.TryParse(cf, out _)
+            ? null
+            : $"column family \"{cf}\" is unknown: raw data is in default, lock or write";
     }
 
     /// <summary>Converts the name of a column family that <see cref="CheckFamily"/> has accepted.</summary>
     public static ColumnFamily Family(string cf) =>
-        ColumnFamilies.TryParse(cf, out var family) ? family : throw new ArgumentException($"unknown column family \"{cf}\"", nameof(cf));
+        ColumnFamilies.TryParse(cf, out var family)
+            ? family
+            : throw new ArgumentException($"unknown column family \"{cf}\"", nameof(cf));
 
     /// <param name="ttlSeconds">The time to live; 0 if the key does not expire.</param>
     public static string? CheckTtl(ulong ttlSeconds, APIVersion mode)

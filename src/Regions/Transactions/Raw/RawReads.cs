@@ -15,7 +15,8 @@ namespace TiKvActors.Regions.Transactions.Raw;
 /// The base class of raw reads. It reads values without copying them, ignores expired ones by this store's clock,
 /// and limits the size of responses.
 /// </summary>
-internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, RequestScope scope) : ReadRequest(request.Context, deadline)
+internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, RequestScope scope)
+    : ReadRequest(request.Context, deadline)
 {
     protected RequestScope Scope => scope;
 
@@ -36,7 +37,12 @@ internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, Reque
     }
 
     /// <returns>The value and its remaining TTL; null if there is no value, or if it has expired.</returns>
-    protected (ByteString Value, ulong Ttl)? ReadLive(IDataSnapshot snapshot, ColumnFamily family, ByteString regionKey, long now)
+    protected (ByteString Value, ulong Ttl)? ReadLive(
+        IDataSnapshot snapshot,
+        ColumnFamily family,
+        ByteString regionKey,
+        long now
+    )
     {
         var stored = snapshot.Get(family, regionKey.Span);
         if (stored is null)
@@ -53,7 +59,8 @@ internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, Reque
         KeyRanges.Contains(region, regionKey) ? null : RegionErrors.KeyNotInRegion(regionKey, region);
 }
 
-internal sealed class RawGet(RawGetRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+internal sealed class RawGet(RawGetRequest request, TimeSpan deadline, RequestScope scope)
+    : RawRead(request, deadline, scope)
 {
     private readonly ByteString _key = RegionKeys.FromRawRequestKey(scope.Mode, request.Key);
 
@@ -68,13 +75,16 @@ internal sealed class RawGet(RawGetRequest request, TimeSpan deadline, RequestSc
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         var live = ReadLive(snapshot, RawKeys.Family(request.Cf), _key, clock.UnixMilliseconds);
-        Scope.Respond(live is { } found ? new RawGetResponse { Value = found.Value } : new RawGetResponse { NotFound = true });
+        Scope.Respond(
+            live is { } found ? new RawGetResponse { Value = found.Value } : new RawGetResponse { NotFound = true }
+        );
     }
 
     public override void Fail(Error error) => Scope.Responder.Respond(new RawGetResponse { RegionError = error });
 }
 
-internal sealed class RawGetTtl(RawGetKeyTTLRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+internal sealed class RawGetTtl(RawGetKeyTTLRequest request, TimeSpan deadline, RequestScope scope)
+    : RawRead(request, deadline, scope)
 {
     private readonly ByteString _key = RegionKeys.FromRawRequestKey(scope.Mode, request.Key);
 
@@ -87,13 +97,18 @@ internal sealed class RawGetTtl(RawGetKeyTTLRequest request, TimeSpan deadline, 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         var live = ReadLive(snapshot, RawKeys.Family(request.Cf), _key, clock.UnixMilliseconds);
-        Scope.Respond(live is { } found ? new RawGetKeyTTLResponse { Ttl = found.Ttl } : new RawGetKeyTTLResponse { NotFound = true });
+        Scope.Respond(
+            live is { } found
+                ? new RawGetKeyTTLResponse { Ttl = found.Ttl }
+                : new RawGetKeyTTLResponse { NotFound = true }
+        );
     }
 
     public override void Fail(Error error) => Scope.Responder.Respond(new RawGetKeyTTLResponse { RegionError = error });
 }
 
-internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline, RequestScope scope)
+    : RawRead(request, deadline, scope)
 {
     /// <summary>Requests with more keys than this count as scans, so that they do not delay the readers that answer gets.</summary>
     private const int ManyKeys = 256;
@@ -121,8 +136,10 @@ internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline,
         var pairs = new BatchGetPairs(response.Pairs, Scope.MaxResponseBytes);
         for (var i = 0; i < _keys.Length; i++)
         {
-            if (ReadLive(snapshot, RawKeys.Family(request.Cf), _keys[i], clock.UnixMilliseconds) is { } found
-                && !Scope.TryReserveRow(pairs.Add(new KvPair { Key = request.Keys[i], Value = found.Value })))
+            if (
+                ReadLive(snapshot, RawKeys.Family(request.Cf), _keys[i], clock.UnixMilliseconds) is { } found
+                && !Scope.TryReserveRow(pairs.Add(new KvPair { Key = request.Keys[i], Value = found.Value }))
+            )
                 break;
         }
 
@@ -132,22 +149,40 @@ internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline,
     public override void Fail(Error error) => Scope.Responder.Respond(new RawBatchGetResponse { RegionError = error });
 }
 
-internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, RequestScope scope)
+    : RawRead(request, deadline, scope)
 {
     // These bounds are region keys. In a reverse scan, the start is the exclusive upper bound, and the end is the inclusive lower one.
-    private readonly ByteString _lower = RegionKeys.FromRawRequestKey(scope.Mode, request.Reverse ? request.EndKey : request.StartKey);
-    private readonly ByteString _upper = RegionKeys.FromRawRequestKey(scope.Mode, request.Reverse ? request.StartKey : request.EndKey);
+    private readonly ByteString _lower = RegionKeys.FromRawRequestKey(
+        scope.Mode,
+        request.Reverse ? request.EndKey : request.StartKey
+    );
+    private readonly ByteString _upper = RegionKeys.FromRawRequestKey(
+        scope.Mode,
+        request.Reverse ? request.StartKey : request.EndKey
+    );
 
     public override bool IsScan => true;
 
     public override ByteString PickKey(Random random) => request.Reverse ? _upper : _lower;
 
-    public override Error? CheckKeys(Region region) => RowScan.CheckStart(region, request.Reverse ? _upper : _lower, request.Reverse);
+    public override Error? CheckKeys(Region region) =>
+        RowScan.CheckStart(region, request.Reverse ? _upper : _lower, request.Reverse);
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
         var scan = new RowScan(
-            snapshot, Mode, RawKeys.Family(request.Cf), region, _lower, _upper, request.Reverse, request.KeyOnly, Deadline, clock);
+            snapshot,
+            Mode,
+            RawKeys.Family(request.Cf),
+            region,
+            _lower,
+            _upper,
+            request.Reverse,
+            request.KeyOnly,
+            Deadline,
+            clock
+        );
         var response = new RawScanResponse();
         var left = Scope.MaxResponseBytes;
         scan.Run((int)request.Limit, response.Kvs, ref left, Scope);
@@ -160,10 +195,13 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
         if (scan.IsCutShort && response.Kvs.Count == 0)
         {
             // Not even one row fits. Return an error, because the scan would never make progress.
-            Scope.Responder.Respond(Scope.Fail(
-                request,
-                $"a row of {scan.NextRowBytes} bytes (including the resume key) does not fit into a response of {Scope.MaxResponseBytes} "
-                    + "bytes: raise max_response_bytes"));
+            Scope.Responder.Respond(
+                Scope.Fail(
+                    request,
+                    $"a row of {scan.NextRowBytes} bytes (including the resume key) does not fit into a response of {Scope.MaxResponseBytes} "
+                        + "bytes: raise max_response_bytes"
+                )
+            );
             return;
         }
 
@@ -176,7 +214,8 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
 }
 
 /// <summary>Scans several ranges. Each range is limited to the region. It is an error if a range begins outside of the region.</summary>
-internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadline, RequestScope scope)
+    : RawRead(request, deadline, scope)
 {
     public override bool IsScan => true;
 
@@ -199,8 +238,17 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
         {
             var (lower, upper) = request.Reverse ? (range.EndKey, range.StartKey) : (range.StartKey, range.EndKey);
             var scan = new RowScan(
-                snapshot, Mode, RawKeys.Family(request.Cf), region, RegionKey(lower), RegionKey(upper), request.Reverse, request.KeyOnly,
-                Deadline, clock);
+                snapshot,
+                Mode,
+                RawKeys.Family(request.Cf),
+                region,
+                RegionKey(lower),
+                RegionKey(upper),
+                request.Reverse,
+                request.KeyOnly,
+                Deadline,
+                clock
+            );
             scan.Run((int)request.EachLimit, response.Kvs, ref left, Scope);
             if (scan.IsExpired)
             {
@@ -211,10 +259,13 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
             if (scan.IsCutShort)
             {
                 // This response has no field for the key at which the scan should continue.
-                Scope.Responder.Respond(Scope.Fail(
-                    request,
-                    $"the rows do not fit into a response of {Scope.MaxResponseBytes} bytes: scan fewer ranges or rows, "
-                        + "or raise max_response_bytes"));
+                Scope.Responder.Respond(
+                    Scope.Fail(
+                        request,
+                        $"the rows do not fit into a response of {Scope.MaxResponseBytes} bytes: scan fewer ranges or rows, "
+                            + "or raise max_response_bytes"
+                    )
+                );
                 return;
             }
         }
@@ -225,7 +276,8 @@ internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadlin
     public override void Fail(Error error) => Scope.Responder.Respond(new RawBatchScanResponse { RegionError = error });
 }
 
-internal sealed class RawChecksum(RawChecksumRequest request, TimeSpan deadline, RequestScope scope) : RawRead(request, deadline, scope)
+internal sealed class RawChecksum(RawChecksumRequest request, TimeSpan deadline, RequestScope scope)
+    : RawRead(request, deadline, scope)
 {
     public override bool IsScan => true;
 
@@ -246,8 +298,17 @@ internal sealed class RawChecksum(RawChecksumRequest request, TimeSpan deadline,
         foreach (var range in request.Ranges)
         {
             var scan = new RowScan(
-                snapshot, Mode, ColumnFamily.Default, region, RegionKey(range.StartKey), RegionKey(range.EndKey), isReverse: false,
-                keyOnly: false, Deadline, clock);
+                snapshot,
+                Mode,
+                ColumnFamily.Default,
+                region,
+                RegionKey(range.StartKey),
+                RegionKey(range.EndKey),
+                isReverse: false,
+                keyOnly: false,
+                Deadline,
+                clock
+            );
             scan.Sum(ref sum);
             if (scan.IsExpired)
             {
@@ -256,7 +317,14 @@ internal sealed class RawChecksum(RawChecksumRequest request, TimeSpan deadline,
             }
         }
 
-        Scope.Respond(new RawChecksumResponse { Checksum = sum.Crc64Xor, TotalKvs = sum.TotalKvs, TotalBytes = sum.TotalBytes });
+        Scope.Respond(
+            new RawChecksumResponse
+            {
+                Checksum = sum.Crc64Xor,
+                TotalKvs = sum.TotalKvs,
+                TotalBytes = sum.TotalBytes,
+            }
+        );
     }
 
     public override void Fail(Error error) => Scope.Responder.Respond(new RawChecksumResponse { RegionError = error });

@@ -22,7 +22,13 @@ internal sealed class RawWrite : WriteRequest
     private readonly IMessage _success;
 
     /// <param name="success">The response to send when the mutations are certain to be applied.</param>
-    public RawWrite(IRegionRequest request, IMessage success, TimeSpan deadline, RequestScope scope, IReadOnlyList<Request> mutations)
+    public RawWrite(
+        IRegionRequest request,
+        IMessage success,
+        TimeSpan deadline,
+        RequestScope scope,
+        IReadOnlyList<Request> mutations
+    )
         : base(request.Context, deadline)
     {
         _scope = scope;
@@ -49,33 +55,38 @@ internal sealed class RawWrite : WriteRequest
     /// that all replicas store the same time.
     /// </param>
     /// <param name="now">Milliseconds since 1970 UTC.</param>
-    public static Request Put(APIVersion mode, string cf, ByteString key, ByteString value, ulong ttl, long now) => new()
-    {
-        CmdType = CmdType.Put,
-        Put = new PutRequest
+    public static Request Put(APIVersion mode, string cf, ByteString key, ByteString value, ulong ttl, long now) =>
+        new()
         {
-            Cf = cf,
-            Key = RegionKeys.FromRawRequestKey(mode, key),
-            Value = UnsafeByteOperations.UnsafeWrap(RawValue.Encode(mode, value.Span, RawValue.ExpiryAfter(ttl, now))),
-        },
-    };
+            CmdType = CmdType.Put,
+            Put = new PutRequest
+            {
+                Cf = cf,
+                Key = RegionKeys.FromRawRequestKey(mode, key),
+                Value = UnsafeByteOperations.UnsafeWrap(
+                    RawValue.Encode(mode, value.Span, RawValue.ExpiryAfter(ttl, now))
+                ),
+            },
+        };
 
-    public static Request Delete(APIVersion mode, string cf, ByteString key) => new()
-    {
-        CmdType = CmdType.Delete,
-        Delete = new DeleteRequest { Cf = cf, Key = RegionKeys.FromRawRequestKey(mode, key) },
-    };
-
-    public static Request DeleteRange(APIVersion mode, string cf, ByteString start, ByteString end) => new()
-    {
-        CmdType = CmdType.DeleteRange,
-        DeleteRange = new Protocol.RaftCmdpb.DeleteRangeRequest
+    public static Request Delete(APIVersion mode, string cf, ByteString key) =>
+        new()
         {
-            Cf = cf,
-            StartKey = RegionKeys.FromRawRequestKey(mode, start),
-            EndKey = RegionKeys.FromRawRequestKey(mode, end)
-        },
-    };
+            CmdType = CmdType.Delete,
+            Delete = new DeleteRequest { Cf = cf, Key = RegionKeys.FromRawRequestKey(mode, key) },
+        };
+
+    public static Request DeleteRange(APIVersion mode, string cf, ByteString start, ByteString end) =>
+        new()
+        {
+            CmdType = CmdType.DeleteRange,
+            DeleteRange = new Protocol.RaftCmdpb.DeleteRangeRequest
+            {
+                Cf = cf,
+                StartKey = RegionKeys.FromRawRequestKey(mode, start),
+                EndKey = RegionKeys.FromRawRequestKey(mode, end),
+            },
+        };
 }
 
 internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline, RequestScope scope)
@@ -99,7 +110,9 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
             _current = value.IsExpiredAt(_now) ? null : ByteString.CopyFrom(value.UserValue);
         }
 
-        _matches = request.PreviousNotExist ? _current is null : _current is not null && _current.Equals(request.PreviousValue);
+        _matches = request.PreviousNotExist
+            ? _current is null
+            : _current is not null && _current.Equals(request.PreviousValue);
     }
 
     public override LatchedStep Conclude(ulong? highestReadTs)
@@ -110,23 +123,31 @@ internal sealed class RawCompareAndSwap(RawCASRequest request, TimeSpan deadline
             ? new LatchedStep.Write([RawWrite.Delete(scope.Mode, request.Cf, request.Key)], _keys[0].Length)
             : new LatchedStep.Write(
                 [RawWrite.Put(scope.Mode, request.Cf, request.Key, request.Value, request.Ttl, _now)],
-                _keys[0].Length + request.Value.Length);
+                _keys[0].Length + request.Value.Length
+            );
     }
 
-    public override void Complete() => scope.Respond(new RawCASResponse
-    {
-        Succeed = _matches,
-        PreviousNotExist = _current is null,
-        PreviousValue = _current ?? ByteString.Empty,
-    });
+    public override void Complete() =>
+        scope.Respond(
+            new RawCASResponse
+            {
+                Succeed = _matches,
+                PreviousNotExist = _current is null,
+                PreviousValue = _current ?? ByteString.Empty,
+            }
+        );
 
     public override void Fail(Error error) => scope.Responder.Respond(new RawCASResponse { RegionError = error });
 
     public override void FailRead(string why) => scope.Responder.Respond(scope.Fail(request, why));
 }
 
-internal sealed class RawSplit(SplitRegionRequest request, IReadOnlyList<ByteString> splitKeys, TimeSpan deadline, RequestScope scope)
-    : Regions.SplitRequest(request.Context, deadline)
+internal sealed class RawSplit(
+    SplitRegionRequest request,
+    IReadOnlyList<ByteString> splitKeys,
+    TimeSpan deadline,
+    RequestScope scope
+) : Regions.SplitRequest(request.Context, deadline)
 {
     public override IReadOnlyList<ByteString> SplitKeys => splitKeys;
 

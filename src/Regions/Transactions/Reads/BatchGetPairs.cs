@@ -60,8 +60,15 @@ internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
         }
     }
 
-    private static KvPair WithoutValue(KvPair pair) => new() { Key = pair.Key, Error = new KeyError { Retryable = DoesNotFit } };
+    private static KvPair WithoutValue(KvPair pair) =>
+        new()
+        {
+            Key = pair.Key,
+            Error = new KeyError { Retryable = DoesNotFit },
+        };
 
     private static int BytesOf(KvPair pair) =>
-        pair.Error is null ? pair.Key.Length + pair.Value.Length + RequestScope.PairOverheadBytes : pair.CalculateSize() + 6;
+        pair.Error is null
+            ? pair.Key.Length + pair.Value.Length + RequestScope.PairOverheadBytes
+            : pair.CalculateSize() + 6;
 }

@@ -58,10 +58,21 @@ internal sealed class CoprocessorRead : SnapshotRead
     {
         (_request, _keyspaceBytes) = (request, request.Context.ApiVersion == APIVersion.V2 ? TxnKeys.PrefixBytes : 0);
         var keys = new TxnKeys(request.Context, scope.Mode);
-        _ranges = [.. RangesOf(request).SelectMany(r => keys.PartsOf(RegionKeys.FromTxnKey(r.Start), RegionKeys.FromTxnKey(r.End)))];
-        _bounds = _ranges.Count == 0 ? null : _ranges.Aggregate((a, b) => (
-            KeyRanges.Compare(a.Start, b.Start) < 0 ? a.Start : b.Start,
-            RegionKeys.CompareEnds(a.End.Span, b.End.Span) > 0 ? a.End : b.End));
+        _ranges =
+        [
+            .. RangesOf(request)
+                .SelectMany(r => keys.PartsOf(RegionKeys.FromTxnKey(r.Start), RegionKeys.FromTxnKey(r.End))),
+        ];
+        _bounds =
+            _ranges.Count == 0
+                ? null
+                : _ranges.Aggregate(
+                    (a, b) =>
+                        (
+                            KeyRanges.Compare(a.Start, b.Start) < 0 ? a.Start : b.Start,
+                            RegionKeys.CompareEnds(a.End.Span, b.End.Span) > 0 ? a.End : b.End
+                        )
+                );
     }
 
     private enum Outcome
@@ -79,15 +90,23 @@ internal sealed class CoprocessorRead : SnapshotRead
     public override bool IsBackground => _request.Tp != Job.DagType;
 
     /// <summary>Checks the keyspace of each range. Bounds come from constants in SQL, and so may be longer than any key.</summary>
-    public static string? Check(Request request, TxnKeys keys) => request.StartTs == 0 ? "the request has no start_ts"
-        : RangesOf(request).Select(range => keys.CheckKeyspace(range.Start, range.End)).FirstOrDefault(refusal => refusal is not null);
+    public static string? Check(Request request, TxnKeys keys) =>
+        request.StartTs == 0
+            ? "the request has no start_ts"
+            : RangesOf(request)
+                .Select(range => keys.CheckKeyspace(range.Start, range.End))
+                .FirstOrDefault(refusal => refusal is not null);
 
     public override ByteString? PickKey(Random random) => _bounds?.Start;
 
-    public override bool Covers(ByteString key) => _bounds is var (start, end) && RegionKeys.Contains(start.Span, end.Span, key.Span);
+    public override bool Covers(ByteString key) =>
+        _bounds is var (start, end) && RegionKeys.Contains(start.Span, end.Span, key.Span);
 
-    public override Error? CheckKeys(Region region) => _bounds is not var (start, end) ? null
-        : CheckKey(region, start) ?? (KeyRanges.ContainsAsEnd(region, end) ? null : RegionErrors.KeyNotInRegion(end, region));
+    public override Error? CheckKeys(Region region) =>
+        _bounds is not var (start, end)
+            ? null
+            : CheckKey(region, start)
+                ?? (KeyRanges.ContainsAsEnd(region, end) ? null : RegionErrors.KeyNotInRegion(end, region));
 
     protected override void Read(IDataSnapshot snapshot, Region region, MonotonicClock clock)
     {
@@ -96,7 +115,10 @@ internal sealed class CoprocessorRead : SnapshotRead
         _isPageTimeUp = began - _firstSliceAt >= _pageTime;
         try
         {
-            var outcome = _job is null && !TryStart() ? Outcome.Failed : RunSlice(snapshot, region, () => clock.Now - began >= _sliceTime);
+            var outcome =
+                _job is null && !TryStart()
+                    ? Outcome.Failed
+                    : RunSlice(snapshot, region, () => clock.Now - began >= _sliceTime);
             _elapsed += clock.Now - began;
             HasNextSlice = outcome == Outcome.SliceIsOver;
             if (HasNextSlice)
@@ -159,22 +181,40 @@ internal sealed class CoprocessorRead : SnapshotRead
 
     /// <summary>Recognizes the rows that TiDB has found in an index. A get is much cheaper than a scan of one key.</summary>
     private bool IsOneKey(ByteString start, ByteString end) =>
-        _job!.KeyBytes > 0 && !start.IsEmpty && start.Length == end.Length && Decode(start.Span) is var key
-        && key.Length == _keyspaceBytes + _job.KeyBytes && KeyRanges.EndOfPrefix(key.Span).SequenceEqual(Decode(end.Span).Span);
+        _job!.KeyBytes > 0
+        && !start.IsEmpty
+        && start.Length == end.Length
+        && Decode(start.Span) is var key
+        && key.Length == _keyspaceBytes + _job.KeyBytes
+        && KeyRanges.EndOfPrefix(key.Span).SequenceEqual(Decode(end.Span).Span);
 
     private Outcome Get(MvccReader reader, ByteString key)
     {
         _scanned.TotalVersions++;
-        return reader.Read(key.Span, View) is not { Value: null, Error: null } and var row ? Take(key.Span, row) : Outcome.Continue;
+        return reader.Read(key.Span, View) is not { Value: null, Error: null } and var row
+            ? Take(key.Span, row)
+            : Outcome.Continue;
     }
 
     private Outcome Scan(IDataSnapshot snapshot, ulong appliedIndex, Func<bool> isTimeUp)
     {
         var (start, end) = _ranges[_current];
-        var expected = Math.Min(_job!.ExpectedPairs, _request.PagingSize == 0 ? ulong.MaxValue : _request.PagingSize + 1);
+        var expected = Math.Min(
+            _job!.ExpectedPairs,
+            _request.PagingSize == 0 ? ulong.MaxValue : _request.PagingSize + 1
+        );
         using var scanner = new SnapshotScanner(
-            snapshot, View, start.Span, end.Span, _job.IsDescending, !_job.NeedsValues, !Context.NotFillCache,
-            uint.CreateSaturating(expected), Cleared, appliedIndex);
+            snapshot,
+            View,
+            start.Span,
+            end.Span,
+            _job.IsDescending,
+            !_job.NeedsValues,
+            !Context.NotFillCache,
+            uint.CreateSaturating(expected),
+            Cleared,
+            appliedIndex
+        );
         while (scanner.MoveNext(maxKeys: 1) is var isAtRow and not false)
         {
             _scanned.TotalVersions++;
@@ -182,8 +222,9 @@ internal sealed class CoprocessorRead : SnapshotRead
                 return outcome;
             if (scanner.KeysPassed % KeysBetweenClockReadings != 0 || !isTimeUp())
                 continue;
-            _ranges[_current] =
-                _job.IsDescending ? (start, ByteString.CopyFrom(scanner.Key)) : (ByteString.CopyFrom(MvccKeys.EndOf(scanner.Key)), end);
+            _ranges[_current] = _job.IsDescending
+                ? (start, ByteString.CopyFrom(scanner.Key))
+                : (ByteString.CopyFrom(MvccKeys.EndOf(scanner.Key)), end);
             return Outcome.SliceIsOver;
         }
 
@@ -193,8 +234,14 @@ internal sealed class CoprocessorRead : SnapshotRead
     private Outcome Take(ReadOnlySpan<byte> regionKey, SnapshotRow row)
     {
         var key = Decode(regionKey);
-        if (_request.PagingSize > 0 && ((ulong)_job!.ResultRows >= _request.PagingSize || _reservedBytes >= PageBytes
-            || ((row.Error is not null || _isPageTimeUp) && _scanned.ProcessedVersions >= PairsWorthKeeping)))
+        if (
+            _request.PagingSize > 0
+            && (
+                (ulong)_job!.ResultRows >= _request.PagingSize
+                || _reservedBytes >= PageBytes
+                || ((row.Error is not null || _isPageTimeUp) && _scanned.ProcessedVersions >= PairsWorthKeeping)
+            )
+        )
         {
             // This key begins the next page.
             _response.Range = _job.IsDescending
@@ -206,13 +253,18 @@ internal sealed class CoprocessorRead : SnapshotRead
         if (row.Error is { } error)
         {
             // TiDB recognizes a conflict by these two words, and repeats the statement with a new timestamp.
-            (_response.Locked, _response.OtherError) = (error.Locked, error.Locked is null ? $"write conflict: {error.Retryable}" : "");
+            (_response.Locked, _response.OtherError) = (
+                error.Locked,
+                error.Locked is null ? $"write conflict: {error.Retryable}" : ""
+            );
             return Outcome.Failed;
         }
 
         _scanned.ProcessedVersions++;
         var wantsMore = _job!.Add(key[_keyspaceBytes..], row.Value!.Memory);
-        return !TryReserve(_job.MemoryBytes) ? Outcome.Failed : wantsMore ? Outcome.Continue : Outcome.ScanIsOver;
+        return !TryReserve(_job.MemoryBytes) ? Outcome.Failed
+            : wantsMore ? Outcome.Continue
+            : Outcome.ScanIsOver;
     }
 
     /// <returns>The client's key, which is valid until the next call.</returns>

@@ -27,12 +27,18 @@ internal sealed class KvGet(GetRequest request, TimeSpan deadline, RequestScope 
     {
         using var reader = new MvccReader(snapshot) { Bounds = (_key, _key) };
         var row = reader.Read(_key.Span, View);
-        Scope.Respond(row switch
-        {
-            { Error: { } error } => new GetResponse { Error = error },
-            { Value: { } value } => new GetResponse { Value = value, CommitTs = request.NeedCommitTs ? row.CommitTs : 0 },
-            _ => new GetResponse { NotFound = true },
-        });
+        Scope.Respond(
+            row switch
+            {
+                { Error: { } error } => new GetResponse { Error = error },
+                { Value: { } value } => new GetResponse
+                {
+                    Value = value,
+                    CommitTs = request.NeedCommitTs ? row.CommitTs : 0,
+                },
+                _ => new GetResponse { NotFound = true },
+            }
+        );
     }
 }
 
@@ -73,7 +79,12 @@ internal sealed class KvBatchGet(BatchGetRequest request, TimeSpan deadline, Req
                 continue;
             var pair = row.Error is not null
                 ? new KvPair { Key = request.Keys[i], Error = row.Error }
-                : new KvPair { Key = request.Keys[i], Value = row.Value, CommitTs = request.NeedCommitTs ? row.CommitTs : 0 };
+                : new KvPair
+                {
+                    Key = request.Keys[i],
+                    Value = row.Value,
+                    CommitTs = request.NeedCommitTs ? row.CommitTs : 0,
+                };
             if (!Scope.TryReserveRow(pairs.Add(pair)))
                 break;
         }

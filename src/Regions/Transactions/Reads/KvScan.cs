@@ -20,9 +20,13 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
 
     // A reverse scan's start is its exclusive upper bound, its end the inclusive lower one.
     private readonly ByteString _first = RegionKeys.FromTxnKey(request.StartKey);
-    private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeys(request.Context, scope.Mode).PartsOf(
+    private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeys(
+        request.Context,
+        scope.Mode
+    ).PartsOf(
         RegionKeys.FromTxnKey(request.Reverse ? request.EndKey : request.StartKey),
-        RegionKeys.FromTxnKey(request.Reverse ? request.StartKey : request.EndKey));
+        RegionKeys.FromTxnKey(request.Reverse ? request.StartKey : request.EndKey)
+    );
 
     public override bool IsScan => true;
 
@@ -42,8 +46,17 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
         foreach (var (start, end) in request.Reverse ? _parts.Reverse() : _parts)
         {
             using var scanner = new SnapshotScanner(
-                snapshot, View, KeyRanges.MaxStart(start, region.StartKey).Span, KeyRanges.MinEnd(end, region.EndKey).Span, request.Reverse,
-                request.KeyOnly, !Context.NotFillCache, request.Limit - (uint)page.Count, Cleared, appliedIndex);
+                snapshot,
+                View,
+                KeyRanges.MaxStart(start, region.StartKey).Span,
+                KeyRanges.MinEnd(end, region.EndKey).Span,
+                request.Reverse,
+                request.KeyOnly,
+                !Context.NotFillCache,
+                request.Limit - (uint)page.Count,
+                Cleared,
+                appliedIndex
+            );
             isComplete = Fill(page, scanner, clock);
             if (!isComplete)
                 break;
@@ -56,7 +69,8 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
             // Not even one row fits. Fail: the client could repeat the scan forever without getting any further.
             FailRead(
                 $"a row of {page.RefusedBytes} bytes (including the resume key) does not fit into a response of {Scope.MaxResponseBytes} "
-                    + "bytes: raise max_response_bytes");
+                    + "bytes: raise max_response_bytes"
+            );
             return;
         }
 

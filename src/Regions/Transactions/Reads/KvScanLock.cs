@@ -13,7 +13,8 @@ namespace TiKvActors.Regions.Transactions.Reads;
 /// Returns locks of all kinds that were set up to a timestamp, in key order. The client resolves them and relies on having seen all of
 /// them, so the request fails if they don't fit the response.
 /// </summary>
-internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, RequestScope scope) : TxnRead(request, deadline, scope)
+internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, RequestScope scope)
+    : TxnRead(request, deadline, scope)
 {
     private const int LocksBetweenClockReadings = 256;
 
@@ -21,7 +22,9 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
     private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = request.AllKeyspaces
         ? [(RegionKeys.FromTxnKey(request.StartKey), RegionKeys.FromTxnKey(request.EndKey))]
         : new TxnKeys(request.Context, scope.Mode).PartsOf(
-            RegionKeys.FromTxnKey(request.StartKey), RegionKeys.FromTxnKey(request.EndKey));
+            RegionKeys.FromTxnKey(request.StartKey),
+            RegionKeys.FromTxnKey(request.EndKey)
+        );
 
     public override bool IsScan => true;
 
@@ -45,7 +48,12 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
         using var reader = new MvccReader(snapshot, MemoryLocks);
         foreach (var (start, end) in _parts)
         {
-            foreach (var (key, found) in reader.ReadLocks(KeyRanges.MaxStart(start, region.StartKey), KeyRanges.MinEnd(end, region.EndKey)))
+            foreach (
+                var (key, found) in reader.ReadLocks(
+                    KeyRanges.MaxStart(start, region.StartKey),
+                    KeyRanges.MinEnd(end, region.EndKey)
+                )
+            )
             {
                 if (++passed % LocksBetweenClockReadings == 0 && clock.Now >= Deadline)
                 {
@@ -59,8 +67,10 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
                 left -= info.CalculateSize() + RequestScope.PairOverheadBytes;
                 if (left < 0)
                 {
-                    FailRead($"{response.Locks.Count + 1} locks do not fit into a response of {Scope.MaxResponseBytes} bytes: "
-                        + "set a lower limit, or raise max_response_bytes");
+                    FailRead(
+                        $"{response.Locks.Count + 1} locks do not fit into a response of {Scope.MaxResponseBytes} bytes: "
+                            + "set a lower limit, or raise max_response_bytes"
+                    );
                     return;
                 }
 

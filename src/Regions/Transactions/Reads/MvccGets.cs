@@ -11,7 +11,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>Returns everything that is stored for a key: its lock, its write records and its values.</summary>
-internal sealed class MvccGetByKey(MvccGetByKeyRequest request, TimeSpan deadline, RequestScope scope) : TxnRead(request, deadline, scope)
+internal sealed class MvccGetByKey(MvccGetByKeyRequest request, TimeSpan deadline, RequestScope scope)
+    : TxnRead(request, deadline, scope)
 {
     private readonly ByteString _key = RegionKeys.FromTxnKey(request.Key);
 
@@ -39,8 +40,10 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
 {
     private const int RecordsBetweenClockReadings = 1024;
 
-    private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts =
-        new TxnKeys(request.Context, scope.Mode).PartsOf(ByteString.Empty, ByteString.Empty);
+    private readonly IReadOnlyList<(ByteString Start, ByteString End)> _parts = new TxnKeys(
+        request.Context,
+        scope.Mode
+    ).PartsOf(ByteString.Empty, ByteString.Empty);
 
     public override bool IsScan => true;
 
@@ -76,7 +79,11 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
     private ByteString? FindLock(IDataSnapshot snapshot, ByteString start, ByteString end)
     {
         using var reader = new MvccReader(snapshot, MemoryLocks);
-        return reader.ReadLocks(start, end).Where(l => l.Lock.StartTs == request.StartTs).Select(l => l.Key).FirstOrDefault();
+        return reader
+            .ReadLocks(start, end)
+            .Where(l => l.Lock.StartTs == request.StartTs)
+            .Select(l => l.Key)
+            .FirstOrDefault();
     }
 
     /// <returns>Null if there is no such record, or if the deadline passed before the end of the range.</returns>
@@ -100,7 +107,11 @@ internal static class MvccInfos
 {
     /// <returns>Null if the result would be too large for the response. Incomplete if the scope finds no memory for it.</returns>
     public static MvccInfo? Read(
-        IDataSnapshot snapshot, ByteString key, IReadOnlyDictionary<ByteString, LockRecord>? memoryLocks, RequestScope scope)
+        IDataSnapshot snapshot,
+        ByteString key,
+        IReadOnlyDictionary<ByteString, LockRecord>? memoryLocks,
+        RequestScope scope
+    )
     {
         var info = new MvccInfo();
         using (var reader = new MvccReader(snapshot, memoryLocks))
@@ -125,7 +136,9 @@ internal static class MvccInfos
                 return null;
             if (!scope.TryReserveRow(values.Value.Length))
                 return info;
-            info.Values.Add(new MvccValue { StartTs = MvccKeys.TimestampOf(values.Key), Value = ByteString.CopyFrom(values.Value) });
+            info.Values.Add(
+                new MvccValue { StartTs = MvccKeys.TimestampOf(values.Key), Value = ByteString.CopyFrom(values.Value) }
+            );
         }
 
         return info;
@@ -134,32 +147,40 @@ internal static class MvccInfos
     public static string TooLarge(RequestScope scope) =>
         $"the key's versions do not fit into a response of {scope.MaxResponseBytes} bytes: raise max_response_bytes";
 
-    private static MvccLock Describe(LockRecord found) => new()
-    {
-        Type = LockRecord.OpOf(found.Kind),
-        StartTs = found.StartTs,
-        Primary = found.Primary,
-        ShortValue = found.ShortValue ?? ByteString.Empty,
-        Ttl = found.TtlMs,
-        ForUpdateTs = found.ForUpdateTs,
-        TxnSize = found.TxnSize,
-        UseAsyncCommit = found.UseAsyncCommit,
-        Secondaries = { found.Secondaries },
-        RollbackTs = { found.RollbackTs },
-        LastChangeTs = found.LastChange.CommitTs,
-        VersionsToLastChange = found.LastChange.Versions,
-    };
+    private static MvccLock Describe(LockRecord found) =>
+        new()
+        {
+            Type = LockRecord.OpOf(found.Kind),
+            StartTs = found.StartTs,
+            Primary = found.Primary,
+            ShortValue = found.ShortValue ?? ByteString.Empty,
+            Ttl = found.TtlMs,
+            ForUpdateTs = found.ForUpdateTs,
+            TxnSize = found.TxnSize,
+            UseAsyncCommit = found.UseAsyncCommit,
+            Secondaries = { found.Secondaries },
+            RollbackTs = { found.RollbackTs },
+            LastChangeTs = found.LastChange.CommitTs,
+            VersionsToLastChange = found.LastChange.Versions,
+        };
 
-    private static MvccWrite Describe(ulong commitTs, WriteRecord write) => new()
-    {
-        Type = write.Kind switch { WriteKind.Put => Op.Put, WriteKind.Delete => Op.Del, WriteKind.Lock => Op.Lock, _ => Op.Rollback },
-        StartTs = write.StartTs,
-        CommitTs = commitTs,
-        ShortValue = write.ShortValue ?? ByteString.Empty,
-        HasOverlappedRollback = write.HasOverlappedRollback,
-        HasGcFence = write.GcFence is not null,
-        GcFence = write.GcFence ?? 0,
-        LastChangeTs = write.LastChange.CommitTs,
-        VersionsToLastChange = write.LastChange.Versions,
-    };
+    private static MvccWrite Describe(ulong commitTs, WriteRecord write) =>
+        new()
+        {
+            Type = write.Kind switch
+            {
+                WriteKind.Put => Op.Put,
+                WriteKind.Delete => Op.Del,
+                WriteKind.Lock => Op.Lock,
+                _ => Op.Rollback,
+            },
+            StartTs = write.StartTs,
+            CommitTs = commitTs,
+            ShortValue = write.ShortValue ?? ByteString.Empty,
+            HasOverlappedRollback = write.HasOverlappedRollback,
+            HasGcFence = write.GcFence is not null,
+            GcFence = write.GcFence ?? 0,
+            LastChangeTs = write.LastChange.CommitTs,
+            VersionsToLastChange = write.LastChange.Versions,
+        };
 }

@@ -8,7 +8,8 @@ namespace TiKvActors.Regions.Transactions.Reads;
 /// Returns the log index up to which a replica must have applied the log before it reads at a timestamp. Everything that is committed below
 /// that timestamp is applied then.
 /// </summary>
-internal sealed class ReadIndex(ReadIndexRequest request, TimeSpan deadline, RequestScope scope) : IndexRequest(request.Context, deadline)
+internal sealed class ReadIndex(ReadIndexRequest request, TimeSpan deadline, RequestScope scope)
+    : IndexRequest(request.Context, deadline)
 {
     public override ulong ReadTs => request.StartTs;
 
@@ -18,7 +19,8 @@ internal sealed class ReadIndex(ReadIndexRequest request, TimeSpan deadline, Req
     /// <summary>A request without a timestamp comes from a watcher, which may follow a region that is closed.</summary>
     public override Error? CheckOpen(Protocol.Metapb.Region region) => ReadTs == 0 ? null : base.CheckOpen(region);
 
-    public override void Succeed(ulong readIndex) => scope.Responder.Respond(new ReadIndexResponse { ReadIndex = readIndex });
+    public override void Succeed(ulong readIndex) =>
+        scope.Responder.Respond(new ReadIndexResponse { ReadIndex = readIndex });
 
     public override void Fail(Error error) => scope.Responder.Respond(new ReadIndexResponse { RegionError = error });
 

@@ -15,8 +15,17 @@ namespace TiKvActors.Regions.Transactions.Reads;
 /// Scans the raw rows of [lower, upper) within a region. It skips expired rows, and checks the deadline from time to time.
 /// </summary>
 internal sealed class RowScan(
-    IDataSnapshot snapshot, APIVersion mode, ColumnFamily family, Region region, ByteString lower, ByteString upper, bool isReverse,
-    bool keyOnly, TimeSpan deadline, MonotonicClock clock)
+    IDataSnapshot snapshot,
+    APIVersion mode,
+    ColumnFamily family,
+    Region region,
+    ByteString lower,
+    ByteString upper,
+    bool isReverse,
+    bool keyOnly,
+    TimeSpan deadline,
+    MonotonicClock clock
+)
 {
     private const int RowsBetweenClockReadings = 256;
 
@@ -36,9 +45,7 @@ internal sealed class RowScan(
     /// </summary>
     public static Error? CheckStart(Region region, ByteString start, bool isReverse)
     {
-        var inside = isReverse
-            ? KeyRanges.ContainsAsEnd(region, start)
-            : KeyRanges.Contains(region, start);
+        var inside = isReverse ? KeyRanges.ContainsAsEnd(region, start) : KeyRanges.Contains(region, start);
         return inside ? null : RegionErrors.KeyNotInRegion(start, region);
     }
 
@@ -136,5 +143,7 @@ internal sealed class RowScan(
     }
 
     private ByteString RequestKey(ReadOnlySpan<byte> regionKey) =>
-        mode == APIVersion.V2 ? UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(regionKey)) : ByteString.CopyFrom(regionKey);
+        mode == APIVersion.V2
+            ? UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(regionKey))
+            : ByteString.CopyFrom(regionKey);
 }

@@ -18,7 +18,11 @@ internal readonly struct TxnKeys
 
     // The ranges that requests of V1 may use in a cluster of mode v2, in region keys.
     private static readonly (ByteString Start, ByteString End)[] BesideV2 =
-        [(ByteString.Empty, RegionKeyOf('r')), (RegionKeyOf('s'), RegionKeyOf('x')), (RegionKeyOf('y'), ByteString.Empty)];
+    [
+        (ByteString.Empty, RegionKeyOf('r')),
+        (RegionKeyOf('s'), RegionKeyOf('x')),
+        (RegionKeyOf('y'), ByteString.Empty),
+    ];
 
     private readonly APIVersion _cluster;
     private readonly APIVersion _request;
@@ -47,7 +51,8 @@ internal readonly struct TxnKeys
 
     public string? CheckKey(ByteString key) => CheckPrefix(key) ?? RequestLimits.CheckKey(UserKey(key));
 
-    public string? CheckEntry(ByteString key, long valueBytes) => CheckPrefix(key) ?? RequestLimits.CheckEntry(UserKey(key), valueBytes);
+    public string? CheckEntry(ByteString key, long valueBytes) =>
+        CheckPrefix(key) ?? RequestLimits.CheckEntry(UserKey(key), valueBytes);
 
     /// <summary>
     /// Checks the range [start, end). An empty end means no limit. In V2, both bounds must belong to the same keyspace, or the end is where
@@ -71,10 +76,12 @@ internal readonly struct TxnKeys
     }
 
     /// <summary>Checks only that a range is within one keyspace.</summary>
-    public string? CheckKeyspace(ByteString start, ByteString end) => !HasKeyspacePrefix || IsWithinKeyspace(start, end) ? null
-        : $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} is not within one keyspace: "
-            + "in API mode v2 both bounds must begin with 'x' and the keyspace's three bytes, "
-            + "or the range must end where the next keyspace begins";
+    public string? CheckKeyspace(ByteString start, ByteString end) =>
+        !HasKeyspacePrefix || IsWithinKeyspace(start, end)
+            ? null
+            : $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} is not within one keyspace: "
+                + "in API mode v2 both bounds must begin with 'x' and the keyspace's three bytes, "
+                + "or the range must end where the next keyspace begins";
 
     /// <summary>
     /// Returns the parts of a range that the request may access, in ascending order. <see cref="CheckRange"/> must have accepted the range.
@@ -126,9 +133,7 @@ internal readonly struct TxnKeys
     {
         Span<byte> next = stackalloc byte[PrefixBytes];
         keyspace.CopyTo(next);
-        for (var i = PrefixBytes - 1; ++next[i] == 0; i--)
-        {
-        }
+        for (var i = PrefixBytes - 1; ++next[i] == 0; i--) { }
 
         return end.SequenceEqual(next) || (next[0] != TxnPrefix && end.SequenceEqual(next[..1]));
     }

@@ -10,7 +10,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>The base class of transactional reads.</summary>
-internal abstract class TxnRead(IRegionRequest request, TimeSpan deadline, RequestScope scope) : ReadRequest(request.Context, deadline)
+internal abstract class TxnRead(IRegionRequest request, TimeSpan deadline, RequestScope scope)
+    : ReadRequest(request.Context, deadline)
 {
     protected RequestScope Scope => scope;
 
@@ -28,8 +29,12 @@ internal abstract class TxnRead(IRegionRequest request, TimeSpan deadline, Reque
 
 /// <summary>A read at a timestamp, with the isolation level of the request's context.</summary>
 internal abstract class SnapshotRead(
-    IRegionRequest request, ulong version, TimeSpan deadline, RequestScope scope, bool needsCommitTs = false)
-    : TxnRead(request, deadline, scope)
+    IRegionRequest request,
+    ulong version,
+    TimeSpan deadline,
+    RequestScope scope,
+    bool needsCommitTs = false
+) : TxnRead(request, deadline, scope)
 {
     protected ReadView View { get; } = new(version, request.Context, needsCommitTs);
 
@@ -42,8 +47,10 @@ internal abstract class SnapshotRead(
         var safePoint = region.GcSafePoint;
         // A follower's appliers may be ahead of the region state with which the peer checked the read,
         // so the safe point may be higher already. On a leader that happens only when an import discards its rows.
-        if ((Context.ReplicaRead || Context.StaleRead || region.IsImporting)
-            && snapshot.ReadRegionState(region.Id) is { Region: { } stored })
+        if (
+            (Context.ReplicaRead || Context.StaleRead || region.IsImporting)
+            && snapshot.ReadRegionState(region.Id) is { Region: { } stored }
+        )
             safePoint = Math.Max(safePoint, stored.GcSafePoint);
         if (View.Timestamp < safePoint)
             FailRead(BelowSafePoint.Describe(View.Timestamp, safePoint));

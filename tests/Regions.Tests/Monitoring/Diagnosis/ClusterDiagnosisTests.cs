@@ -10,9 +10,20 @@ public class ClusterDiagnosisTests
 {
     private readonly ClusterReport _report = new()
     {
-        Cluster = new ClusterStateResponse { Members = { Enumerable.Range(1, 4).Select(n => new ClusterMember { Address = $"n{n}" }) } },
+        Cluster = new ClusterStateResponse
+        {
+            Members = { Enumerable.Range(1, 4).Select(n => new ClusterMember { Address = $"n{n}" }) },
+        },
         Nodes = { Enumerable.Range(1, 4).Select(Node) },
-        Stores = { Enumerable.Range(1, 4).Select(n => new StoreStatus { Store = new Store { Id = (ulong)n, Address = $"n{n}" } }) },
+        Stores =
+        {
+            Enumerable
+                .Range(1, 4)
+                .Select(n => new StoreStatus
+                {
+                    Store = new Store { Id = (ulong)n, Address = $"n{n}" },
+                }),
+        },
         Replication = new Replication { Replicas = 3, Regions = 30 },
         Regions = new CheckRegionsResponse { Regions = 30, CoversAllKeys = true },
         Meta = new MetaMembersResponse(),
@@ -21,7 +32,11 @@ public class ClusterDiagnosisTests
     private ClusterLayout _layout;
 
     public ClusterDiagnosisTests() =>
-        _layout = new([.. _report.Stores.Select(s => s.Store)], ["n1", "n2", "n3"], [Voters(20, 1, 2, 3), Voters(10, 2, 3, 4)]);
+        _layout = new(
+            [.. _report.Stores.Select(s => s.Store)],
+            ["n1", "n2", "n3"],
+            [Voters(20, 1, 2, 3), Voters(10, 2, 3, 4)]
+        );
 
     [Fact]
     public void Splits_moves_and_empty_regions_are_no_findings()
@@ -41,17 +56,24 @@ public class ClusterDiagnosisTests
         Diagnose();
         Assert.Equal(
             ["any one node: ", "any two nodes: PD and 30 regions", "site a: ", "site b: ", "site c: 10 regions"],
-            _report.Survival.Select(s => $"{s.Failure}: {s.Stops}"));
+            _report.Survival.Select(s => $"{s.Failure}: {s.Stops}")
+        );
     }
 
     [Fact]
     public void Backup_schedule_has_one_finding_for_its_worst_problem()
     {
-        var status = new BackupScheduleStatus { Record = new BackupScheduleRecord { Spec = new BackupScheduleSpec { Name = "daily" } } };
+        var status = new BackupScheduleStatus
+        {
+            Record = new BackupScheduleRecord { Spec = new BackupScheduleSpec { Name = "daily" } },
+        };
         _report.BackupSchedules = new ListBackupSchedulesResponse { Schedules = { status } };
         Assert.Empty(Diagnose());
         status.IsOverdue = true;
-        Assert.Equal("Backup schedule daily is overdue: it has never made a backup.", Single(Severity.Warning, "backups").Problem);
+        Assert.Equal(
+            "Backup schedule daily is overdue: it has never made a backup.",
+            Single(Severity.Warning, "backups").Problem
+        );
         (status.Record.Failures, status.Record.LastError) = (2, "disk full");
         Assert.StartsWith("Disk full. PD keeps trying.", Single(Severity.Warning, "backups").Remedy);
         status.Record.IsPaused = true;
@@ -75,7 +97,10 @@ public class ClusterDiagnosisTests
         Has(RegionProblem.DownPeer, 20, 20);
         Has(RegionProblem.PendingPeer, 20, 20);
         var finding = Single(Severity.Warning, "nodes");
-        Assert.Equal("Node n1 (store 1) does not answer, so one more failure could stop PD and 20 regions.", finding.Problem);
+        Assert.Equal(
+            "Node n1 (store 1) does not answer, so one more failure could stop PD and 20 regions.",
+            finding.Problem
+        );
         Assert.Equal(["regions", "redundancy"], finding.RelatedChecks);
     }
 
@@ -95,7 +120,10 @@ public class ClusterDiagnosisTests
         Kill(3, 4);
         Has(RegionProblem.NoLeader, 10, 10);
         var finding = Single(Severity.Critical, "nodes");
-        Assert.Equal("Nodes n3 (store 3) and n4 (store 4) do not answer, so 10 regions have no majority.", finding.Problem);
+        Assert.Equal(
+            "Nodes n3 (store 3) and n4 (store 4) do not answer, so 10 regions have no majority.",
+            finding.Problem
+        );
         Assert.Contains("#recover-regions-that-lost-their-majority", finding.Remedy, StringComparison.Ordinal);
     }
 
@@ -107,7 +135,11 @@ public class ClusterDiagnosisTests
         _report.Meta = null;
         _report.Nodes[2].Problems.Add("the node is not a member of the cluster: no majority");
         var finding = Single(Severity.Critical, "nodes");
-        Assert.EndsWith("so PD has no majority and 20 regions have no majority.", finding.Problem, StringComparison.Ordinal);
+        Assert.EndsWith(
+            "so PD has no majority and 20 regions have no majority.",
+            finding.Problem,
+            StringComparison.Ordinal
+        );
         Assert.Contains("regions", _report.SkippedChecks);
     }
 
@@ -124,7 +156,10 @@ public class ClusterDiagnosisTests
         _report.Stores[3].Condition = StoreCondition.Disconnected;
         _report.Nodes[3].Problems.Add("the disk has failed");
         var finding = Single(Severity.Warning, "nodes");
-        Assert.Equal("PD gets no heartbeats from node n4 (store 4), so one more failure could stop 10 regions.", finding.Problem);
+        Assert.Equal(
+            "PD gets no heartbeats from node n4 (store 4), so one more failure could stop 10 regions.",
+            finding.Problem
+        );
         Assert.StartsWith("The disk has failed. Read", finding.Remedy, StringComparison.Ordinal);
         Assert.True(finding.HasQuote);
     }
@@ -132,16 +167,34 @@ public class ClusterDiagnosisTests
     [Fact]
     public void Destroyed_store_counts_as_lost_although_a_new_one_answers_at_its_address()
     {
-        _layout = _layout with { Stores = [.. _layout.Stores, new Store { Id = 9, Address = "n4", PhysicallyDestroyed = true }] };
+        _layout = _layout with
+        {
+            Stores =
+            [
+                .. _layout.Stores,
+                new Store
+                {
+                    Id = 9,
+                    Address = "n4",
+                    PhysicallyDestroyed = true,
+                },
+            ],
+        };
         _layout = _layout with { VoterSets = [Voters(7, 1, 2, 9)] };
-        Assert.Contains("could stop 7 regions", Single(Severity.Warning, "redundancy").Problem, StringComparison.Ordinal);
+        Assert.Contains(
+            "could stop 7 regions",
+            Single(Severity.Warning, "redundancy").Problem,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
     public void Single_PD_node_is_a_note_although_PD_warns_of_it()
     {
         _layout = _layout with { PdNodes = ["n1"] };
-        _report.Replication.Warnings.Add("PD's state is stored on a single node, n1: if that node is lost, the cluster is lost");
+        _report.Replication.Warnings.Add(
+            "PD's state is stored on a single node, n1: if that node is lost, the cluster is lost"
+        );
         Assert.StartsWith("PD has only 1 node", Single(Severity.Note, "redundancy").Problem, StringComparison.Ordinal);
     }
 
@@ -162,13 +215,20 @@ public class ClusterDiagnosisTests
         (_report.Replication.Incomplete, _report.Replication.WaitsFor) = (3, "no store has room");
         _report.Replication.Warnings.Add("3 of 30 regions have fewer replicas than they should: no store has room");
         Has(RegionProblem.MissingPeer, 3, 3);
-        Assert.StartsWith("No store has room.", Single(Severity.Warning, "redundancy").Remedy, StringComparison.Ordinal);
+        Assert.StartsWith(
+            "No store has room.",
+            Single(Severity.Warning, "redundancy").Remedy,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
     public void Empty_store_that_is_being_removed_is_reported_with_what_it_waits_for()
     {
-        (_report.Stores[0].Condition, _report.Stores[0].WaitsFor) = (StoreCondition.Removing, "its node is member 1 of the meta group");
+        (_report.Stores[0].Condition, _report.Stores[0].WaitsFor) = (
+            StoreCondition.Removing,
+            "its node is member 1 of the meta group"
+        );
         var finding = Single(Severity.Note, "regions");
         Assert.Contains("has no regions left", finding.Problem, StringComparison.Ordinal);
         Assert.StartsWith("Its node is member 1", finding.Remedy, StringComparison.Ordinal);
@@ -210,7 +270,8 @@ public class ClusterDiagnosisTests
         _report.Nodes[2].Resources.AvailableBytes = 8UL << 30;
         Assert.Equal(
             "Nodes n1 (store 1) and n2 (store 2) are short of disk space: 1 GiB of 100 GiB are free on n2.",
-            Single(Severity.Warning, "disks").Problem);
+            Single(Severity.Warning, "disks").Problem
+        );
     }
 
     [Fact]
@@ -234,11 +295,28 @@ public class ClusterDiagnosisTests
     [Fact]
     public void Keyspace_near_its_size_limit_is_named()
     {
-        KeyspaceLimit[] limits = [new() { Keyspace = "blog", KeyspaceId = 1, MaxBytes = 1000 }, new() { KeyspaceId = 2 }];
-        _report.Limits = new GetAccessResponse { Policy = new AccessPolicy { Limits = { limits } }, Sizes = { [1] = 899, [2] = 5000 } };
+        KeyspaceLimit[] limits =
+        [
+            new()
+            {
+                Keyspace = "blog",
+                KeyspaceId = 1,
+                MaxBytes = 1000,
+            },
+            new() { KeyspaceId = 2 },
+        ];
+        _report.Limits = new GetAccessResponse
+        {
+            Policy = new AccessPolicy { Limits = { limits } },
+            Sizes = { [1] = 899, [2] = 5000 },
+        };
         Assert.Empty(Diagnose());
         _report.Limits.Sizes[1] = 900;
-        Assert.Contains("blog has used nine tenths", Single(Severity.Warning, "disks").Problem, StringComparison.Ordinal);
+        Assert.Contains(
+            "blog has used nine tenths",
+            Single(Severity.Warning, "disks").Problem,
+            StringComparison.Ordinal
+        );
         _report.Limits.Sizes[1] = 1000;
         Assert.Contains("refuses writes", Single(Severity.Warning, "disks").Problem, StringComparison.Ordinal);
     }
@@ -253,19 +331,41 @@ public class ClusterDiagnosisTests
             Nodes =
             {
                 new NodeVersion { Address = "n1", Release = "1.1.0" },
-                new NodeVersion { Address = "n2", Release = "1.0.0", HoldsBack = true },
-                new NodeVersion { Address = "n3", Release = "1.1.0", HoldsBack = true, IsSilent = true },
+                new NodeVersion
+                {
+                    Address = "n2",
+                    Release = "1.0.0",
+                    HoldsBack = true,
+                },
+                new NodeVersion
+                {
+                    Address = "n3",
+                    Release = "1.1.0",
+                    HoldsBack = true,
+                    IsSilent = true,
+                },
             },
         };
         Assert.Equal(
-            "Cluster version 2 waits for n2 (runs 1.0.0) and n3 (down, or just starting).", Single(Severity.Warning, "versions").Problem);
+            "Cluster version 2 waits for n2 (runs 1.0.0) and n3 (down, or just starting).",
+            Single(Severity.Warning, "versions").Problem
+        );
     }
 
     [Fact]
     public void Hold_that_keeps_features_off_is_a_note()
     {
-        _report.Cluster.Versions = new ClusterVersionStatus { Version = 1, Next = 2, IsHeld = true };
-        Assert.StartsWith("The cluster version is held at 1", Single(Severity.Note, "versions").Problem, StringComparison.Ordinal);
+        _report.Cluster.Versions = new ClusterVersionStatus
+        {
+            Version = 1,
+            Next = 2,
+            IsHeld = true,
+        };
+        Assert.StartsWith(
+            "The cluster version is held at 1",
+            Single(Severity.Note, "versions").Problem,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -274,7 +374,10 @@ public class ClusterDiagnosisTests
         foreach (var node in _report.Nodes.Skip(1))
             node.ClockOffsetMillis = -3000;
         Assert.StartsWith(
-            "The clock of node n1 (store 1) is 3.0 s ahead", Single(Severity.Warning, "clocks").Problem, StringComparison.Ordinal);
+            "The clock of node n1 (store 1) is 3.0 s ahead",
+            Single(Severity.Warning, "clocks").Problem,
+            StringComparison.Ordinal
+        );
     }
 
     [Fact]
@@ -291,40 +394,66 @@ public class ClusterDiagnosisTests
     {
         foreach (var node in _report.Nodes)
         {
-            node.Settings.Add(new NodeSetting { Name = "tikv.data-directory", Value = node.Address, IsPerNode = true });
+            node.Settings.Add(
+                new NodeSetting
+                {
+                    Name = "tikv.data-directory",
+                    Value = node.Address,
+                    IsPerNode = true,
+                }
+            );
             node.Settings.Add(new NodeSetting { Name = "tikv.gc.enabled", Value = "on" });
             if (node.StoreId != 4)
                 node.Settings.Add(new NodeSetting { Name = name, Value = node.StoreId == 3 ? "20" : "10" });
         }
 
         Assert.EndsWith(
-            $" {name} (10 on n1 and n2; 20 on n3; not set on n4).", Single(severity, "settings").Problem, StringComparison.Ordinal);
+            $" {name} (10 on n1 and n2; 20 on n3; not set on n4).",
+            Single(severity, "settings").Problem,
+            StringComparison.Ordinal
+        );
         Assert.Empty(_report.SkippedChecks);
     }
 
     [Fact]
     public void Node_that_is_no_longer_a_member_stays_in_the_list_with_its_store()
     {
-        var nodes = _layout.Complete([Node(3), new NodeReport { Address = "n2", Error = "it is unreachable" }], new ClusterStateResponse());
+        var nodes = _layout.Complete(
+            [Node(3), new NodeReport { Address = "n2", Error = "it is unreachable" }],
+            new ClusterStateResponse()
+        );
         Assert.Equal(
             [("n1", 1ul, true), ("n2", 2ul, true), ("n3", 3ul, false), ("n4", 4ul, true)],
-            nodes.Select(n => (n.Address, n.StoreId, n.Error.Length > 0)));
+            nodes.Select(n => (n.Address, n.StoreId, n.Error.Length > 0))
+        );
     }
 
-    private static NodeReport Node(int number) => new()
-    {
-        Address = $"n{number}",
-        StoreId = (ulong)number,
-        Version = "0.1.0",
-        Resources = new NodeResources { DiskBytes = 100UL << 30, AvailableBytes = 50UL << 30, UsedBytes = 1UL << 30 },
-    };
+    private static NodeReport Node(int number) =>
+        new()
+        {
+            Address = $"n{number}",
+            StoreId = (ulong)number,
+            Version = "0.1.0",
+            Resources = new NodeResources
+            {
+                DiskBytes = 100UL << 30,
+                AvailableBytes = 50UL << 30,
+                UsedBytes = 1UL << 30,
+            },
+        };
 
-    private static VoterSet Voters(ulong regions, params ulong[] stores) => new() { Regions = regions, StoreIds = { stores } };
+    private static VoterSet Voters(ulong regions, params ulong[] stores) =>
+        new() { Regions = regions, StoreIds = { stores } };
 
     private void Kill(params int[] numbers)
     {
         foreach (var n in numbers)
-            _report.Nodes[n - 1] = new NodeReport { Address = $"n{n}", StoreId = (ulong)n, Error = "it is unreachable" };
+            _report.Nodes[n - 1] = new NodeReport
+            {
+                Address = $"n{n}",
+                StoreId = (ulong)n,
+                Error = "it is unreachable",
+            };
     }
 
     private void LosePd()
@@ -334,7 +463,14 @@ public class ClusterDiagnosisTests
     }
 
     private void Has(RegionProblem problem, ulong regions, ulong withoutOperator) =>
-        _report.Regions.Problems.Add(new RegionProblemCount { Problem = problem, Regions = regions, WithoutOperator = withoutOperator });
+        _report.Regions.Problems.Add(
+            new RegionProblemCount
+            {
+                Problem = problem,
+                Regions = regions,
+                WithoutOperator = withoutOperator,
+            }
+        );
 
     private List<Finding> Diagnose()
     {

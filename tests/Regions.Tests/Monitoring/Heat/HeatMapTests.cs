@@ -54,7 +54,10 @@ public class HeatMapTests
         var map = Map(new HeatMapRequest { StartKey = ByteString.CopyFromUtf8("key04990x"), EndKey = Key(5110) });
 
         Assert.Equal(Enumerable.Range(4990, 121).Select(Key), map.Keys);
-        Assert.Equal(Enumerable.Range(4990, 120).Select(region => region is >= 5000 and < 5100 ? region / 10f : 0), map.Values);
+        Assert.Equal(
+            Enumerable.Range(4990, 120).Select(region => region is >= 5000 and < 5100 ? region / 10f : 0),
+            map.Values
+        );
     }
 
     [Fact]
@@ -70,7 +73,9 @@ public class HeatMapTests
         Assert.InRange(map.TimesMillis.Count - 1, 100, HeatGrid.MaxColumns);
         Assert.Equal((Start, _now), (map.TimesMillis[0], map.TimesMillis[^1]));
         Assert.All(RowOf(map, 77), value => Assert.InRange(value, 999, 1030));
-        Assert.All(Enumerable.Range(0, map.TimesMillis.Count - 1), column => Assert.InRange(Total(map, column), 9900, 10_100));
+        Assert.All(Enumerable.Range(0, map.TimesMillis.Count - 1), column =>
+            Assert.InRange(Total(map, column), 9900, 10_100)
+        );
         Assert.Equal(21, recent.TimesMillis.Count);
         var records = _stores[0].Answer(new HeatRecordsRequest()).Records;
         Assert.All(records.TakeLast(20), r => Assert.Equal(Interval, r.ToMillis - r.FromMillis));
@@ -80,11 +85,17 @@ public class HeatMapTests
     public void Records_stay_small_with_many_regions_and_long_keys()
     {
         var random = new Random(2);
-        var keys = Enumerable.Range(0, 601).Select(_ => RandomKey()).Order(Comparer<ByteString>.Create(Protocol.Keys.KeyRanges.Compare))
+        var keys = Enumerable
+            .Range(0, 601)
+            .Select(_ => RandomKey())
+            .Order(Comparer<ByteString>.Create(Protocol.Keys.KeyRanges.Compare))
             .ToList();
         for (var i = 0; i < 2 * HeatSeries.MaxRecords; i++)
         {
-            var readings = keys.Zip(keys.Skip(1), (start, end) => new RegionReading(start, end, random.Next(1, 100), 0, 0, 0, 0)).ToList();
+            var readings = keys.Zip(keys.Skip(1), (start, end) =>
+                    new RegionReading(start, end, random.Next(1, 100), 0, 0, 0, 0)
+                )
+                .ToList();
             _stores[0].Record(_now += Interval, readings);
         }
 
@@ -106,7 +117,11 @@ public class HeatMapTests
     public void Regions_that_differ_only_after_a_long_prefix_share_a_row()
     {
         var prefix = new string('p', 1000);
-        _stores[0].Record(_now + Interval, [Reading($"{prefix}a", $"{prefix}b", 100), Reading($"{prefix}b", $"{prefix}c", 200)]);
+        _stores[0]
+            .Record(
+                _now + Interval,
+                [Reading($"{prefix}a", $"{prefix}b", 100), Reading($"{prefix}b", $"{prefix}c", 200)]
+            );
 
         Assert.Equal([0, 30, 0], Map().Values);
     }
@@ -185,7 +200,8 @@ public class HeatMapTests
         Assert.Contains(why, HeatGrid.WhyInvalid(request), StringComparison.Ordinal);
     }
 
-    private static ByteString Key(int region) => region == 0 ? ByteString.Empty : ByteString.CopyFromUtf8($"key{region:00000}");
+    private static ByteString Key(int region) =>
+        region == 0 ? ByteString.Empty : ByteString.CopyFromUtf8($"key{region:00000}");
 
     private static RegionReading Reading(string start, string end, long readKeys) =>
         new(ByteString.CopyFromUtf8(start), ByteString.CopyFromUtf8(end), readKeys, 0, 0, 0, 0);
@@ -207,8 +223,14 @@ public class HeatMapTests
         List<ByteString> keys = [.. Enumerable.Range(0, regions).Select(Key), ByteString.Empty];
         for (var i = 0; i < intervals; i++)
         {
-            RecordEach([.. Enumerable.Range(0, regions).GroupBy(r => r % _stores.Length)
-                .Select(led => led.Select(r => new RegionReading(keys[r], keys[r + 1], readKeys(r), 0, 0, 0, 1000)).ToArray())]);
+            RecordEach([
+                .. Enumerable
+                    .Range(0, regions)
+                    .GroupBy(r => r % _stores.Length)
+                    .Select(led =>
+                        led.Select(r => new RegionReading(keys[r], keys[r + 1], readKeys(r), 0, 0, 0, 1000)).ToArray()
+                    ),
+            ]);
         }
     }
 
@@ -223,7 +245,12 @@ public class HeatMapTests
     {
         request ??= new HeatMapRequest();
         Assert.Null(HeatGrid.WhyInvalid(request));
-        var question = new HeatRecordsRequest { Metric = request.Metric, FromMillis = request.FromMillis, ToMillis = request.ToMillis };
+        var question = new HeatRecordsRequest
+        {
+            Metric = request.Metric,
+            FromMillis = request.FromMillis,
+            ToMillis = request.ToMillis,
+        };
         return HeatGrid.Join(request, [.. _stores.Select(store => store.Answer(question))]);
     }
 }

@@ -18,7 +18,10 @@ public sealed class EventLogTests
 
         var all = _events.Read();
         Assert.Equal(EventLog.MaxPerKind + 3, all.Count);
-        Assert.Equal(["drained", "last", "disk full", "node left"], all.Select(e => e.Text).Where(text => text != "elected"));
+        Assert.Equal(
+            ["drained", "last", "disk full", "node left"],
+            all.Select(e => e.Text).Where(text => text != "elected")
+        );
         Assert.Equal(10_000ul, all[1].RegionId);
     }
 
@@ -34,5 +37,6 @@ public sealed class EventLogTests
     }
 
     [Fact]
-    public void Unknown_kind_is_refused() => Assert.Throws<ArgumentOutOfRangeException>(() => _events.Record((Kind)99, "text"));
+    public void Unknown_kind_is_refused() =>
+        Assert.Throws<ArgumentOutOfRangeException>(() => _events.Record((Kind)99, "text"));
 }

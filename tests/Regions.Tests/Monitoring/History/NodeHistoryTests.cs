@@ -16,7 +16,13 @@ public sealed class NodeHistoryTests
         _history.Add(Sample(2, value: 9));
         _history.Add(Sample(4, value: 3));
         var expected = Sample(4, value: 3);
-        (expected.Millis, expected.Reads, expected.Writes, expected.Errors, expected.CpuMicros) = (4000, 12, 24, 36, 108);
+        (expected.Millis, expected.Reads, expected.Writes, expected.Errors, expected.CpuMicros) = (
+            4000,
+            12,
+            24,
+            36,
+            108
+        );
         (expected.ReadP99Micros, expected.WriteP99Micros) = (36, 45);
         Assert.Equal([expected], _history.Read(60, 4));
     }
@@ -25,7 +31,10 @@ public sealed class NodeHistoryTests
     public void Samples_end_at_multiples_of_the_step_and_say_how_much_of_it_they_cover()
     {
         Fill(8, 24);
-        Assert.Equal([(10, 4000u), (20, 10_000u), (30, 4000u)], _history.Read(3600, 9).Select(s => (SecondOf(s), s.Millis)));
+        Assert.Equal(
+            [(10, 4000u), (20, 10_000u), (30, 4000u)],
+            _history.Read(3600, 9).Select(s => (SecondOf(s), s.Millis))
+        );
     }
 
     [Theory]
@@ -71,8 +80,11 @@ public sealed class NodeHistoryTests
     [InlineData(-20, 0, 2020)]
     [InlineData(0, 0, 2000)]
     [InlineData(1500, 0, 500)]
-    public void Early_or_late_timer_keeps_to_the_grid(int late, int end, int untilNext) => Assert.Equal(
-        (Start + end, TimeSpan.FromMilliseconds(untilNext)), (NodeHistory.EndAt(Start + late), NodeHistory.UntilNext(Start + late)));
+    public void Early_or_late_timer_keeps_to_the_grid(int late, int end, int untilNext) =>
+        Assert.Equal(
+            (Start + end, TimeSpan.FromMilliseconds(untilNext)),
+            (NodeHistory.EndAt(Start + late), NodeHistory.UntilNext(Start + late))
+        );
 
     private static int SecondOf(NodeSample sample) => (int)((sample.EndMillis - Start) / 1000);
 
@@ -82,19 +94,20 @@ public sealed class NodeHistoryTests
             _history.Add(Sample(second, value: 1));
     }
 
-    private static NodeSample Sample(int second, uint value) => new()
-    {
-        EndMillis = Start + (second * 1000L),
-        Millis = 2000,
-        Reads = value,
-        Writes = 2 * value,
-        Errors = 3 * value,
-        ReadP99Micros = 4 * value,
-        WriteP99Micros = 5 * value,
-        UsedBytes = 6 * value,
-        AvailableBytes = 7 * value,
-        Leaders = 8 * value,
-        CpuMicros = 9 * value,
-        MemoryBytes = 10 * value,
-    };
+    private static NodeSample Sample(int second, uint value) =>
+        new()
+        {
+            EndMillis = Start + (second * 1000L),
+            Millis = 2000,
+            Reads = value,
+            Writes = 2 * value,
+            Errors = 3 * value,
+            ReadP99Micros = 4 * value,
+            WriteP99Micros = 5 * value,
+            UsedBytes = 6 * value,
+            AvailableBytes = 7 * value,
+            Leaders = 8 * value,
+            CpuMicros = 9 * value,
+            MemoryBytes = 10 * value,
+        };
 }

@@ -48,10 +48,20 @@ public sealed class ReportSizeTests
             Samples = { Enumerable.Range(1, 1800).Select(i => new NodeSample { EndMillis = i, Reads = 1 }) },
             Events =
             {
-                Enumerable.Range(1, 250).Select(i => new NodeEvent { Kind = Kind.Election, RegionId = (ulong)i, Text = new('e', 500) }),
+                Enumerable
+                    .Range(1, 250)
+                    .Select(i => new NodeEvent
+                    {
+                        Kind = Kind.Election,
+                        RegionId = (ulong)i,
+                        Text = new('e', 500),
+                    }),
                 new NodeEvent { Kind = Kind.Membership },
             },
-            LockWaits = { Enumerable.Range(1, 1000).Select(i => new WaitingTransaction { WaitingTs = (ulong)i, Key = key }) },
+            LockWaits =
+            {
+                Enumerable.Range(1, 1000).Select(i => new WaitingTransaction { WaitingTs = (ulong)i, Key = key }),
+            },
             SlowRequests = { Enumerable.Range(1, 200).Select(_ => new SlowRequest { Key = key }) },
             Settings = { Enumerable.Range(1, 300).Select(i => new NodeSetting { Name = $"tikv.{i}" }) },
         };

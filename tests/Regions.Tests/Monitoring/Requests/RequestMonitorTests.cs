@@ -16,23 +16,81 @@ public sealed class RequestMonitorTests : IDisposable
     private readonly List<(SlowRequest Request, int NotLogged)> _logged = [];
     private readonly RequestMonitor _monitor;
 
-    public RequestMonitorTests() => _monitor = new RequestMonitor(
-        Guid.NewGuid().ToString(), new RequestMonitorSettings(TimeSpan.FromMilliseconds(300), TraceSampleRatio: 0), _time,
-        (request, notLogged) => _logged.Add((request, notLogged)));
+    public RequestMonitorTests() =>
+        _monitor = new RequestMonitor(
+            Guid.NewGuid().ToString(),
+            new RequestMonitorSettings(TimeSpan.FromMilliseconds(300), TraceSampleRatio: 0),
+            _time,
+            (request, notLogged) => _logged.Add((request, notLogged))
+        );
 
-    public static TheoryData<string, bool, IMessage> Responses => new()
-    {
-        { "ok", false, new RawGetResponse { NotFound = true } },
-        { "ok", false, new ScanResponse { Pairs = { new KvPair() } } },
-        { "not_leader", true, new PrewriteResponse { RegionError = RegionErrors.NotLeader(1, null) } },
-        { "region_error", true, new ReadIndexResponse { RegionError = RegionErrors.Other("other") } },
-        { "refused", true, new RawPutResponse { Error = "the key is empty" } },
-        { "refused", true, new GetResponse { Error = new KeyError { Abort = "the key is empty" } } },
-        { "locked", false, new BatchGetResponse { Pairs = { new KvPair(), new KvPair { Error = new KeyError { Locked = new() } } } } },
-        { "write_conflict", false, new PrewriteResponse { Errors = { new KeyError { Conflict = new(), Retryable = "conflict" } } } },
-        { "deadlock", false, new PessimisticLockResponse { Errors = { new KeyError { Deadlock = new() } } } },
-        { "key_error", false, new CheckTxnStatusResponse { Error = new KeyError { TxnNotFound = new() } } },
-    };
+    public static TheoryData<string, bool, IMessage> Responses =>
+        new()
+        {
+            {
+                "ok",
+                false,
+                new RawGetResponse { NotFound = true }
+            },
+            {
+                "ok",
+                false,
+                new ScanResponse { Pairs = { new KvPair() } }
+            },
+            {
+                "not_leader",
+                true,
+                new PrewriteResponse { RegionError = RegionErrors.NotLeader(1, null) }
+            },
+            {
+                "region_error",
+                true,
+                new ReadIndexResponse { RegionError = RegionErrors.Other("other") }
+            },
+            {
+                "refused",
+                true,
+                new RawPutResponse { Error = "the key is empty" }
+            },
+            {
+                "refused",
+                true,
+                new GetResponse { Error = new KeyError { Abort = "the key is empty" } }
+            },
+            {
+                "locked",
+                false,
+                new BatchGetResponse
+                {
+                    Pairs =
+                    {
+                        new KvPair(),
+                        new KvPair { Error = new KeyError { Locked = new() } },
+                    },
+                }
+            },
+            {
+                "write_conflict",
+                false,
+                new PrewriteResponse
+                {
+                    Errors =
+                    {
+                        new KeyError { Conflict = new(), Retryable = "conflict" },
+                    },
+                }
+            },
+            {
+                "deadlock",
+                false,
+                new PessimisticLockResponse { Errors = { new KeyError { Deadlock = new() } } }
+            },
+            {
+                "key_error",
+                false,
+                new CheckTxnStatusResponse { Error = new KeyError { TxnNotFound = new() } }
+            },
+        };
 
     public void Dispose() => _monitor.Dispose();
 
@@ -68,11 +126,17 @@ public sealed class RequestMonitorTests : IDisposable
     [Fact]
     public async Task Samples_lose_no_request_that_ends_while_they_are_taken()
     {
-        var serving = Task.WhenAll(Enumerable.Range(0, 2).Select(_ => Task.Run(() =>
-        {
-            for (var i = 0; i < 50_000; i++)
-                _monitor.End(Begin(new RawGetRequest()), new RawGetResponse());
-        })));
+        var serving = Task.WhenAll(
+            Enumerable
+                .Range(0, 2)
+                .Select(_ =>
+                    Task.Run(() =>
+                    {
+                        for (var i = 0; i < 50_000; i++)
+                            _monitor.End(Begin(new RawGetRequest()), new RawGetResponse());
+                    })
+                )
+        );
         var reads = 0ul;
         while (!serving.IsCompleted)
             reads += TakeSample().Reads;
@@ -90,8 +154,10 @@ public sealed class RequestMonitorTests : IDisposable
     {
         foreach (var method in TikvpbReflection.Descriptor.Services[0].Methods)
         {
-            if (method.InputType.Parser.ParseFrom(ByteString.Empty) is not IRegionRequest request
-                || request is GetHealthFeedbackRequest or GetLockWaitInfoRequest)
+            if (
+                method.InputType.Parser.ParseFrom(ByteString.Empty) is not IRegionRequest request
+                || request is GetHealthFeedbackRequest or GetLockWaitInfoRequest
+            )
                 continue;
             var kind = RequestKind.Of(request);
             Assert.Equal(method.Name, kind?.Name.Replace("_", "", StringComparison.Ordinal), ignoreCase: true);
@@ -103,12 +169,14 @@ public sealed class RequestMonitorTests : IDisposable
     public void Slow_request_is_kept_with_its_stages_and_the_start_of_its_key()
     {
         Serve(new RawGetRequest(), new RawGetResponse(), 299);
-        var watched = Begin(new PessimisticLockRequest
-        {
-            Context = new Context { RegionId = 8 },
-            StartVersion = 42,
-            Mutations = { new Mutation { Key = ByteString.CopyFrom(new byte[1000]) } },
-        });
+        var watched = Begin(
+            new PessimisticLockRequest
+            {
+                Context = new Context { RegionId = 8 },
+                StartVersion = 42,
+                Mutations = { new Mutation { Key = ByteString.CopyFrom(new byte[1000]) } },
+            }
+        );
         foreach (var stage in new[] { RequestStage.Latch, RequestStage.LockWait, RequestStage.Latch })
         {
             _time.Advance(watched.Timeline.Stage == RequestStage.LockWait ? 400 : 2);
@@ -119,9 +187,15 @@ public sealed class RequestMonitorTests : IDisposable
         _monitor.End(watched, new PessimisticLockResponse { Errors = { new KeyError { Locked = new() } } });
 
         var slow = Assert.Single(_monitor.SlowRequests());
-        Assert.Equal(("kv_pessimistic_lock", 8ul, 42ul, 256), (slow.Kind, slow.RegionId, slow.StartTs, slow.Key.Length));
+        Assert.Equal(
+            ("kv_pessimistic_lock", 8ul, 42ul, 256),
+            (slow.Kind, slow.RegionId, slow.StartTs, slow.Key.Length)
+        );
         Assert.Equal((405_000ul, 704L, "locked"), (slow.Micros, slow.EndMillis, slow.Result));
-        Assert.Equal([("queue", 2000ul), ("latch", 3000ul), ("lock_wait", 400_000ul)], slow.Stages.Select(s => (s.Stage, s.Micros)));
+        Assert.Equal(
+            [("queue", 2000ul), ("latch", 3000ul), ("lock_wait", 400_000ul)],
+            slow.Stages.Select(s => (s.Stage, s.Micros))
+        );
     }
 
     [Fact]
@@ -132,15 +206,27 @@ public sealed class RequestMonitorTests : IDisposable
         waiting.ForEach(watched => _monitor.End(watched, new GetResponse()));
         Serve(new GetRequest { Version = 301 }, new GetResponse(), 1000);
 
-        Assert.Equal(Enumerable.Range(0, SlowLog.Capacity).Select(i => 301 - (ulong)i), _monitor.SlowRequests().Select(r => r.StartTs));
+        Assert.Equal(
+            Enumerable.Range(0, SlowLog.Capacity).Select(i => 301 - (ulong)i),
+            _monitor.SlowRequests().Select(r => r.StartTs)
+        );
         Assert.Equal([(1ul, 0), (301ul, 299)], _logged.Select(line => (line.Request.StartTs, line.NotLogged)));
     }
 
     [Fact]
     public void Only_requests_of_clients_count()
     {
-        Assert.Null(_monitor.Begin(new ScanLockRequest { Context = new Context { Sender = RequestSender.Node } }, _time.GetTimestamp()));
-        Serve(new RawPutRequest { Context = new Context { Sender = RequestSender.RoutedPart } }, new RawPutResponse(), 500);
+        Assert.Null(
+            _monitor.Begin(
+                new ScanLockRequest { Context = new Context { Sender = RequestSender.Node } },
+                _time.GetTimestamp()
+            )
+        );
+        Serve(
+            new RawPutRequest { Context = new Context { Sender = RequestSender.RoutedPart } },
+            new RawPutResponse(),
+            500
+        );
         Assert.Equal(new NodeSample(), TakeSample());
         Assert.Single(_monitor.SlowRequests());
     }
@@ -149,9 +235,16 @@ public sealed class RequestMonitorTests : IDisposable
     public void Metrics_have_every_request_and_the_stages_of_every_write()
     {
         var measured = new ConcurrentQueue<string>();
-        using var listener = new MeterListener { InstrumentPublished = (instrument, self) => self.EnableMeasurementEvents(instrument) };
-        listener.SetMeasurementEventCallback<long>((instrument, value, tags, _) => Add(instrument, value, tags.ToArray()));
-        listener.SetMeasurementEventCallback<double>((instrument, value, tags, _) => Add(instrument, value * 1000, tags.ToArray()));
+        using var listener = new MeterListener
+        {
+            InstrumentPublished = (instrument, self) => self.EnableMeasurementEvents(instrument),
+        };
+        listener.SetMeasurementEventCallback<long>(
+            (instrument, value, tags, _) => Add(instrument, value, tags.ToArray())
+        );
+        listener.SetMeasurementEventCallback<double>(
+            (instrument, value, tags, _) => Add(instrument, value * 1000, tags.ToArray())
+        );
         listener.Start();
 
         var put = Begin(new RawPutRequest());
@@ -167,12 +260,19 @@ public sealed class RequestMonitorTests : IDisposable
 
         string[] expected =
         [
-            "tikv.grpc.msg.duration raw_delete 1", "tikv.grpc.msg.duration raw_put 6",
-            "tikv.grpc.msg.fail raw_delete 1", "tikv.grpc.msg.fail raw_put 0",
-            "tikv.raftstore.commit_log.duration 4", "tikv.scheduler.latch_wait.duration raw_put 2",
-            "tikv.request.stage.duration write queue 0", "tikv.request.stage.duration write queue 1",
-            "tikv.request.stage.duration write latch 2", "tikv.request.stage.duration write persist 2",
-            "tikv.request.stage.duration write commit 2", "tikv.requests not_leader raw_delete 1", "tikv.requests ok raw_put 1",
+            "tikv.grpc.msg.duration raw_delete 1",
+            "tikv.grpc.msg.duration raw_put 6",
+            "tikv.grpc.msg.fail raw_delete 1",
+            "tikv.grpc.msg.fail raw_put 0",
+            "tikv.raftstore.commit_log.duration 4",
+            "tikv.scheduler.latch_wait.duration raw_put 2",
+            "tikv.request.stage.duration write queue 0",
+            "tikv.request.stage.duration write queue 1",
+            "tikv.request.stage.duration write latch 2",
+            "tikv.request.stage.duration write persist 2",
+            "tikv.request.stage.duration write commit 2",
+            "tikv.requests not_leader raw_delete 1",
+            "tikv.requests ok raw_put 1",
         ];
         Assert.Equal(expected.Order(), measured.Order());
 

@@ -18,12 +18,15 @@ public sealed class RequestTraceTests : IDisposable
     private readonly List<Activity> _spans = [];
     private readonly ActivityListener _listener;
 
-    public RequestTraceTests() => ActivitySource.AddActivityListener(_listener = new ActivityListener
-    {
-        ShouldListenTo = source => source.Name == RequestTrace.SourceName,
-        Sample = (ref _) => ActivitySamplingResult.AllDataAndRecorded,
-        ActivityStopped = _spans.Add,
-    });
+    public RequestTraceTests() =>
+        ActivitySource.AddActivityListener(
+            _listener = new ActivityListener
+            {
+                ShouldListenTo = source => source.Name == RequestTrace.SourceName,
+                Sample = (ref _) => ActivitySamplingResult.AllDataAndRecorded,
+                ActivityStopped = _spans.Add,
+            }
+        );
 
     public void Dispose() => _listener.Dispose();
 
@@ -55,7 +58,10 @@ public sealed class RequestTraceTests : IDisposable
         Assert.Equal((TraceId, ClientSpan), (request.TraceId.ToHexString(), request.ParentSpanId.ToHexString()));
         Assert.Equal(
             [("follower_persist", 1.0, 4.0), ("queue", 0.0, 1.0), ("propose", 1.0, 4.0), ("raw_put", 0.0, 5.0)],
-            _spans.Select(s => (s.DisplayName, (s.StartTimeUtc - request.StartTimeUtc).TotalMilliseconds, s.Duration.TotalMilliseconds)));
+            _spans.Select(s =>
+                (s.DisplayName, (s.StartTimeUtc - request.StartTimeUtc).TotalMilliseconds, s.Duration.TotalMilliseconds)
+            )
+        );
         Assert.All(_spans[..^1], span => Assert.Equal(request.SpanId, span.ParentSpanId));
         Assert.Equal("follower", _spans[0].GetTagItem("tikv.node"));
         Assert.Equal(TraceId, Assert.Single(leaderNode.SlowRequests()).TraceId);
@@ -68,7 +74,11 @@ public sealed class RequestTraceTests : IDisposable
     [InlineData("", 1, true)]
     [InlineData("nonsense", 0, false)]
     [InlineData("nonsense", 1, true)]
-    public void Client_decides_whether_a_request_is_traced_or_else_the_ratio_does(string traceParent, double ratio, bool isTraced)
+    public void Client_decides_whether_a_request_is_traced_or_else_the_ratio_does(
+        string traceParent,
+        double ratio,
+        bool isTraced
+    )
     {
         using var monitor = NewMonitor("node", ratio);
         monitor.End(monitor.Begin(Put(traceParent), _time.GetTimestamp())!.Value, new RawPutResponse());
@@ -88,7 +98,11 @@ public sealed class RequestTraceTests : IDisposable
         Assert.Equal((ActivityStatusCode.Error, "refused"), (_spans[^1].Status, _spans[^1].GetTagItem("error.type")));
     }
 
-    private static RawPutRequest Put(string traceParent) => new() { Context = new Context { RegionId = 8, TraceParent = traceParent } };
+    private static RawPutRequest Put(string traceParent) =>
+        new()
+        {
+            Context = new Context { RegionId = 8, TraceParent = traceParent },
+        };
 
     private static RaftMessage Send(ReplicaMonitor leader, ulong index)
     {

@@ -32,8 +32,8 @@ internal sealed class EntityQueues
     }
 
     public Task RunAsync(string id, Func<Task> call) => RunAsync(id, async () =>
-    {
-        await call().ConfigureAwait(false);
-        return true;
-    });
+        {
+            await call().ConfigureAwait(false);
+            return true;
+        });
 }

@@ -25,7 +25,8 @@ internal sealed class Incarnation
     public SnapshotFence Snapshots { get; } = new();
 
     /// <returns>Null unless the sender is an actor of this process. The sender of a tool's <c>Ask</c> has no state to be stale.</returns>
-    public static Incarnation? Of(IActorRef sender, string id) => sender is ActorRefWithCell
-        ? _byActor.GetOrAdd(sender, _ => new(concurrencyLevel: 1, capacity: 1)).GetOrAdd(id, _ => new Incarnation())
-        : null;
+    public static Incarnation? Of(IActorRef sender, string id) =>
+        sender is ActorRefWithCell
+            ? _byActor.GetOrAdd(sender, _ => new(concurrencyLevel: 1, capacity: 1)).GetOrAdd(id, _ => new Incarnation())
+            : null;
 }

@@ -11,23 +11,40 @@ namespace TiKvActors.Persistence.Plugins;
 internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, TimeSpan? refreshInterval)
 {
     public IAsyncEnumerable<IEnumerable<string>> PersistenceIds() =>
-        FollowAsync(IndexName.PersistenceIds, NoOffset.Instance).Select(page => page.Pointers.Select(pointer => pointer.PersistenceId));
+        FollowAsync(IndexName.PersistenceIds, NoOffset.Instance)
+            .Select(page => page.Pointers.Select(pointer => pointer.PersistenceId));
 
     public async IAsyncEnumerable<IEnumerable<EventEnvelope>> EventsOfIndexAsync(
-        IndexName index, Offset? offset, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        IndexName index,
+        Offset? offset,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
     {
         await foreach (var (first, pointers) in FollowAsync(index, offset, cancellationToken).ConfigureAwait(false))
         {
-            var rows = await store.RetryAsync(() => store.Events.ReadAsync(pointers, cancellationToken), cancellationToken)
+            var rows = await store
+                .RetryAsync(() => store.Events.ReadAsync(pointers, cancellationToken), cancellationToken)
                 .ConfigureAwait(false);
-            yield return rows.SelectMany((row, i) => row is null
-                ? []
-                : Envelopes(new QueryOffset(first + i, pointers[i].Stamp).Value, pointers[i].PersistenceId, pointers[i].SequenceNr, row));
+            yield return rows.SelectMany(
+                (row, i) =>
+                    row is null
+                        ? []
+                        : Envelopes(
+                            new QueryOffset(first + i, pointers[i].Stamp).Value,
+                            pointers[i].PersistenceId,
+                            pointers[i].SequenceNr,
+                            row
+                        )
+            );
         }
     }
 
     public async IAsyncEnumerable<IEnumerable<EventEnvelope>> EventsOfEntityAsync(
-        string id, long from, long to, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        string id,
+        long from,
+        long to,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
     {
         from = Math.Max(1, from);
         Delivered? delivered = null;
@@ -40,27 +57,40 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
             while (from <= last)
             {
                 // Each page has a snapshot of its own, because the consumer may take longer than a snapshot lasts.
-                var page = await store.ReadEventsAsync(id, from, last, cancellationToken).FirstOrDefaultAsync(cancellationToken)
+                var page = await store
+                    .ReadEventsAsync(id, from, last, cancellationToken)
+                    .FirstOrDefaultAsync(cancellationToken)
                     .ConfigureAwait(false);
                 await CheckAsync(delivered, cancellationToken).ConfigureAwait(false);
                 if (page is not null)
-                    delivered = new Delivered(new Pointer { PersistenceId = id, SequenceNr = page[^1].SequenceNr }, page[^1].Row);
+                    delivered = new Delivered(
+                        new Pointer { PersistenceId = id, SequenceNr = page[^1].SequenceNr },
+                        page[^1].Row
+                    );
                 from = (page?[^1].SequenceNr ?? last) + 1;
-                yield return page?.SelectMany(stored => Envelopes(stored.SequenceNr, id, stored.SequenceNr, stored.Row)) ?? [];
+                yield return page?.SelectMany(stored => Envelopes(stored.SequenceNr, id, stored.SequenceNr, stored.Row))
+                    ?? [];
             }
-        }
-        while (from <= to && await WaitAsync(changes, cancellationToken).ConfigureAwait(false));
+        } while (from <= to && await WaitAsync(changes, cancellationToken).ConfigureAwait(false));
     }
 
     private async IAsyncEnumerable<(long FirstOffset, Pointer[] Pointers)> FollowAsync(
-        IndexName index, Offset? offset, [EnumeratorCancellation] CancellationToken cancellationToken = default)
+        IndexName index,
+        Offset? offset,
+        [EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
     {
         var head = await NumberAsync().ConfigureAwait(false);
         var after = Resolve(offset, head);
         using var changes = store.SignalOf(index);
         while (true)
         {
-            foreach (var some in Runs.Of(await ReadAfterAsync(index, after, head, cancellationToken).ConfigureAwait(false), p => p.Bytes))
+            foreach (
+                var some in Runs.Of(
+                    await ReadAfterAsync(index, after, head, cancellationToken).ConfigureAwait(false),
+                    p => p.Bytes
+                )
+            )
             {
                 yield return (after.Position + 1, some);
                 after = new QueryOffset(after.Position + some.Length, some[^1].Stamp);
@@ -74,11 +104,17 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
             }
         }
 
-        Task<long> NumberAsync() => store.RetryAsync(() => store.Indexes.NumberAsync(index, cancellationToken), cancellationToken);
+        Task<long> NumberAsync() =>
+            store.RetryAsync(() => store.Indexes.NumberAsync(index, cancellationToken), cancellationToken);
     }
 
     /// <summary>Returns the next pointers. Reads that of the offset with them, to check that all are of the same history.</summary>
-    private async Task<List<Pointer>> ReadAfterAsync(IndexName index, QueryOffset after, long head, CancellationToken cancellationToken)
+    private async Task<List<Pointer>> ReadAfterAsync(
+        IndexName index,
+        QueryOffset after,
+        long head,
+        CancellationToken cancellationToken
+    )
     {
         if (after.Position == 0)
             return head == 0 ? [] : await ReadAsync(0).ConfigureAwait(false);
@@ -88,10 +124,14 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
             return pointers[1..];
         throw new InvalidDataException(
             $"offset {after.Value} is from another tag or journal, or the journal was set back and has lost its event: "
-                + "rebuild what was made of the query's events");
+                + "rebuild what was made of the query's events"
+        );
 
         Task<List<Pointer>> ReadAsync(long position) =>
-            store.RetryAsync(() => store.Indexes.ReadAsync(index, position, head, cancellationToken), cancellationToken);
+            store.RetryAsync(
+                () => store.Indexes.ReadAsync(index, position, head, cancellationToken),
+                cancellationToken
+            );
     }
 
     /// <summary>Checks that the last event of a query is unchanged or deleted, so that the next ones are of the same history.</summary>
@@ -99,30 +139,45 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
     {
         if (delivered is null)
             return;
-        var rows = await store.RetryAsync(() => store.Events.ReadAsync([delivered.Pointer], cancellationToken), cancellationToken)
+        var rows = await store
+            .RetryAsync(() => store.Events.ReadAsync([delivered.Pointer], cancellationToken), cancellationToken)
             .ConfigureAwait(false);
         if (rows[0] is { } row && !row.Equals(delivered.Row))
             throw SetBack(delivered.Pointer);
     }
 
-    private static InvalidDataException SetBack(Pointer last) => new(
-        $"the journal was set back: it no longer has event {last.SequenceNr} of {last.PersistenceId} as the query has delivered it. "
-            + "Rebuild what was made of the query's events");
+    private static InvalidDataException SetBack(Pointer last) =>
+        new(
+            $"the journal was set back: it no longer has event {last.SequenceNr} of {last.PersistenceId} as the query has delivered it. "
+                + "Rebuild what was made of the query's events"
+        );
 
     /// <summary>Returns the offset after which a query begins.</summary>
-    private static QueryOffset Resolve(Offset? offset, long head) => offset switch
-    {
-        null or NoOffset => new QueryOffset(0),
-        FromEnd last => new QueryOffset(Math.Max(0, head - last.Count)),
-        Sequence given => QueryOffset.Of(given.Value),
-        _ => throw new ArgumentException($"an offset of the type {offset.GetType().Name} is not supported: use Offset.Sequence"),
-    };
+    private static QueryOffset Resolve(Offset? offset, long head) =>
+        offset switch
+        {
+            null or NoOffset => new QueryOffset(0),
+            FromEnd last => new QueryOffset(Math.Max(0, head - last.Count)),
+            Sequence given => QueryOffset.Of(given.Value),
+            _ => throw new ArgumentException(
+                $"an offset of the type {offset.GetType().Name} is not supported: use Offset.Sequence"
+            ),
+        };
 
     private IEnumerable<EventEnvelope> Envelopes(long offset, string id, long sequenceNr, EventRow row)
     {
         var stored = store.Codec.FromRow(id, sequenceNr, row);
-        return adapters.Get(stored.Payload.GetType()).FromJournal(stored.Payload, stored.Manifest).Events
-            .Select(adapted => new EventEnvelope(new Sequence(offset), id, sequenceNr, adapted, row.Timestamp, [.. row.Tags]));
+        return adapters
+            .Get(stored.Payload.GetType())
+            .FromJournal(stored.Payload, stored.Manifest)
+            .Events.Select(adapted => new EventEnvelope(
+                new Sequence(offset),
+                id,
+                sequenceNr,
+                adapted,
+                row.Timestamp,
+                [.. row.Tags]
+            ));
     }
 
     /// <returns>False if the query is not live.</returns>

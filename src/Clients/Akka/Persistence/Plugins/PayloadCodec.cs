@@ -47,10 +47,20 @@ internal sealed class PayloadCodec(ExtendedActorSystem system)
         row.Payload = Serialize(value);
         return row.CalculateSize() <= MaxEventBytes
             ? new StoredEvent(persistent.SequenceNr, row)
-            : throw new ArgumentException($"the event has {row.CalculateSize()} bytes, but the limit is {MaxEventBytes}");
+            : throw new ArgumentException(
+                $"the event has {row.CalculateSize()} bytes, but the limit is {MaxEventBytes}"
+            );
     }
 
-    public Persistent FromRow(string id, long sequenceNr, EventRow row) => new(
-        Deserialize(row.Payload), sequenceNr, id, row.HasManifest ? row.Manifest : null, isDeleted: false, ActorRefs.NoSender, row.Writer,
-        row.Timestamp);
+    public Persistent FromRow(string id, long sequenceNr, EventRow row) =>
+        new(
+            Deserialize(row.Payload),
+            sequenceNr,
+            id,
+            row.HasManifest ? row.Manifest : null,
+            isDeleted: false,
+            ActorRefs.NoSender,
+            row.Writer,
+            row.Timestamp
+        );
 }

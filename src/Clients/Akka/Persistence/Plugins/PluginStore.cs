@@ -30,8 +30,12 @@ internal sealed class PluginStore
         _client = PluginClients.Of(system).For(plugin);
         (_transactions, _terminated) = (_client.Transactions, system.WhenTerminated);
         _log = Logging.GetLogger(system, "TiKvActors.Persistence");
-        var keys = _keys = new KeyLayout(plugin.GetString("key-prefix")
-            ?? throw new ConfigurationException("the plugin has no key-prefix: add TikvPersistence.DefaultConfiguration to the settings"));
+        var keys = _keys = new KeyLayout(
+            plugin.GetString("key-prefix")
+                ?? throw new ConfigurationException(
+                    "the plugin has no key-prefix: add TikvPersistence.DefaultConfiguration to the settings"
+                )
+        );
         ListsAllEvents = plugin.GetBoolean("all-events", true);
         Events = new EventTable(_transactions, keys);
         Indexes = new EventIndexes(_transactions, keys);
@@ -53,14 +57,16 @@ internal sealed class PluginStore
     public PayloadCodec Codec { get; }
 
     /// <exception cref="ConfigurationException">The actor system has no such plugin, or the plugin has no cluster.</exception>
-    public static PluginStore Of(ActorSystem system, string pluginId) => system.Settings.Config.HasPath(pluginId)
-        ? new PluginStore(system, system.Settings.Config.GetConfig(pluginId))
-        : throw new ConfigurationException($"the actor system has no plugin {pluginId}: call WithTikvPersistence");
+    public static PluginStore Of(ActorSystem system, string pluginId) =>
+        system.Settings.Config.HasPath(pluginId)
+            ? new PluginStore(system, system.Settings.Config.GetConfig(pluginId))
+            : throw new ConfigurationException($"the actor system has no plugin {pluginId}: call WithTikvPersistence");
 
     /// <summary>
     /// Defers the errors of the settings to the plugin's first call, which reports them. If its constructor failed, actors would only wait.
     /// </summary>
-    public static Lazy<PluginStore> Defer(ActorSystem system, Config plugin) => new(() => new PluginStore(system, plugin));
+    public static Lazy<PluginStore> Defer(ActorSystem system, Config plugin) =>
+        new(() => new PluginStore(system, plugin));
 
     /// <summary>Repeats an idempotent call until the cluster answers, or the actor system has ended.</summary>
     public async Task<T> RetryAsync<T>(Func<Task<T>> call, CancellationToken cancellationToken)
@@ -86,20 +92,31 @@ internal sealed class PluginStore
 
     /// <summary>Returns a signal of the new events in an index, all of which pass through its outbox.</summary>
     public ChangeSignal SignalOf(IndexName index) =>
-        new(_client, new WatchRange(_keys.Outbox(index, 0, 0), _keys.Outbox(index, long.MaxValue, 0)), TimeProvider.System);
+        new(
+            _client,
+            new WatchRange(_keys.Outbox(index, 0, 0), _keys.Outbox(index, long.MaxValue, 0)),
+            TimeProvider.System
+        );
 
     public Task<long> ReadHeadAsync(string id, CancellationToken cancellationToken) =>
         RetryAsync(() => Events.ReadHeadAsync(id, cancellationToken), cancellationToken);
 
     /// <summary>Returns the events of a range from one snapshot, so that a concurrent deletion leaves no hole in them.</summary>
     public async IAsyncEnumerable<List<StoredEvent>> ReadEventsAsync(
-        string id, long from, long to, [EnumeratorCancellation] CancellationToken cancellationToken)
+        string id,
+        long from,
+        long to,
+        [EnumeratorCancellation] CancellationToken cancellationToken
+    )
     {
         using var snapshot = await RetryAsync(() => _transactions.SnapshotAsync(cancellationToken), cancellationToken)
             .ConfigureAwait(false);
         while (from <= to)
         {
-            var page = await RetryAsync(() => Events.ReadAsync(snapshot, id, from, to, cancellationToken), cancellationToken)
+            var page = await RetryAsync(
+                    () => Events.ReadAsync(snapshot, id, from, to, cancellationToken),
+                    cancellationToken
+                )
                 .ConfigureAwait(false);
             if (page.Count == 0)
                 yield break;

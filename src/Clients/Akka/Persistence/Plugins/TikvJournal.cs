@@ -17,10 +17,15 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
 
     private PluginStore Store => _store.Value;
 
-    public override async Task<PersistenceHealthCheckResult> CheckHealthAsync(CancellationToken cancellationToken = default) =>
-        await Store.CheckHealthAsync(cancellationToken).ConfigureAwait(false);
+    public override async Task<PersistenceHealthCheckResult> CheckHealthAsync(
+        CancellationToken cancellationToken = default
+    ) => await Store.CheckHealthAsync(cancellationToken).ConfigureAwait(false);
 
-    public override Task<long> ReadHighestSequenceNrAsync(string persistenceId, long fromSequenceNr, CancellationToken cancellationToken)
+    public override Task<long> ReadHighestSequenceNrAsync(
+        string persistenceId,
+        long fromSequenceNr,
+        CancellationToken cancellationToken
+    )
     {
         var sender = Incarnation.Of(Sender, persistenceId);
         return _queues.RunAsync(persistenceId, async () =>
@@ -43,10 +48,19 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         });
 
     public override async Task ReplayMessagesAsync(
-        IActorContext context, string persistenceId, long fromSequenceNr, long toSequenceNr, long max,
-        Action<IPersistentRepresentation> recoveryCallback)
+        IActorContext context,
+        string persistenceId,
+        long fromSequenceNr,
+        long toSequenceNr,
+        long max,
+        Action<IPersistentRepresentation> recoveryCallback
+    )
     {
-        await foreach (var page in Store.ReadEventsAsync(persistenceId, fromSequenceNr, toSequenceNr, default).ConfigureAwait(false))
+        await foreach (
+            var page in Store
+                .ReadEventsAsync(persistenceId, fromSequenceNr, toSequenceNr, default)
+                .ConfigureAwait(false)
+        )
         {
             foreach (var (sequenceNr, row) in page)
             {
@@ -58,25 +72,38 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
     }
 
     protected override async Task<IImmutableList<Exception?>?> WriteMessagesAsync(
-        IEnumerable<AtomicWrite> messages, CancellationToken cancellationToken)
+        IEnumerable<AtomicWrite> messages,
+        CancellationToken cancellationToken
+    )
     {
         var codec = Store.Codec;
         var writes = messages.Select(write => Convert(write, codec)).ToList();
         var entities = writes.GroupBy(write => write.Source.PersistenceId);
         var sender = Sender;
-        await Task.WhenAll(entities.Select(own => _queues.RunAsync(own.Key, () => WriteAsync(own.Key, sender, own)))).ConfigureAwait(false);
-        return writes.Exists(write => write.Rejection is not null) ? writes.Select(write => write.Rejection).ToImmutableList() : null;
+        await Task.WhenAll(entities.Select(own => _queues.RunAsync(own.Key, () => WriteAsync(own.Key, sender, own))))
+            .ConfigureAwait(false);
+        return writes.Exists(write => write.Rejection is not null)
+            ? writes.Select(write => write.Rejection).ToImmutableList()
+            : null;
     }
 
-    protected override async Task DeleteMessagesToAsync(string persistenceId, long toSequenceNr, CancellationToken cancellationToken)
+    protected override async Task DeleteMessagesToAsync(
+        string persistenceId,
+        long toSequenceNr,
+        CancellationToken cancellationToken
+    )
     {
         var sender = Incarnation.Of(Sender, persistenceId);
         // Only this read takes a turn, so that a long deletion delays no write.
         var highest = await CheckFenceAsync(persistenceId, sender, cancellationToken).ConfigureAwait(false);
         // Otherwise one incarnation could delete the events and another the snapshot, each relying on what the other deletes.
         if (sender?.SnapshotStore is { } snapshots)
-            await snapshots.ClaimAsync(persistenceId, sender.Snapshots, highest, cancellationToken).ConfigureAwait(false);
-        await Store.Events.DeleteAsync(persistenceId, Math.Min(highest, toSequenceNr), cancellationToken).ConfigureAwait(false);
+            await snapshots
+                .ClaimAsync(persistenceId, sender.Snapshots, highest, cancellationToken)
+                .ConfigureAwait(false);
+        await Store
+            .Events.DeleteAsync(persistenceId, Math.Min(highest, toSequenceNr), cancellationToken)
+            .ConfigureAwait(false);
     }
 
     /// <summary>Writes in several transactions if necessary: Akka hands over the whole backlog of <c>PersistAsync</c> at once.</summary>
@@ -88,7 +115,9 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
             // An actor skips numbers if it has recovered from a snapshot that is ahead of its journal.
             var previous = incarnation?.HighestSequenceNr ?? run[0].Source.LowestSequenceNr - 1;
             var last = run[^1].Source.HighestSequenceNr;
-            await Store.Writer.WriteAsync(id, previous, last, [.. run.SelectMany(write => write.Events)]).ConfigureAwait(false);
+            await Store
+                .Writer.WriteAsync(id, previous, last, [.. run.SelectMany(write => write.Events)])
+                .ConfigureAwait(false);
             incarnation?.HighestSequenceNr = last;
         }
     }
@@ -97,7 +126,11 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
     {
         try
         {
-            return new Converted(write, [.. ((IEnumerable<IPersistentRepresentation>)write.Payload).Select(codec.ToRow)], null);
+            return new Converted(
+                write,
+                [.. ((IEnumerable<IPersistentRepresentation>)write.Payload).Select(codec.ToRow)],
+                null
+            );
         }
         catch (Exception e)
         {

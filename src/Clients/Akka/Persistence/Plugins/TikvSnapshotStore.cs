@@ -14,8 +14,9 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
 
     private PluginStore Store => _store.Value;
 
-    public override async Task<PersistenceHealthCheckResult> CheckHealthAsync(CancellationToken cancellationToken = default) =>
-        await Store.CheckHealthAsync(cancellationToken).ConfigureAwait(false);
+    public override async Task<PersistenceHealthCheckResult> CheckHealthAsync(
+        CancellationToken cancellationToken = default
+    ) => await Store.CheckHealthAsync(cancellationToken).ConfigureAwait(false);
 
     /// <summary>Passes the fence of the snapshots for an incarnation that has reached a sequence number. Thread-safe.</summary>
     /// <inheritdoc cref="SnapshotTable.ClaimAsync"/>
@@ -27,24 +28,48 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
         });
 
     protected override async Task<SelectedSnapshot?> LoadAsync(
-        string persistenceId, SnapshotSelectionCriteria criteria, CancellationToken cancellationToken)
+        string persistenceId,
+        SnapshotSelectionCriteria criteria,
+        CancellationToken cancellationToken
+    )
     {
         var fence = SenderFor(persistenceId)?.Snapshots;
-        var found = await _queues.RunAsync(persistenceId, () => Store.RetryAsync(
-            () => Store.Snapshots.LoadAsync(persistenceId, RangeOf(criteria), fence, cancellationToken), cancellationToken))
+        var found = await _queues
+            .RunAsync(persistenceId, () =>
+                Store.RetryAsync(
+                    () => Store.Snapshots.LoadAsync(persistenceId, RangeOf(criteria), fence, cancellationToken),
+                    cancellationToken
+                )
+            )
             .ConfigureAwait(false);
         if (found is null)
             return null;
-        var metadata = new SnapshotMetadata(persistenceId, found.SequenceNr, new DateTime(found.Timestamp, DateTimeKind.Utc));
+        var metadata = new SnapshotMetadata(
+            persistenceId,
+            found.SequenceNr,
+            new DateTime(found.Timestamp, DateTimeKind.Utc)
+        );
         return new SelectedSnapshot(metadata, Store.Codec.Deserialize(found.Payload));
     }
 
-    protected override async Task SaveAsync(SnapshotMetadata metadata, object snapshot, CancellationToken cancellationToken)
+    protected override async Task SaveAsync(
+        SnapshotMetadata metadata,
+        object snapshot,
+        CancellationToken cancellationToken
+    )
     {
         var id = metadata.PersistenceId;
-        var stored = new StoredSnapshot(metadata.SequenceNr, TicksOf(metadata.Timestamp), Store.Codec.Serialize(snapshot));
+        var stored = new StoredSnapshot(
+            metadata.SequenceNr,
+            TicksOf(metadata.Timestamp),
+            Store.Codec.Serialize(snapshot)
+        );
         await ChangeAsync(
-            id, stored.SequenceNr, fence => Store.Snapshots.SaveAsync(id, stored, fence, cancellationToken), cancellationToken)
+                id,
+                stored.SequenceNr,
+                fence => Store.Snapshots.SaveAsync(id, stored, fence, cancellationToken),
+                cancellationToken
+            )
             .ConfigureAwait(false);
     }
 
@@ -60,20 +85,33 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
         if (ReferenceEquals(metadata, _failedSave))
             return Task.CompletedTask;
         var (number, time) = (metadata.SequenceNr, metadata.Timestamp);
-        var criteria = time == DateTime.MinValue || time == DateTime.MaxValue
-            ? new SnapshotSelectionCriteria(number, DateTime.MaxValue, number)
-            : new SnapshotSelectionCriteria(number, time, number, time);
+        var criteria =
+            time == DateTime.MinValue || time == DateTime.MaxValue
+                ? new SnapshotSelectionCriteria(number, DateTime.MaxValue, number)
+                : new SnapshotSelectionCriteria(number, time, number, time);
         return DeleteAsync(metadata.PersistenceId, criteria, cancellationToken);
     }
 
-    protected override Task DeleteAsync(string persistenceId, SnapshotSelectionCriteria criteria, CancellationToken cancellationToken) =>
+    protected override Task DeleteAsync(
+        string persistenceId,
+        SnapshotSelectionCriteria criteria,
+        CancellationToken cancellationToken
+    ) =>
         ChangeAsync(
-            persistenceId, sequenceNr: 0, fence => Store.Snapshots.DeleteAsync(persistenceId, RangeOf(criteria), fence, cancellationToken),
-            cancellationToken);
+            persistenceId,
+            sequenceNr: 0,
+            fence => Store.Snapshots.DeleteAsync(persistenceId, RangeOf(criteria), fence, cancellationToken),
+            cancellationToken
+        );
 
     /// <summary>Changes snapshots, unless the sender has missed an event. The change itself checks for missed snapshots.</summary>
     /// <param name="sequenceNr">A sequence number that the sender has reached.</param>
-    private Task ChangeAsync(string id, long sequenceNr, Func<SnapshotFence?, Task> change, CancellationToken cancellationToken)
+    private Task ChangeAsync(
+        string id,
+        long sequenceNr,
+        Func<SnapshotFence?, Task> change,
+        CancellationToken cancellationToken
+    )
     {
         var sender = SenderFor(id);
         return _queues.RunAsync(id, async () =>
@@ -93,7 +131,13 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
     }
 
     private static SnapshotRange RangeOf(SnapshotSelectionCriteria criteria) =>
-        new(criteria.MinSequenceNr, criteria.MaxSequenceNr, TicksOf(criteria.MinTimestamp ?? default), TicksOf(criteria.MaxTimeStamp));
+        new(
+            criteria.MinSequenceNr,
+            criteria.MaxSequenceNr,
+            TicksOf(criteria.MinTimestamp ?? default),
+            TicksOf(criteria.MaxTimeStamp)
+        );
 
-    private static long TicksOf(DateTime time) => (time.Kind == DateTimeKind.Local ? time.ToUniversalTime() : time).Ticks;
+    private static long TicksOf(DateTime time) =>
+        (time.Kind == DateTimeKind.Local ? time.ToUniversalTime() : time).Ticks;
 }

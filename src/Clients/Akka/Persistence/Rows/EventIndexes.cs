@@ -48,9 +48,13 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
         {
             // A watermark is true only for snapshots that are taken after it was read.
             var watermark = _watermarks.GetValueOrDefault(index);
-            var (head, snapshotTs, reached) = await transactions.RunAsync(
-                transaction => NumberOldestAsync(transaction, index, watermark, cancellationToken), null, cancellationToken)
-                    .ConfigureAwait(false);
+            var (head, snapshotTs, reached) = await transactions
+                .RunAsync(
+                    transaction => NumberOldestAsync(transaction, index, watermark, cancellationToken),
+                    null,
+                    cancellationToken
+                )
+                .ConfigureAwait(false);
             if (_watermarks.Count >= MaxWatermarks)
                 _watermarks.Clear();
             // A writer that this snapshot has missed commits after it, and so began within the window.
@@ -62,15 +66,27 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
 
     /// <summary>Returns the pointers that follow an offset: at least one, and none beyond <paramref name="last"/>.</summary>
     /// <param name="last">An offset that exists, and is above <paramref name="after"/>.</param>
-    public async Task<List<Pointer>> ReadAsync(IndexName index, long after, long last, CancellationToken cancellationToken)
+    public async Task<List<Pointer>> ReadAsync(
+        IndexName index,
+        long after,
+        long last,
+        CancellationToken cancellationToken
+    )
     {
         using var snapshot = await transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);
         var pages = snapshot.ScanAsync(
-            keys.Page(index, after + 1), keys.Page(index, long.MaxValue), new ScanOptions { Limit = PagesPerRead }, cancellationToken);
+            keys.Page(index, after + 1),
+            keys.Page(index, long.MaxValue),
+            new ScanOptions { Limit = PagesPerRead },
+            cancellationToken
+        );
         var pointers = new List<Pointer>();
         await foreach (var page in pages.ConfigureAwait(false))
         {
-            var (items, unread) = (Pointers.Parser.ParseFrom(page.Value).Items, KeyLayout.NumberOf(page.Key) - after - pointers.Count);
+            var (items, unread) = (
+                Pointers.Parser.ParseFrom(page.Value).Items,
+                KeyLayout.NumberOf(page.Key) - after - pointers.Count
+            );
             if (unread > items.Count)
                 break;
             pointers.AddRange(items.TakeLast((int)unread));
@@ -78,18 +94,28 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
 
         return pointers.Count > 0
             ? pointers[..(int)Math.Min(pointers.Count, last - after)]
-            : throw new InvalidDataException($"offset {after + 1} is missing: were the journal's keys deleted or restored?");
+            : throw new InvalidDataException(
+                $"offset {after + 1} is missing: were the journal's keys deleted or restored?"
+            );
     }
 
     /// <returns>The new head, the transaction's timestamp, and the start timestamp below which it has taken every visible row.</returns>
     private async Task<(long Head, long SnapshotTs, long Reached)> NumberOldestAsync(
-        ITransaction transaction, IndexName index, Watermark watermark, CancellationToken cancellationToken)
+        ITransaction transaction,
+        IndexName index,
+        Watermark watermark,
+        CancellationToken cancellationToken
+    )
     {
         var head = Head.Decode(await transaction.GetAsync(keys.Head(index), cancellationToken).ConfigureAwait(false));
         // In a journal that was set back, rows that had their offsets are in the outbox again.
         var from = head < watermark.Head ? 0 : watermark.StartTs;
         var outbox = transaction.ScanAsync(
-            keys.Outbox(index, from, 0), keys.Outbox(index, long.MaxValue, 0), new() { Limit = RowsPerNumbering }, cancellationToken);
+            keys.Outbox(index, from, 0),
+            keys.Outbox(index, long.MaxValue, 0),
+            new() { Limit = RowsPerNumbering },
+            cancellationToken
+        );
         var rows = await outbox.ToListAsync(cancellationToken).ConfigureAwait(false);
         foreach (var page in rows.SelectMany(row => Pointers.Parser.ParseFrom(row.Value).Items).Chunk(PointersPerRow))
         {

@@ -22,10 +22,19 @@ internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys
     }
 
     /// <summary>Returns the first events of a range; none only if the range has none.</summary>
-    public async Task<List<StoredEvent>> ReadAsync(ISnapshot snapshot, string id, long from, long to, CancellationToken cancellationToken)
+    public async Task<List<StoredEvent>> ReadAsync(
+        ISnapshot snapshot,
+        string id,
+        long from,
+        long to,
+        CancellationToken cancellationToken
+    )
     {
         var (events, bytes) = (new List<StoredEvent>(), 0);
-        await foreach (var pair in Scan(snapshot, id, from, to, new() { Limit = EventsPerRead }, cancellationToken).ConfigureAwait(false))
+        await foreach (
+            var pair in Scan(snapshot, id, from, to, new() { Limit = EventsPerRead }, cancellationToken)
+                .ConfigureAwait(false)
+        )
         {
             events.Add(new StoredEvent(KeyLayout.NumberOf(pair.Key), EventRow.Parser.ParseFrom(pair.Value)));
             if ((bytes += pair.Value.Length) >= BytesPerRead)
@@ -39,7 +48,9 @@ internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys
     public async Task<EventRow?[]> ReadAsync(Pointer[] pointers, CancellationToken cancellationToken)
     {
         using var snapshot = await transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);
-        var wanted = Array.ConvertAll(pointers, pointer => (TikvBytes)keys.Event(pointer.PersistenceId, pointer.SequenceNr));
+        var wanted = Array.ConvertAll(pointers, pointer =>
+            (TikvBytes)keys.Event(pointer.PersistenceId, pointer.SequenceNr)
+        );
         var values = await snapshot.BatchGetAsync(wanted, cancellationToken).ConfigureAwait(false);
         return [.. values.Select(value => value is null ? null : EventRow.Parser.ParseFrom(value))];
     }
@@ -47,14 +58,23 @@ internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys
     /// <summary>Deletes events, the oldest first. So a failure leaves no hole in the entity's history.</summary>
     public async Task DeleteAsync(string id, long to, CancellationToken cancellationToken)
     {
-        for (var done = 0L; done < to;)
-            done = await transactions.RunAsync(transaction => DeleteSomeAsync(transaction, done + 1), null, cancellationToken)
+        for (var done = 0L; done < to; )
+            done = await transactions
+                .RunAsync(transaction => DeleteSomeAsync(transaction, done + 1), null, cancellationToken)
                 .ConfigureAwait(false);
 
         async Task<long> DeleteSomeAsync(ITransaction transaction, long from)
         {
-            var pairs = await Scan(transaction, id, from, to, new() { Limit = EventsPerDeletion, KeysOnly = true }, cancellationToken)
-                .ToListAsync(cancellationToken).ConfigureAwait(false);
+            var pairs = await Scan(
+                    transaction,
+                    id,
+                    from,
+                    to,
+                    new() { Limit = EventsPerDeletion, KeysOnly = true },
+                    cancellationToken
+                )
+                .ToListAsync(cancellationToken)
+                .ConfigureAwait(false);
             foreach (var pair in pairs)
                 await transaction.DeleteAsync(pair.Key, cancellationToken).ConfigureAwait(false);
             return pairs.Count < EventsPerDeletion ? to : KeyLayout.NumberOf(pairs[^1].Key);
@@ -62,6 +82,11 @@ internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys
     }
 
     private IAsyncEnumerable<Pair> Scan(
-        IKeyReader reader, string id, long from, long to, ScanOptions options, CancellationToken cancellationToken) =>
-        reader.ScanAsync(keys.Event(id, from), KeyLayout.After(keys.Event(id, to)), options, cancellationToken);
+        IKeyReader reader,
+        string id,
+        long from,
+        long to,
+        ScanOptions options,
+        CancellationToken cancellationToken
+    ) => reader.ScanAsync(keys.Event(id, from), KeyLayout.After(keys.Event(id, to)), options, cancellationToken);
 }

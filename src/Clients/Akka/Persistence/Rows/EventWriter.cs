@@ -8,7 +8,12 @@ namespace TiKvActors.Persistence.Rows;
 /// commit. Thread-safe.
 /// </summary>
 /// <param name="listsAllEvents">Whether events are added to <see cref="IndexName.AllEvents"/>.</param>
-internal sealed class EventWriter(ITransactionClient transactions, KeyLayout keys, EventIndexes indexes, bool listsAllEvents)
+internal sealed class EventWriter(
+    ITransactionClient transactions,
+    KeyLayout keys,
+    EventIndexes indexes,
+    bool listsAllEvents
+)
 {
     // The client commits in one round trip up to 4 KiB of keys and 1 MiB. These limits leave room for a few outbox rows.
     private const int BatchKeyBytes = 3500;
@@ -46,8 +51,12 @@ internal sealed class EventWriter(ITransactionClient transactions, KeyLayout key
         var valueBytes = write.Events.Sum(stored => stored.Bytes);
         lock (_waiting)
         {
-            if (_newest is null || _newest.KeyBytes + keyBytes > BatchKeyBytes || _newest.ValueBytes + valueBytes > BatchValueBytes
-                || _newest.Writes.Exists(other => other.Id == write.Id))
+            if (
+                _newest is null
+                || _newest.KeyBytes + keyBytes > BatchKeyBytes
+                || _newest.ValueBytes + valueBytes > BatchValueBytes
+                || _newest.Writes.Exists(other => other.Id == write.Id)
+            )
                 _waiting.Enqueue(_newest = new Batch());
             _newest.Writes.Add(write);
             _newest.KeyBytes += keyBytes;
@@ -59,7 +68,10 @@ internal sealed class EventWriter(ITransactionClient transactions, KeyLayout key
     {
         lock (_waiting)
         {
-            if (_running >= (_waiting.Count > 1 ? MaxTransactions : EagerTransactions) || !_waiting.TryDequeue(out var batch))
+            if (
+                _running >= (_waiting.Count > 1 ? MaxTransactions : EagerTransactions)
+                || !_waiting.TryDequeue(out var batch)
+            )
                 return null;
             if (batch == _newest)
                 _newest = null;
@@ -75,7 +87,9 @@ internal sealed class EventWriter(ITransactionClient transactions, KeyLayout key
         {
             try
             {
-                var heads = await transactions.RunAsync(transaction => AppendAsync(transaction, batch.Writes)).ConfigureAwait(false);
+                var heads = await transactions
+                    .RunAsync(transaction => AppendAsync(transaction, batch.Writes))
+                    .ConfigureAwait(false);
                 foreach (var (write, head) in batch.Writes.Zip(heads))
                     write.Complete(head);
             }
@@ -92,7 +106,9 @@ internal sealed class EventWriter(ITransactionClient transactions, KeyLayout key
     /// <returns>The highest sequence number that each entity had before.</returns>
     private async Task<long[]> AppendAsync(ITransaction transaction, List<Write> writes)
     {
-        var values = await transaction.BatchGetAsync(writes.ConvertAll(write => (TikvBytes)write.HeadKey)).ConfigureAwait(false);
+        var values = await transaction
+            .BatchGetAsync(writes.ConvertAll(write => (TikvBytes)write.HeadKey))
+            .ConfigureAwait(false);
         var heads = values.Select(Head.Decode).ToArray();
         var stamp = (uint)(transaction.StartTimestamp % StampModulus);
         var pointers = new List<(IndexName, Pointer)>();
@@ -107,7 +123,13 @@ internal sealed class EventWriter(ITransactionClient transactions, KeyLayout key
             {
                 var value = row.ToByteArray();
                 await transaction.PutAsync(keys.Event(write.Id, sequenceNr), value).ConfigureAwait(false);
-                var pointer = new Pointer { PersistenceId = write.Id, SequenceNr = sequenceNr, Bytes = value.Length, Stamp = stamp };
+                var pointer = new Pointer
+                {
+                    PersistenceId = write.Id,
+                    SequenceNr = sequenceNr,
+                    Bytes = value.Length,
+                    Stamp = stamp,
+                };
                 pointers.AddRange(row.Tags.Select(tag => (IndexName.OfTag(tag), pointer)));
                 if (listsAllEvents)
                     pointers.Add((IndexName.AllEvents, pointer));

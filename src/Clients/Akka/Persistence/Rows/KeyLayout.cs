@@ -51,9 +51,12 @@ internal sealed class KeyLayout(TikvBytes prefix)
 
     /// <summary>Returns a persistence id or a tag in UTF-8.</summary>
     /// <exception cref="ArgumentException">The name is null, too long, or has an unpaired surrogate.</exception>
-    public static TikvBytes Encode(string name) => (TikvBytes)name is { Length: <= MaxNameBytes } bytes
-        ? bytes
-        : throw new ArgumentException($"a persistence id or a tag has at most {MaxNameBytes} bytes, but \"{name[..40]}...\" has more");
+    public static TikvBytes Encode(string name) =>
+        (TikvBytes)name is { Length: <= MaxNameBytes } bytes
+            ? bytes
+            : throw new ArgumentException(
+                $"a persistence id or a tag has at most {MaxNameBytes} bytes, but \"{name[..40]}...\" has more"
+            );
 
     private byte[] Key(char kind, string name, char part, params ReadOnlySpan<long> numbers)
     {

@@ -24,5 +24,10 @@ internal sealed class SnapshotFence
 
     /// <summary>Returns the head after a change by this incarnation.</summary>
     public SnapshotHead NextHead(ulong startTs) =>
-        new() { ChangedAt = startTs, Incarnation = _incarnation.ToString(), SequenceNr = _sequenceNr };
+        new()
+        {
+            ChangedAt = startTs,
+            Incarnation = _incarnation.ToString(),
+            SequenceNr = _sequenceNr,
+        };
 }

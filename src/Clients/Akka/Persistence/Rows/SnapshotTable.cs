@@ -17,38 +17,60 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     /// <summary>Saves a snapshot in place of the one with the same sequence number.</summary>
     /// <exception cref="TxnTooLargeException">The snapshot exceeds <see cref="TikvClientOptions.MaxTransactionBytes"/>.</exception>
     /// <inheritdoc cref="ChangeAsync"/>
-    public Task SaveAsync(string id, StoredSnapshot snapshot, SnapshotFence? fence, CancellationToken cancellationToken) => ChangeAsync(
-        id, fence,
-        async transaction =>
-        {
-            var (sequenceNr, timestamp, payload) = snapshot;
-            await DeleteAsync(transaction, id, new SnapshotRange(sequenceNr, sequenceNr), cancellationToken).ConfigureAwait(false);
-            var row = new SnapshotRow { Timestamp = timestamp, Payload = new Payload(payload) { Data = ByteString.Empty } };
-            for (var rest = payload.Data.Memory; !rest.IsEmpty; row.Chunks++)
+    public Task SaveAsync(
+        string id,
+        StoredSnapshot snapshot,
+        SnapshotFence? fence,
+        CancellationToken cancellationToken
+    ) =>
+        ChangeAsync(
+            id,
+            fence,
+            async transaction =>
             {
-                var chunk = rest[..Math.Min(ChunkBytes, rest.Length)];
-                await transaction.PutAsync(keys.Chunk(id, sequenceNr, row.Chunks), chunk).ConfigureAwait(false);
-                rest = rest[chunk.Length..];
-            }
+                var (sequenceNr, timestamp, payload) = snapshot;
+                await DeleteAsync(transaction, id, new SnapshotRange(sequenceNr, sequenceNr), cancellationToken)
+                    .ConfigureAwait(false);
+                var row = new SnapshotRow
+                {
+                    Timestamp = timestamp,
+                    Payload = new Payload(payload) { Data = ByteString.Empty },
+                };
+                for (var rest = payload.Data.Memory; !rest.IsEmpty; row.Chunks++)
+                {
+                    var chunk = rest[..Math.Min(ChunkBytes, rest.Length)];
+                    await transaction.PutAsync(keys.Chunk(id, sequenceNr, row.Chunks), chunk).ConfigureAwait(false);
+                    rest = rest[chunk.Length..];
+                }
 
-            await transaction.PutAsync(keys.Snapshot(id, sequenceNr), row.ToByteArray()).ConfigureAwait(false);
-        },
-        cancellationToken);
+                await transaction.PutAsync(keys.Snapshot(id, sequenceNr), row.ToByteArray()).ConfigureAwait(false);
+            },
+            cancellationToken
+        );
 
     /// <returns>The snapshot with the highest sequence number in the range; null if there is none.</returns>
-    public async Task<StoredSnapshot?> LoadAsync(string id, SnapshotRange range, SnapshotFence? fence, CancellationToken cancellationToken)
+    public async Task<StoredSnapshot?> LoadAsync(
+        string id,
+        SnapshotRange range,
+        SnapshotFence? fence,
+        CancellationToken cancellationToken
+    )
     {
         using var view = await transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);
         fence?.NoteLoad(await ReadHeadAsync(view, id, cancellationToken).ConfigureAwait(false));
-        var (sequenceNr, row) = await Find(view, id, range, cancellationToken).FirstOrDefaultAsync(cancellationToken).ConfigureAwait(false);
+        var (sequenceNr, row) = await Find(view, id, range, cancellationToken)
+            .FirstOrDefaultAsync(cancellationToken)
+            .ConfigureAwait(false);
         if (row is null)
             return null;
         fence?.NoteSequenceNr(sequenceNr);
         using var data = new MemoryStream();
         for (var i = 0; i < row.Chunks; i++)
         {
-            data.Write(await view.GetAsync(keys.Chunk(id, sequenceNr, i), cancellationToken).ConfigureAwait(false)
-                ?? throw new InvalidDataException($"chunk {i} of snapshot {sequenceNr} of \"{id}\" is missing"));
+            data.Write(
+                await view.GetAsync(keys.Chunk(id, sequenceNr, i), cancellationToken).ConfigureAwait(false)
+                    ?? throw new InvalidDataException($"chunk {i} of snapshot {sequenceNr} of \"{id}\" is missing")
+            );
         }
 
         row.Payload.Data = UnsafeByteOperations.UnsafeWrap(data.GetBuffer().AsMemory(0, (int)data.Length));
@@ -57,17 +79,36 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
 
     /// <summary>Deletes the snapshots in a range.</summary>
     /// <inheritdoc cref="ChangeAsync"/>
-    public Task DeleteAsync(string id, SnapshotRange range, SnapshotFence? fence, CancellationToken cancellationToken) =>
-        ChangeAsync(id, fence, transaction => DeleteAsync(transaction, id, range, cancellationToken), cancellationToken);
+    public Task DeleteAsync(
+        string id,
+        SnapshotRange range,
+        SnapshotFence? fence,
+        CancellationToken cancellationToken
+    ) =>
+        ChangeAsync(
+            id,
+            fence,
+            transaction => DeleteAsync(transaction, id, range, cancellationToken),
+            cancellationToken
+        );
 
     /// <summary>Counts as a change of the snapshots, but leaves them as they are.</summary>
     /// <exception cref="WriterFencedException">The incarnation is stale.</exception>
     public Task ClaimAsync(string id, SnapshotFence fence, CancellationToken cancellationToken) =>
-        transactions.RunAsync(transaction => PassFenceAsync(transaction, id, fence, cancellationToken), null, cancellationToken);
+        transactions.RunAsync(
+            transaction => PassFenceAsync(transaction, id, fence, cancellationToken),
+            null,
+            cancellationToken
+        );
 
     /// <param name="fence">Null for a caller that is no incarnation of the entity.</param>
     /// <exception cref="WriterFencedException">The incarnation is stale; nothing has changed.</exception>
-    private Task ChangeAsync(string id, SnapshotFence? fence, Func<ITransaction, Task> change, CancellationToken cancellationToken) =>
+    private Task ChangeAsync(
+        string id,
+        SnapshotFence? fence,
+        Func<ITransaction, Task> change,
+        CancellationToken cancellationToken
+    ) =>
         transactions.RunAsync(
             async transaction =>
             {
@@ -75,9 +116,15 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
                 if (fence is not null && transaction.PrimaryKey is not null)
                     await PassFenceAsync(transaction, id, fence, cancellationToken).ConfigureAwait(false);
             },
-            cancellationToken: cancellationToken);
+            cancellationToken: cancellationToken
+        );
 
-    private async Task PassFenceAsync(ITransaction transaction, string id, SnapshotFence fence, CancellationToken cancellationToken)
+    private async Task PassFenceAsync(
+        ITransaction transaction,
+        string id,
+        SnapshotFence fence,
+        CancellationToken cancellationToken
+    )
     {
         if (!fence.Admits(await ReadHeadAsync(transaction, id, cancellationToken).ConfigureAwait(false)))
             throw WriterFencedException.BySnapshots(id);
@@ -86,9 +133,16 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     }
 
     private async Task<SnapshotHead> ReadHeadAsync(IKeyReader reader, string id, CancellationToken cancellationToken) =>
-        SnapshotHead.Parser.ParseFrom(await reader.GetAsync(keys.SnapshotHead(id), cancellationToken).ConfigureAwait(false) ?? []);
+        SnapshotHead.Parser.ParseFrom(
+            await reader.GetAsync(keys.SnapshotHead(id), cancellationToken).ConfigureAwait(false) ?? []
+        );
 
-    private async Task DeleteAsync(ITransaction transaction, string id, SnapshotRange range, CancellationToken cancellationToken)
+    private async Task DeleteAsync(
+        ITransaction transaction,
+        string id,
+        SnapshotRange range,
+        CancellationToken cancellationToken
+    )
     {
         await foreach (var (sequenceNr, row) in Find(transaction, id, range, cancellationToken).ConfigureAwait(false))
         {
@@ -100,12 +154,17 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
 
     /// <summary>Returns the rows in a range, the highest sequence number first.</summary>
     private IAsyncEnumerable<(long SequenceNr, SnapshotRow Row)> Find(
-        IKeyReader reader, string id, SnapshotRange range, CancellationToken cancellationToken)
+        IKeyReader reader,
+        string id,
+        SnapshotRange range,
+        CancellationToken cancellationToken
+    )
     {
         if (range.To < Math.Max(0, range.From))
             return AsyncEnumerable.Empty<(long, SnapshotRow)>();
         var (start, end) = (keys.Snapshot(id, range.From), KeyLayout.After(keys.Snapshot(id, range.To)));
-        return reader.ScanAsync(start, end, new ScanOptions { Reverse = true }, cancellationToken)
+        return reader
+            .ScanAsync(start, end, new ScanOptions { Reverse = true }, cancellationToken)
             .Select(pair => (KeyLayout.NumberOf(pair.Key), Row: SnapshotRow.Parser.ParseFrom(pair.Value)))
             .Where(found => found.Row.Timestamp >= range.Earliest && found.Row.Timestamp <= range.Latest);
     }

@@ -15,7 +15,9 @@ internal static class ClusterPages
     {
         pages.Get("v1/ping", _ => Task.FromResult<object?>(null));
         pages.Get("v1/version", _ => Task.FromResult<object?>(new { Version }));
-        pages.Get("v1/status", _ => Task.FromResult<object?>(new { Version, StartTimestamp = ProcessStart().ToUnixTimeSeconds() }));
+        pages.Get("v1/status", _ =>
+            Task.FromResult<object?>(new { Version, StartTimestamp = ProcessStart().ToUnixTimeSeconds() })
+        );
         pages.Get("v1/config/cluster-version", _ => Task.FromResult<object?>(TikvVersion.Text));
         pages.Get("v1/cluster", ClusterAsync);
         pages.Get("v1/cluster/status", StatusAsync);
@@ -51,14 +53,15 @@ internal static class ClusterPages
         };
     }
 
-    private static object Describe(Member member) => new
-    {
-        member.Name,
-        member.MemberId,
-        PeerUrls = member.PeerUrls.ToList(),
-        ClientUrls = member.ClientUrls.ToList(),
-        BinaryVersion = Version,
-    };
+    private static object Describe(Member member) =>
+        new
+        {
+            member.Name,
+            member.MemberId,
+            PeerUrls = member.PeerUrls.ToList(),
+            ClientUrls = member.ClientUrls.ToList(),
+            BinaryVersion = Version,
+        };
 
     /// <summary>
     /// Reports as healthy PD's own node, and the members that answer the leader of the meta group. A member that the group refuses
@@ -70,7 +73,12 @@ internal static class ClusterPages
         var list = new MetaMembersRequest { List = new MetaMembersRequest.Types.List() };
         var group = await NodeActors.AskAsync<MetaMembersResponse>(page.Actors.Local("members"), list, page.Time);
         var healthy = group.Members.Where(m => m.Answers).Select(m => m.Id).Append(members.Leader.MemberId).ToHashSet();
-        return members.Members.Select(
-            m => new { m.Name, m.MemberId, ClientUrls = m.ClientUrls.ToList(), Health = healthy.Contains(m.MemberId) });
+        return members.Members.Select(m => new
+        {
+            m.Name,
+            m.MemberId,
+            ClientUrls = m.ClientUrls.ToList(),
+            Health = healthy.Contains(m.MemberId),
+        });
     }
 }

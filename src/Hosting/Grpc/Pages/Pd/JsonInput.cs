@@ -23,7 +23,10 @@ internal sealed class JsonInput
         _children = value.ValueKind switch
         {
             JsonValueKind.Object => [.. value.EnumerateObject().Select(p => new JsonInput(p.Name, p.Value))],
-            JsonValueKind.Array => [.. value.EnumerateArray().Select(item => new JsonInput($"an item of {name}", item))],
+            JsonValueKind.Array =>
+            [
+                .. value.EnumerateArray().Select(item => new JsonInput($"an item of {name}", item)),
+            ],
             _ => [],
         };
     }
@@ -37,7 +40,8 @@ internal sealed class JsonInput
 
     /// <summary>Returns a field of an object; a missing value if there is no such field.</summary>
     public JsonInput this[string name] =>
-        (Kind == JsonValueKind.Object ? _children.Find(c => c.Name == name)?.Read() : null) ?? new JsonInput(name, default);
+        (Kind == JsonValueKind.Object ? _children.Find(c => c.Name == name)?.Read() : null)
+        ?? new JsonInput(name, default);
 
     /// <param name="json">UTF-8. Empty if the request has no body.</param>
     public static JsonInput Parse(ReadOnlyMemory<byte> json)
@@ -64,7 +68,10 @@ internal sealed class JsonInput
     }
 
     /// <summary>Returns the names of the values that the page has not read.</summary>
-    public IEnumerable<string> Unread() => IsMissing ? [] : _isRead ? _children.SelectMany(c => c.Unread()) : [Name];
+    public IEnumerable<string> Unread() =>
+        IsMissing ? []
+        : _isRead ? _children.SelectMany(c => c.Unread())
+        : [Name];
 
     /// <summary>Marks fields as read that have no meaning in this request, together with the values in them.</summary>
     public void Skip(params string[] names)
@@ -76,48 +83,62 @@ internal sealed class JsonInput
     /// <summary>Accepts fields that are not supported while they are false, 0 or empty. Go's tools send such fields unasked.</summary>
     public void AcceptUnset(params string[] names)
     {
-        foreach (var field in _children.Where(c => names.Contains(c.Name) && c._value.ToString() is "" or "False" or "0" or "[]" or "{}"))
+        foreach (
+            var field in _children.Where(c =>
+                names.Contains(c.Name) && c._value.ToString() is "" or "False" or "0" or "[]" or "{}"
+            )
+        )
             field.Read();
     }
 
     /// <summary>Returns an optional string; empty if it is missing.</summary>
-    public string Text() => Kind == JsonValueKind.String || IsMissing ? _text : throw Invalid($"{Name} must be a string");
+    public string Text() =>
+        Kind == JsonValueKind.String || IsMissing ? _text : throw Invalid($"{Name} must be a string");
 
     /// <summary>Returns an optional whole number; 0 if it is missing.</summary>
-    public int Integer() => IsMissing ? 0
-        : Kind == JsonValueKind.Number && _value.TryGetInt32(out var number) ? number : throw Invalid($"{Name} must be a whole number");
+    public int Integer() =>
+        IsMissing ? 0
+        : Kind == JsonValueKind.Number && _value.TryGetInt32(out var number) ? number
+        : throw Invalid($"{Name} must be a whole number");
 
     /// <summary>Returns an optional switch; false if it is missing.</summary>
-    public bool Flag() => IsMissing || Kind is JsonValueKind.True or JsonValueKind.False
-        ? Kind == JsonValueKind.True
-        : throw Invalid($"{Name} must be true or false");
+    public bool Flag() =>
+        IsMissing || Kind is JsonValueKind.True or JsonValueKind.False
+            ? Kind == JsonValueKind.True
+            : throw Invalid($"{Name} must be true or false");
 
     /// <summary>Returns a required whole number.</summary>
-    public ulong Number() => Kind == JsonValueKind.Number && _value.TryGetUInt64(out var number)
-        ? number
-        : throw Invalid($"{Name} must be a whole number, at least 0");
+    public ulong Number() =>
+        Kind == JsonValueKind.Number && _value.TryGetUInt64(out var number)
+            ? number
+            : throw Invalid($"{Name} must be a whole number, at least 0");
 
     /// <summary>Returns a required number that is not negative, as settings are written.</summary>
-    public string Amount() => Kind == JsonValueKind.Number && _value.TryGetDouble(out var number) && number >= 0
-        ? _value.GetRawText()
-        : throw Invalid($"{Name} must be a number, at least 0");
+    public string Amount() =>
+        Kind == JsonValueKind.Number && _value.TryGetDouble(out var number) && number >= 0
+            ? _value.GetRawText()
+            : throw Invalid($"{Name} must be a number, at least 0");
 
     /// <summary>Returns a required value, as settings are written.</summary>
-    public string Setting() => Kind switch
-    {
-        JsonValueKind.String => _text,
-        JsonValueKind.Number or JsonValueKind.True or JsonValueKind.False => _value.GetRawText(),
-        _ => throw Invalid($"{Name} must be a string, a number, true or false"),
-    };
+    public string Setting() =>
+        Kind switch
+        {
+            JsonValueKind.String => _text,
+            JsonValueKind.Number or JsonValueKind.True or JsonValueKind.False => _value.GetRawText(),
+            _ => throw Invalid($"{Name} must be a string, a number, true or false"),
+        };
 
     /// <summary>Returns an optional list; empty if it is missing.</summary>
     public List<JsonInput> Items() =>
-        Kind == JsonValueKind.Array || IsMissing ? _children.ConvertAll(c => c.Read()) : throw Invalid($"{Name} must be a list");
+        Kind == JsonValueKind.Array || IsMissing
+            ? _children.ConvertAll(c => c.Read())
+            : throw Invalid($"{Name} must be a list");
 
     /// <summary>Returns the fields of a required object, at least one.</summary>
-    public List<JsonInput> Fields() => Kind == JsonValueKind.Object && _children.Count > 0
-        ? _children.ConvertAll(c => c.Read())
-        : throw Invalid("expected a JSON object with at least one property");
+    public List<JsonInput> Fields() =>
+        Kind == JsonValueKind.Object && _children.Count > 0
+            ? _children.ConvertAll(c => c.Read())
+            : throw Invalid("expected a JSON object with at least one property");
 
     /// <summary>Marks this value as read, together with the values in it.</summary>
     public void ReadAll() => Read()._children.ForEach(c => c.ReadAll());

@@ -23,20 +23,28 @@ internal static class KeyspacePages
     }
 
     /// <summary>Returns the keyspace whose id is in the path.</summary>
-    public static async Task<KeyspaceMeta> FindByIdAsync(PageRequest page) => page.Id <= uint.MaxValue
-        ? (await page.AskAsync<LoadKeyspaceResponse>(new LoadKeyspaceByIDRequest { Id = (uint)page.Id })).Keyspace
-        : throw NotFound($"there is no keyspace with id {page.Id}");
+    public static async Task<KeyspaceMeta> FindByIdAsync(PageRequest page) =>
+        page.Id <= uint.MaxValue
+            ? (await page.AskAsync<LoadKeyspaceResponse>(new LoadKeyspaceByIDRequest { Id = (uint)page.Id })).Keyspace
+            : throw NotFound($"there is no keyspace with id {page.Id}");
 
     private static async Task<KeyspaceMeta> FindByNameAsync(PageRequest page) =>
         (await page.AskAsync<LoadKeyspaceResponse>(new LoadKeyspaceRequest { Name = page.Route("name") })).Keyspace;
 
     private static async Task<object?> ListAsync(PageRequest page)
     {
-        var first = page.Query("page_token") is null or "" ? 0 : (uint)Math.Min(page.QueryNumber("page_token")!.Value, uint.MaxValue);
-        var limit = (page.QueryNumber("limit") ?? 0) is > 0 and < int.MaxValue and var given ? (int)given : int.MaxValue;
+        var first = page.Query("page_token") is null or ""
+            ? 0
+            : (uint)Math.Min(page.QueryNumber("page_token")!.Value, uint.MaxValue);
+        var limit = (page.QueryNumber("limit") ?? 0) is > 0 and < int.MaxValue and var given
+            ? (int)given
+            : int.MaxValue;
         // The keyspace after the last one begins the next page.
-        var found = (await page.AskAsync<GetAllKeyspacesResponse>(new GetAllKeyspacesRequest { StartId = first, Limit = (uint)limit + 1 }))
-            .Keyspaces;
+        var found = (
+            await page.AskAsync<GetAllKeyspacesResponse>(
+                new GetAllKeyspacesRequest { StartId = first, Limit = (uint)limit + 1 }
+            )
+        ).Keyspaces;
         return new
         {
             Keyspaces = found.Take(limit).Select(Describe),
@@ -48,7 +56,12 @@ internal static class KeyspacePages
     {
         page.Body.AcceptUnset("config");
         return Describe(
-            (await page.ChangeAsync<CreateKeyspaceResponse>(new CreateKeyspaceRequest { Name = page.Body["name"].Text() })).Keyspace);
+            (
+                await page.ChangeAsync<CreateKeyspaceResponse>(
+                    new CreateKeyspaceRequest { Name = page.Body["name"].Text() }
+                )
+            ).Keyspace
+        );
     }
 
     private static async Task<object?> ChangeStateAsync(PageRequest page)
@@ -63,5 +76,12 @@ internal static class KeyspacePages
     private static string NameOf(KeyspaceState state) => state.ToString().ToUpperInvariant();
 
     private static object Describe(KeyspaceMeta keyspace) =>
-        new { keyspace.Id, keyspace.Name, State = NameOf(keyspace.State), keyspace.CreatedAt, keyspace.StateChangedAt };
+        new
+        {
+            keyspace.Id,
+            keyspace.Name,
+            State = NameOf(keyspace.State),
+            keyspace.CreatedAt,
+            keyspace.StateChangedAt,
+        };
 }

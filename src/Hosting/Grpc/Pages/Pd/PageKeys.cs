@@ -12,7 +12,8 @@ namespace TiKvActors.Hosting.Grpc.Pages.Pd;
 internal static class PageKeys
 {
     /// <summary>Reverses the escaping of a URL's query. pd-ctl also uses it for keys in paths and bodies.</summary>
-    public static ByteString Unescape(string text) => UnsafeByteOperations.UnsafeWrap(HttpUtility.UrlDecodeToBytes(text));
+    public static ByteString Unescape(string text) =>
+        UnsafeByteOperations.UnsafeWrap(HttpUtility.UrlDecodeToBytes(text));
 
     public static ByteString FromHex(string key)
     {
@@ -23,24 +24,30 @@ internal static class PageKeys
     }
 
     /// <summary>Reads a key as the request's parameter <c>format</c> says. A missing key is empty.</summary>
-    public static ByteString InFormat(PageRequest page, ByteString? key) => page.Query("format") switch
-    {
-        null => key ?? ByteString.Empty,
-        "hex" => FromHex(key?.ToStringUtf8() ?? ""),
-        _ => throw Invalid("the only format of keys is hex"),
-    };
+    public static ByteString InFormat(PageRequest page, ByteString? key) =>
+        page.Query("format") switch
+        {
+            null => key ?? ByteString.Empty,
+            "hex" => FromHex(key?.ToStringUtf8() ?? ""),
+            _ => throw Invalid("the only format of keys is hex"),
+        };
 
     /// <summary>
     /// Refuses plain keys in a cluster whose regions begin at encoded keys. PD would keep them, and tools could not show them.
     /// </summary>
     public static async Task CheckEncodingAsync(PageRequest page, IEnumerable<ByteString> keys)
     {
-        if (keys.FirstOrDefault(key => !key.IsEmpty && !(Memcomparable.TryDecode(key.Span, out _, out var end) && end == key.Length))
-            is not { } plain)
+        if (
+            keys.FirstOrDefault(key =>
+                !key.IsEmpty && !(Memcomparable.TryDecode(key.Span, out _, out var end) && end == key.Length)
+            )
+            is not { } plain
+        )
             return;
         var cluster = await page.AskAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest());
         if (cluster.ApiVersion == APIVersion.V2 || cluster.KeyKind == KeyKind.Transactional)
             throw Invalid(
-                $"key {Convert.ToHexString(plain.Span)} must be encoded (memcomparable), as the keys of this cluster's regions are");
+                $"key {Convert.ToHexString(plain.Span)} must be encoded (memcomparable), as the keys of this cluster's regions are"
+            );
     }
 }

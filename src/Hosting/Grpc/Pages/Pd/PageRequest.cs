@@ -33,9 +33,14 @@ internal sealed class PageRequest
     private PageRequest(HttpContext http, NodeActors actors, JsonInput body)
     {
         (_http, Actors, _body) = (http, actors, body);
-        _query = (http.Request.QueryString.Value ?? "").TrimStart('?').Split('&', StringSplitOptions.RemoveEmptyEntries)
+        _query = (http.Request.QueryString.Value ?? "")
+            .TrimStart('?')
+            .Split('&', StringSplitOptions.RemoveEmptyEntries)
             .Select(pair => pair.Split('=', 2))
-            .ToLookup(pair => HttpUtility.UrlDecode(pair[0]), pair => PageKeys.Unescape(pair.ElementAtOrDefault(1) ?? ""));
+            .ToLookup(
+                pair => HttpUtility.UrlDecode(pair[0]),
+                pair => PageKeys.Unescape(pair.ElementAtOrDefault(1) ?? "")
+            );
     }
 
     public NodeActors Actors { get; }
@@ -76,7 +81,9 @@ internal sealed class PageRequest
 
     /// <returns>Null if the query lacks the parameter.</returns>
     public ByteString? QueryBytes(string name) =>
-        Values(name) is { Count: <= 1 } values ? values.FirstOrDefault() : throw Invalid($"{name} can be given only once");
+        Values(name) is { Count: <= 1 } values
+            ? values.FirstOrDefault()
+            : throw Invalid($"{name} can be given only once");
 
     /// <inheritdoc cref="QueryBytes"/>
     public string? Query(string name) => QueryBytes(name)?.ToStringUtf8();
@@ -85,12 +92,13 @@ internal sealed class PageRequest
     public ulong? QueryNumber(string name) => Query(name) is { } text ? ParseNumber(name, text) : null;
 
     /// <returns>False if the query lacks the parameter. True if the parameter has no value.</returns>
-    public bool QueryFlag(string name) => Query(name) switch
-    {
-        null or "false" => false,
-        "" or "true" => true,
-        _ => throw Invalid($"{name} must be true or false"),
-    };
+    public bool QueryFlag(string name) =>
+        Query(name) switch
+        {
+            null or "false" => false,
+            "" or "true" => true,
+            _ => throw Invalid($"{name} must be true or false"),
+        };
 
     /// <param name="name">What the error calls the text.</param>
     public static ulong ParseNumber(string name, string text) =>

@@ -46,9 +46,17 @@ internal sealed class PdPages
         SchedulerPages.Map(pages);
         SafePointPages.Map(pages);
         KeyspacePages.Map(pages);
-        routes.Map("/pd/{**rest}", (RequestDelegate)(http => WriteAsync(
-            http, StatusCodes.Status404NotFound,
-            $"{http.Request.Method} {http.Request.Path} is not supported: docs/start/clients.md lists the pages")));
+        routes.Map(
+            "/pd/{**rest}",
+            (RequestDelegate)(
+                http =>
+                    WriteAsync(
+                        http,
+                        StatusCodes.Status404NotFound,
+                        $"{http.Request.Method} {http.Request.Path} is not supported: docs/start/clients.md lists the pages"
+                    )
+            )
+        );
     }
 
     /// <param name="path">The route below <c>/pd/api/</c>.</param>
@@ -91,14 +99,17 @@ internal sealed class PdPages
         }
     }
 
-    private static int StatusOf(StatusCode code) => code switch
-    {
-        StatusCode.InvalidArgument => StatusCodes.Status400BadRequest,
-        StatusCode.PermissionDenied => StatusCodes.Status403Forbidden,
-        StatusCode.NotFound => StatusCodes.Status404NotFound,
-        _ => StatusCodes.Status503ServiceUnavailable,
-    };
+    private static int StatusOf(StatusCode code) =>
+        code switch
+        {
+            StatusCode.InvalidArgument => StatusCodes.Status400BadRequest,
+            StatusCode.PermissionDenied => StatusCodes.Status403Forbidden,
+            StatusCode.NotFound => StatusCodes.Status404NotFound,
+            _ => StatusCodes.Status503ServiceUnavailable,
+        };
 
     private static Task WriteAsync(HttpContext http, int status, object? value) =>
-        Results.Text(JsonSerializer.Serialize(value, _json) + "\n", ConfigJson.ContentType, statusCode: status).ExecuteAsync(http);
+        Results
+            .Text(JsonSerializer.Serialize(value, _json) + "\n", ConfigJson.ContentType, statusCode: status)
+            .ExecuteAsync(http);
 }

@@ -31,7 +31,8 @@ internal static class RegionPages
     {
         pages.Get("v1/region/id/{id}", page => OneAsync(page, new GetRegionByIDRequest { RegionId = page.Id }));
         pages.Get("v1/region/key/{*key}", page =>
-            OneAsync(page, new GetRegionRequest { RegionKey = PageKeys.InFormat(page, page.PathAfter("/region/key/")) }));
+            OneAsync(page, new GetRegionRequest { RegionKey = PageKeys.InFormat(page, page.PathAfter("/region/key/")) })
+        );
         pages.Get("v1/regions", async page => Describe(await ScanAsync(page, new ListRegionsRequest())));
         pages.Get("v1/regions/key", InRangeAsync);
         pages.Get("v1/regions/keyspace/id/{id}", InKeyspaceAsync);
@@ -39,9 +40,11 @@ internal static class RegionPages
         pages.Get("v1/regions/sibling/{id}", SiblingsAsync);
         pages.Get("v1/regions/range-holes", HolesAsync);
         pages.Get("v1/stats/region", StatisticsAsync);
-        pages.Get("v1/regions/check/{name}", async page => _checks.TryGetValue(page.Route("name"), out var problem)
-            ? Describe(await ScanAsync(page, new ListRegionsRequest { Problem = problem }))
-            : throw Invalid($"unknown check {page.Route("name")}: use one of {string.Join(", ", _checks.Keys)}"));
+        pages.Get("v1/regions/check/{name}", async page =>
+            _checks.TryGetValue(page.Route("name"), out var problem)
+                ? Describe(await ScanAsync(page, new ListRegionsRequest { Problem = problem }))
+                : throw Invalid($"unknown check {page.Route("name")}: use one of {string.Join(", ", _checks.Keys)}")
+        );
         pages.Get("v1/regions/size", page => TopAsync(page, RegionOrder.BySize));
         pages.Get("v1/regions/keys", page => TopAsync(page, RegionOrder.ByKeys));
         pages.Get("v1/regions/writeflow", page => TopAsync(page, RegionOrder.ByWrites));
@@ -64,12 +67,17 @@ internal static class RegionPages
             return null;
         var listed = await ScanAsync(page, new ListRegionsRequest { StartKey = region.StartKey }, limit: 1);
         // The region may have been split or merged between the two questions.
-        return Describe(listed.Find(r => r.Region.Equals(region)) ?? new RegionStatus { Region = region, Leader = found.Leader });
+        return Describe(
+            listed.Find(r => r.Region.Equals(region)) ?? new RegionStatus { Region = region, Leader = found.Leader }
+        );
     }
 
     private static async Task<object?> InRangeAsync(PageRequest page)
     {
-        var (start, end) = (PageKeys.InFormat(page, page.QueryBytes("key")), PageKeys.InFormat(page, page.QueryBytes("end_key")));
+        var (start, end) = (
+            PageKeys.InFormat(page, page.QueryBytes("key")),
+            PageKeys.InFormat(page, page.QueryBytes("end_key"))
+        );
         return !end.IsEmpty && KeyRanges.Compare(start, end) > 0
             ? throw Invalid("end_key must not come before key")
             : Describe(await ScanAsync(page, new ListRegionsRequest { StartKey = start, EndKey = end }, Limit(page)));
@@ -78,7 +86,10 @@ internal static class RegionPages
     /// <summary>Adds up the regions of a range. TiDB estimates the size of a table by this.</summary>
     private static async Task<object?> StatisticsAsync(PageRequest page)
     {
-        var (start, end) = (page.QueryBytes("start_key") ?? ByteString.Empty, page.QueryBytes("end_key") ?? ByteString.Empty);
+        var (start, end) = (
+            page.QueryBytes("start_key") ?? ByteString.Empty,
+            page.QueryBytes("end_key") ?? ByteString.Empty
+        );
         var regions = await ScanAsync(page, new ListRegionsRequest { StartKey = start, EndKey = end });
         if (page.QueryFlag("count"))
             return new { regions.Count };
@@ -88,7 +99,11 @@ internal static class RegionPages
             EmptyCount = regions.Count(r => r.Statistics.ApproximateKeys == 0),
             StorageSize = regions.Sum(r => (long)r.Statistics.ApproximateSize) >> 20,
             StorageKeys = regions.Sum(r => (long)r.Statistics.ApproximateKeys),
-            StoreLeaderCount = regions.Select(r => r.Leader).OfType<Peer>().CountBy(peer => peer.StoreId).ToDictionary(),
+            StoreLeaderCount = regions
+                .Select(r => r.Leader)
+                .OfType<Peer>()
+                .CountBy(peer => peer.StoreId)
+                .ToDictionary(),
             StorePeerCount = regions.SelectMany(r => r.Region.Peers).CountBy(peer => peer.StoreId).ToDictionary(),
         };
     }
@@ -125,7 +140,9 @@ internal static class RegionPages
     private static async Task<object?> SiblingsAsync(PageRequest page)
     {
         var region = await FindAsync(page, page.Id);
-        var left = (await page.AskAsync<GetRegionResponse>(new GetPrevRegionRequest { RegionKey = region.StartKey })).Region;
+        var left = (
+            await page.AskAsync<GetRegionResponse>(new GetPrevRegionRequest { RegionKey = region.StartKey })
+        ).Region;
         var around = await ScanAsync(page, new ListRegionsRequest { StartKey = (left ?? region).StartKey }, limit: 3);
         return Describe(around.FindAll(r => Touch(r.Region, region) || Touch(region, r.Region)));
 
@@ -137,13 +154,20 @@ internal static class RegionPages
     {
         var regions = (await ScanAsync(page, new ListRegionsRequest())).ConvertAll(r => r.Region);
         var (ends, starts) = (regions.Select(r => r.EndKey), regions.Select(r => r.StartKey));
-        return ends.Prepend(ByteString.Empty).Zip(starts.Append(ByteString.Empty))
+        return ends.Prepend(ByteString.Empty)
+            .Zip(starts.Append(ByteString.Empty))
             .Where(gap => KeyRanges.Compare(gap.First, gap.Second) < 0 || (gap.Second.IsEmpty && !gap.First.IsEmpty))
             .Select(gap => new[] { Convert.ToHexString(gap.First.Span), Convert.ToHexString(gap.Second.Span) });
     }
 
-    private static async Task<object?> TopAsync(PageRequest page, RegionOrder order) => Describe(
-        [.. (await page.AskAsync<ListRegionsResponse>(new ListRegionsRequest { Order = order, Limit = (uint)Limit(page) })).Regions]);
+    private static async Task<object?> TopAsync(PageRequest page, RegionOrder order) =>
+        Describe([
+            .. (
+                await page.AskAsync<ListRegionsResponse>(
+                    new ListRegionsRequest { Order = order, Limit = (uint)Limit(page) }
+                )
+            ).Regions,
+        ]);
 
     /// <summary>Sorts by an order that PD itself doesn't have.</summary>
     private static async Task<object?> TopAsync(PageRequest page, Func<RegionStatus, ulong> order) =>
@@ -151,18 +175,29 @@ internal static class RegionPages
 
     /// <summary>Returns the parameter <c>limit</c>. In PD's Go client, -1 means all regions.</summary>
     private static int Limit(PageRequest page) =>
-        page.Query("limit") is "0" or "-1" ? int.MaxValue : (int)Math.Min(page.QueryNumber("limit") ?? DefaultLimit, int.MaxValue);
+        page.Query("limit") is "0" or "-1"
+            ? int.MaxValue
+            : (int)Math.Min(page.QueryNumber("limit") ?? DefaultLimit, int.MaxValue);
 
     /// <summary>Returns regions in the order of their keys, even if they are more than one answer of PD can have.</summary>
-    private static async Task<List<RegionStatus>> ScanAsync(PageRequest page, ListRegionsRequest request, int limit = int.MaxValue)
+    private static async Task<List<RegionStatus>> ScanAsync(
+        PageRequest page,
+        ListRegionsRequest request,
+        int limit = int.MaxValue
+    )
     {
         var (found, start) = (new List<RegionStatus>(), request.StartKey);
         while (true)
         {
             var answer = await page.AskAsync<ListRegionsResponse>(
-                new ListRegionsRequest(request) { StartKey = start, Limit = (uint)(limit - found.Count) });
+                new ListRegionsRequest(request) { StartKey = start, Limit = (uint)(limit - found.Count) }
+            );
             found.AddRange(answer.Regions);
-            if (!answer.HasMore || found.Count >= limit || answer.Regions is not [.., { Region.EndKey: { IsEmpty: false } next }])
+            if (
+                !answer.HasMore
+                || found.Count >= limit
+                || answer.Regions is not [.., { Region.EndKey: { IsEmpty: false } next }]
+            )
                 return found;
             start = next;
         }
@@ -170,7 +205,8 @@ internal static class RegionPages
 
     // ---- JSON
 
-    private static object Describe(List<RegionStatus> regions) => new { regions.Count, Regions = regions.Select(Describe) };
+    private static object Describe(List<RegionStatus> regions) =>
+        new { regions.Count, Regions = regions.Select(Describe) };
 
     private static object Describe(RegionStatus status)
     {
@@ -183,8 +219,9 @@ internal static class RegionPages
             Epoch = new { region.RegionEpoch.ConfVer, region.RegionEpoch.Version },
             Peers = region.Peers.Select(Describe),
             Leader = status.Leader is null ? null : Describe(status.Leader),
-            PendingPeers =
-                status.PendingPeerIds.Count == 0 ? null : region.Peers.Where(p => status.PendingPeerIds.Contains(p.Id)).Select(Describe),
+            PendingPeers = status.PendingPeerIds.Count == 0
+                ? null
+                : region.Peers.Where(p => status.PendingPeerIds.Contains(p.Id)).Select(Describe),
             statistics?.WrittenBytes,
             statistics?.ReadBytes,
             statistics?.WrittenKeys,
@@ -195,5 +232,12 @@ internal static class RegionPages
         };
     }
 
-    private static object Describe(Peer peer) => new { peer.Id, peer.StoreId, Role = (int)peer.Role, RoleName = peer.Role.ToString() };
+    private static object Describe(Peer peer) =>
+        new
+        {
+            peer.Id,
+            peer.StoreId,
+            Role = (int)peer.Role,
+            RoleName = peer.Role.ToString(),
+        };
 }

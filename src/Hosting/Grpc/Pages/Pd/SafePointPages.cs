@@ -16,11 +16,14 @@ internal static class SafePointPages
     {
         pages.Get("v1/gc/safepoint", SafePointsAsync);
         pages.Delete("v1/gc/safepoint/{name}", page =>
-            page.ConfirmAsync<DeleteGCBarrierResponse>(new DeleteGCBarrierRequest { BarrierId = page.Route("name") }));
+            page.ConfirmAsync<DeleteGCBarrierResponse>(new DeleteGCBarrierRequest { BarrierId = page.Route("name") })
+        );
         pages.Get("v1/min-resolved-ts", page =>
         {
             var scope = page.Query("scope");
-            var ids = (scope is null or "cluster" ? [] : scope.Split(',')).Select(id => PageRequest.ParseNumber("a store in scope", id));
+            var ids = (scope is null or "cluster" ? [] : scope.Split(',')).Select(id =>
+                PageRequest.ParseNumber("a store in scope", id)
+            );
             return MinResolvedTsAsync(page, [.. ids], tellsStores: scope is not null);
         });
         pages.Get("v1/min-resolved-ts/{id}", page => MinResolvedTsAsync(page, [page.Id], tellsStores: false));
@@ -31,15 +34,22 @@ internal static class SafePointPages
     {
         var response = await page.AskAsync<GetGCStateResponse>(new GetGCStateRequest());
         var (state, now) = (response.GcState, (long)response.NowMillis / 1000);
-        var worker = new GCBarrierInfo { BarrierId = "gc_worker", BarrierTs = state.TxnSafePoint, TtlSeconds = long.MaxValue };
+        var worker = new GCBarrierInfo
+        {
+            BarrierId = "gc_worker",
+            BarrierTs = state.TxnSafePoint,
+            TtlSeconds = long.MaxValue,
+        };
         return new
         {
-            ServiceGcSafePoints = state.GcBarriers.Prepend(worker).Select(b => new
-            {
-                ServiceId = b.BarrierId,
-                ExpiredAt = b.TtlSeconds == long.MaxValue ? long.MaxValue : now + b.TtlSeconds,
-                SafePoint = b.BarrierTs,
-            }),
+            ServiceGcSafePoints = state
+                .GcBarriers.Prepend(worker)
+                .Select(b => new
+                {
+                    ServiceId = b.BarrierId,
+                    ExpiredAt = b.TtlSeconds == long.MaxValue ? long.MaxValue : now + b.TtlSeconds,
+                    SafePoint = b.BarrierTs,
+                }),
             MinServiceGcSafePoint = state.TxnSafePoint,
             state.GcSafePoint,
         };
@@ -69,7 +79,10 @@ internal static class SafePointPages
         try
         {
             var response = await NodeActors.AskAsync<StoreSafeTSResponse>(
-                page.Actors.At(store.Address, "kv"), new StoreSafeTSRequest(), page.Time.AtMost(_storeTimeout));
+                page.Actors.At(store.Address, "kv"),
+                new StoreSafeTSRequest(),
+                page.Time.AtMost(_storeTimeout)
+            );
             return response.SafeTs;
         }
         catch (RpcException)

@@ -17,15 +17,21 @@ internal static class SchedulerPages
         pages.Post("v1/schedulers/{name}", page =>
         {
             var seconds = Math.Min(page.Body["delay"].Number(), uint.MaxValue);
-            return ChangeAsync(page, page.Route("name"), seconds == 0 ? SchedulerChange.Resume : SchedulerChange.Pause, seconds * 1000);
+            return ChangeAsync(
+                page,
+                page.Route("name"),
+                seconds == 0 ? SchedulerChange.Resume : SchedulerChange.Pause,
+                seconds * 1000
+            );
         });
         pages.Delete("v1/schedulers/{name}", page => ChangeAsync(page, page.Route("name"), SchedulerChange.Remove));
 
         // pd-ctl takes evict-leader and grant-leader for one scheduler each, with a list of stores that these paths show and change.
         pages.Get("v1/scheduler-config/{name}/list", SettingsAsync);
         pages.Post("v1/scheduler-config/{name}/config", AddStoreAsync);
-        pages.Delete(
-            "v1/scheduler-config/{name}/delete/{id}", page => ChangeAsync(page, $"{page.Route("name")}-{page.Id}", SchedulerChange.Remove));
+        pages.Delete("v1/scheduler-config/{name}/delete/{id}", page =>
+            ChangeAsync(page, $"{page.Route("name")}-{page.Id}", SchedulerChange.Remove)
+        );
     }
 
     private static async Task<object?> NamesAsync(PageRequest page)
@@ -42,7 +48,9 @@ internal static class SchedulerPages
         return new
         {
             Name = FullName(scheduler),
-            Status = scheduler.PausedMillis > 0 ? "paused" : scheduler.RunningOperators > 0 ? "scheduling" : "normal",
+            Status = scheduler.PausedMillis > 0 ? "paused"
+            : scheduler.RunningOperators > 0 ? "scheduling"
+            : "normal",
             Summary = scheduler.Finding,
             Timestamp = TimeProvider.System.GetUtcNow().ToUnixTimeSeconds(),
         };
@@ -50,8 +58,14 @@ internal static class SchedulerPages
 
     private static async Task<object?> SettingsAsync(PageRequest page)
     {
-        var stores = (await FindAsync(page, page.Route("name"))).Select(s => s.Scheduler.StoreId).Where(id => id != 0).ToList();
-        var allKeys = new[] { new Dictionary<string, string> { ["start-key"] = "", ["end-key"] = "" } };
+        var stores = (await FindAsync(page, page.Route("name")))
+            .Select(s => s.Scheduler.StoreId)
+            .Where(id => id != 0)
+            .ToList();
+        var allKeys = new[]
+        {
+            new Dictionary<string, string> { ["start-key"] = "", ["end-key"] = "" },
+        };
         var settings = new Dictionary<string, object>();
         if (stores.Count > 0)
             settings["store-id-ranges"] = stores.ToDictionary(id => id, _ => allKeys);
@@ -76,16 +90,37 @@ internal static class SchedulerPages
         };
         await PageKeys.CheckEncodingAsync(page, [scheduler.StartKey, scheduler.EndKey]);
         return await page.ConfirmAsync<ChangeSchedulerResponse>(
-            new ChangeSchedulerRequest { Scheduler = scheduler, Change = SchedulerChange.Add, RangeName = body["range_name"].Text() });
+            new ChangeSchedulerRequest
+            {
+                Scheduler = scheduler,
+                Change = SchedulerChange.Add,
+                RangeName = body["range_name"].Text(),
+            }
+        );
     }
 
     /// <param name="name">A name for <see cref="FindAsync"/>, or "all" to pause or resume every scheduler.</param>
-    private static async Task<object?> ChangeAsync(PageRequest page, string name, SchedulerChange change, ulong pauseMillis = 0)
+    private static async Task<object?> ChangeAsync(
+        PageRequest page,
+        string name,
+        SchedulerChange change,
+        ulong pauseMillis = 0
+    )
     {
-        foreach (var status in name == "all" && change != SchedulerChange.Remove ? await ListAsync(page) : await FindAsync(page, name))
+        foreach (
+            var status in name == "all" && change != SchedulerChange.Remove
+                ? await ListAsync(page)
+                : await FindAsync(page, name)
+        )
         {
             await page.ChangeAsync<ChangeSchedulerResponse>(
-                new ChangeSchedulerRequest { Scheduler = status.Scheduler, Change = change, PauseMillis = pauseMillis });
+                new ChangeSchedulerRequest
+                {
+                    Scheduler = status.Scheduler,
+                    Change = change,
+                    PauseMillis = pauseMillis,
+                }
+            );
         }
 
         return PdPages.Done;
@@ -97,20 +132,25 @@ internal static class SchedulerPages
     /// <param name="name">The full name of one scheduler, or the name of all of one kind.</param>
     /// <returns>At least one scheduler.</returns>
     private static async Task<List<SchedulerStatus>> FindAsync(PageRequest page, string name) =>
-        (await ListAsync(page)).FindAll(s => FullName(s) == name || s.Scheduler.Name == ShortName(name)) is { Count: > 0 } found
+        (await ListAsync(page)).FindAll(s => FullName(s) == name || s.Scheduler.Name == ShortName(name))
+            is { Count: > 0 } found
             ? found
             : throw NotFound($"scheduler {name} not found");
 
     /// <summary>
     /// Returns a scheduler's name in PD's form, followed by its store or key range: for example evict-leader-scheduler-1.
     /// </summary>
-    private static string FullName(SchedulerStatus status) => status.Scheduler.Name + Suffix + status.Scheduler switch
-    {
-        _ when status.RangeName.Length > 0 => $"-{status.RangeName}",
-        { StoreId: not 0 and var id } => $"-{id}",
-        { StartKey.IsEmpty: true, EndKey.IsEmpty: true } => "",
-        var range => $"-{Convert.ToHexString(range.StartKey.Span)}-{Convert.ToHexString(range.EndKey.Span)}",
-    };
+    private static string FullName(SchedulerStatus status) =>
+        status.Scheduler.Name
+        + Suffix
+        + status.Scheduler switch
+        {
+            _ when status.RangeName.Length > 0 => $"-{status.RangeName}",
+            { StoreId: not 0 and var id } => $"-{id}",
+            { StartKey.IsEmpty: true, EndKey.IsEmpty: true } => "",
+            var range => $"-{Convert.ToHexString(range.StartKey.Span)}-{Convert.ToHexString(range.EndKey.Span)}",
+        };
 
-    private static string ShortName(string name) => name.EndsWith(Suffix, StringComparison.Ordinal) ? name[..^Suffix.Length] : name;
+    private static string ShortName(string name) =>
+        name.EndsWith(Suffix, StringComparison.Ordinal) ? name[..^Suffix.Length] : name;
 }

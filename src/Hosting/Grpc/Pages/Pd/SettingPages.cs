@@ -15,14 +15,23 @@ internal static class SettingPages
     private static readonly string[] _replication = ["max-replicas", "location-labels", "isolation-level"];
 
     private static readonly (string Unit, double Mebibytes)[] _sizeUnits =
-        [("GiB", 1024), ("MiB", 1), ("KiB", 1.0 / 1024), ("B", 1.0 / (1 << 20))];
+    [
+        ("GiB", 1024),
+        ("MiB", 1),
+        ("KiB", 1.0 / 1024),
+        ("B", 1.0 / (1 << 20)),
+    ];
 
     public static void Map(PdPages pages)
     {
         pages.Get("v1/config", async page =>
         {
             var settings = await ReadAsync(page, 0);
-            return new { Schedule = Section(settings, isReplication: false), Replication = Section(settings, isReplication: true) };
+            return new
+            {
+                Schedule = Section(settings, isReplication: false),
+                Replication = Section(settings, isReplication: true),
+            };
         });
         pages.Get("v1/config/schedule", async page => Section(await ReadAsync(page, 0), isReplication: false));
         pages.Get("v1/config/replicate", async page => Section(await ReadAsync(page, 0), isReplication: true));
@@ -30,13 +39,21 @@ internal static class SettingPages
             pages.Post(path, page => SetAsync(page, 0, page.Body.Fields().SelectMany(FromPd)));
 
         pages.Post("v1/store/{id}/weight", page =>
-            SetStoreAsync(page, [("leader-weight", page.Body["leader"].Amount()), ("region-weight", page.Body["region"].Amount())]));
-        pages.Post("v1/store/{id}/label", page => page.QueryFlag("force")
-            ? throw Invalid("labels can't be replaced all at once: set or delete them one by one")
-            : SetStoreAsync(page, page.Body.Fields().Select(label => ($"label.{label.Name}", label.Setting()))));
-        pages.Delete("v1/store/{id}/label", page => page.Body.Kind == JsonValueKind.String
-            ? SetStoreAsync(page, [($"label.{page.Body.Text()}", "")])
-            : throw Invalid("the body must be the key of the label, as a JSON string"));
+            SetStoreAsync(
+                page,
+                [("leader-weight", page.Body["leader"].Amount()), ("region-weight", page.Body["region"].Amount())]
+            )
+        );
+        pages.Post("v1/store/{id}/label", page =>
+            page.QueryFlag("force")
+                ? throw Invalid("labels can't be replaced all at once: set or delete them one by one")
+                : SetStoreAsync(page, page.Body.Fields().Select(label => ($"label.{label.Name}", label.Setting())))
+        );
+        pages.Delete("v1/store/{id}/label", page =>
+            page.Body.Kind == JsonValueKind.String
+                ? SetStoreAsync(page, [($"label.{page.Body.Text()}", "")])
+                : throw Invalid("the body must be the key of the label, as a JSON string")
+        );
         pages.Post("v1/store/{id}/limit", page => SetStoreAsync(page, [("limit", Rate(page.Body))]));
         pages.Get("v1/stores/limit", LimitsAsync);
         pages.Post("v1/stores/limit", SetLimitsAsync);
@@ -44,23 +61,32 @@ internal static class SettingPages
 
     /// <param name="storeId">0: the settings of PD.</param>
     public static async Task<Dictionary<string, string>> ReadAsync(PageRequest page, ulong storeId) =>
-        (await page.AskAsync<GetSettingsResponse>(new GetSettingsRequest { StoreId = storeId })).Settings
-            .ToDictionary(s => s.Name, s => s.Value);
+        (await page.AskAsync<GetSettingsResponse>(new GetSettingsRequest { StoreId = storeId })).Settings.ToDictionary(
+            s => s.Name,
+            s => s.Value
+        );
 
     private static Dictionary<string, object> Section(Dictionary<string, string> settings, bool isReplication) =>
-        settings.Where(s => _replication.Contains(s.Key) == isReplication).Select(s => ToPd(s.Key, s.Value)).ToDictionary();
+        settings
+            .Where(s => _replication.Contains(s.Key) == isReplication)
+            .Select(s => ToPd(s.Key, s.Value))
+            .ToDictionary();
 
     /// <summary>Returns a setting with the name, type and unit that PD's tools expect.</summary>
-    private static (string Name, object Value) ToPd(string name, string value) => name switch
-    {
-        "remove-extra-replica" => ("enable-remove-extra-replica", value == "on" ? "true" : "false"),
-        "store-limit" => ("default-store-limit", Limit(value)),
-        "max-merge-region-size" => (name, Mebibytes(value)),
-        // Go's durations have no days.
-        "split-merge-interval" or "max-store-down-time" when value is [.. var days, 'd'] => (name, $"{ParseDouble(days) * 24}h"),
-        "location-labels" or "isolation-level" => (name, value),
-        _ => (name, double.TryParse(value, CultureInfo.InvariantCulture, out var number) ? number : value),
-    };
+    private static (string Name, object Value) ToPd(string name, string value) =>
+        name switch
+        {
+            "remove-extra-replica" => ("enable-remove-extra-replica", value == "on" ? "true" : "false"),
+            "store-limit" => ("default-store-limit", Limit(value)),
+            "max-merge-region-size" => (name, Mebibytes(value)),
+            // Go's durations have no days.
+            "split-merge-interval" or "max-store-down-time" when value is [.. var days, 'd'] => (
+                name,
+                $"{ParseDouble(days) * 24}h"
+            ),
+            "location-labels" or "isolation-level" => (name, value),
+            _ => (name, double.TryParse(value, CultureInfo.InvariantCulture, out var number) ? number : value),
+        };
 
     /// <summary>
     /// Reverses <see cref="ToPd"/>. PD's tools may put the section before the name, as in schedule.leader-schedule-limit.
@@ -68,10 +94,15 @@ internal static class SettingPages
     private static IEnumerable<(string Name, string Value)> FromPd(JsonInput setting) =>
         (setting.Name.Split('.', 2) is ["schedule" or "replication", var rest] ? rest : setting.Name) switch
         {
-            "enable-placement-rules" => setting.Setting() == "true" ? [] : throw Invalid("placement rules can't be turned off"),
+            "enable-placement-rules" => setting.Setting() == "true"
+                ? []
+                : throw Invalid("placement rules can't be turned off"),
             "enable-remove-extra-replica" => [("remove-extra-replica", setting.Setting())],
             "default-store-limit" => [("store-limit", setting[AddPeer].Amount())],
-            "max-merge-region-size" when setting.Kind == JsonValueKind.Number => [("max-merge-region-size", $"{setting.Setting()}MiB")],
+            "max-merge-region-size" when setting.Kind == JsonValueKind.Number =>
+            [
+                ("max-merge-region-size", $"{setting.Setting()}MiB"),
+            ],
             var name => [(name, setting.Setting())],
         };
 
@@ -100,8 +131,12 @@ internal static class SettingPages
     {
         var rate = Rate(page.Body);
         var labels = page.Body["labels"] is { IsMissing: false } given ? given.Fields() : [];
-        var stores = (await StorePages.ListAsync(page)).Select(s => s.Store)
-            .Where(store => labels.All(wanted => store.Labels.Any(l => l.Key == wanted.Name && l.Value == wanted.Setting()))).ToList();
+        var stores = (await StorePages.ListAsync(page))
+            .Select(s => s.Store)
+            .Where(store =>
+                labels.All(wanted => store.Labels.Any(l => l.Key == wanted.Name && l.Value == wanted.Setting()))
+            )
+            .ToList();
         if (labels.Count == 0)
             await SetAsync(page, 0, [("store-limit", rate)]);
         else if (stores.Count == 0)
@@ -129,10 +164,21 @@ internal static class SettingPages
 
     /// <summary>Changes the settings in their order, up to the first that PD refuses.</summary>
     /// <param name="storeId">0: the settings of PD.</param>
-    private static async Task<object?> SetAsync(PageRequest page, ulong storeId, IEnumerable<(string Name, string Value)> settings)
+    private static async Task<object?> SetAsync(
+        PageRequest page,
+        ulong storeId,
+        IEnumerable<(string Name, string Value)> settings
+    )
     {
         // A malformed body fails here, before anything has changed.
-        var requests = settings.Select(s => new ChangeSettingRequest { StoreId = storeId, Name = s.Name, Value = s.Value }).ToList();
+        var requests = settings
+            .Select(s => new ChangeSettingRequest
+            {
+                StoreId = storeId,
+                Name = s.Name,
+                Value = s.Value,
+            })
+            .ToList();
         foreach (var request in requests)
             await page.ChangeAsync<ChangeSettingResponse>(request);
         return PdPages.Done;

@@ -19,11 +19,19 @@ internal static class StorePages
         pages.Get("v1/stores/check", WithConditionsAsync);
         pages.Get("v1/store/{id}", async page => await DescribeAsync(page, await FindAsync(page)));
         pages.Get("v1/labels", async page =>
-            (await ListAsync(page)).SelectMany(s => s.Store.Labels).Select(l => new { l.Key, l.Value }).Distinct());
+            (await ListAsync(page)).SelectMany(s => s.Store.Labels).Select(l => new { l.Key, l.Value }).Distinct()
+        );
         pages.Get("v1/labels/stores", WithLabelAsync);
         pages.Get("v1/hotspot/stores", LoadsAsync);
-        pages.Delete("v1/store/{id}", async page => await page.ConfirmAsync<RemoveStoreResponse>(
-            new RemoveStoreRequest { StoreId = (await FindAsync(page)).Store.Id, PhysicallyDestroyed = page.QueryFlag("force") }));
+        pages.Delete("v1/store/{id}", async page =>
+            await page.ConfirmAsync<RemoveStoreResponse>(
+                new RemoveStoreRequest
+                {
+                    StoreId = (await FindAsync(page)).Store.Id,
+                    PhysicallyDestroyed = page.QueryFlag("force"),
+                }
+            )
+        );
         pages.Post("v1/store/{id}/state", CancelRemovalAsync);
     }
 
@@ -33,7 +41,9 @@ internal static class StorePages
 
     /// <summary>Returns the store whose id is in the path.</summary>
     public static async Task<StoreStatus> FindAsync(PageRequest page) =>
-        page.Id != 0 && (await page.AskAsync<GetStoreStatusResponse>(new GetStoreStatusRequest { StoreId = page.Id })).Stores is [var store]
+        page.Id != 0
+        && (await page.AskAsync<GetStoreStatusResponse>(new GetStoreStatusRequest { StoreId = page.Id })).Stores
+            is [var store]
             ? store
             : throw NotFound($"store {page.Id} not found");
 
@@ -44,7 +54,9 @@ internal static class StorePages
     {
         var store = await FindAsync(page);
         return page.Query("state") == "Up"
-            ? await page.ConfirmAsync<CancelStoreRemovalResponse>(new CancelStoreRemovalRequest { StoreId = store.Store.Id })
+            ? await page.ConfirmAsync<CancelStoreRemovalResponse>(
+                new CancelStoreRemovalRequest { StoreId = store.Store.Id }
+            )
             : throw Invalid("the only state that can be set is Up, which cancels a removal");
     }
 
@@ -52,30 +64,46 @@ internal static class StorePages
 
     private static async Task<object?> WithStatesAsync(PageRequest page)
     {
-        var states = page.QueryList("state").ConvertAll(state => state switch
-        {
-            "0" => StoreState.Up,
-            "1" => StoreState.Offline,
-            "2" => StoreState.Tombstone,
-            _ => throw Invalid("state must be 0 (Up), 1 (Offline) or 2 (Tombstone)"),
-        });
+        var states = page.QueryList("state")
+            .ConvertAll(state =>
+                state switch
+                {
+                    "0" => StoreState.Up,
+                    "1" => StoreState.Offline,
+                    "2" => StoreState.Tombstone,
+                    _ => throw Invalid("state must be 0 (Up), 1 (Offline) or 2 (Tombstone)"),
+                }
+            );
         return await DescribeAsync(
-            page, states.Count == 0 ? await ListAsync(page) : (await AllAsync(page)).Where(s => states.Contains(s.Store.State)));
+            page,
+            states.Count == 0
+                ? await ListAsync(page)
+                : (await AllAsync(page)).Where(s => states.Contains(s.Store.State))
+        );
     }
 
     private static async Task<object?> WithConditionsAsync(PageRequest page)
     {
         var known = Enum.GetValues<StoreCondition>().ToDictionary(NameOf, StringComparer.OrdinalIgnoreCase);
-        var wanted = page.QueryList("state").ConvertAll(name =>
-            known.TryGetValue(name, out var state) ? state : throw Invalid($"state must be one of {string.Join(", ", known.Keys)}"));
-        return await DescribeAsync(page, (await AllAsync(page)).Where(s => wanted.Count == 0 || wanted.Contains(s.Condition)));
+        var wanted = page.QueryList("state")
+            .ConvertAll(name =>
+                known.TryGetValue(name, out var state)
+                    ? state
+                    : throw Invalid($"state must be one of {string.Join(", ", known.Keys)}")
+            );
+        return await DescribeAsync(
+            page,
+            (await AllAsync(page)).Where(s => wanted.Count == 0 || wanted.Contains(s.Condition))
+        );
     }
 
     private static async Task<object?> WithLabelAsync(PageRequest page)
     {
         var (key, value) = (Pattern("name"), Pattern("value"));
         return await DescribeAsync(
-            page, (await ListAsync(page)).Where(s => s.Store.Labels.Any(l => key.IsMatch(l.Key) && value.IsMatch(l.Value))));
+            page,
+            (await ListAsync(page)).Where(s => s.Store.Labels.Any(l => key.IsMatch(l.Key) && value.IsMatch(l.Value)))
+        );
 
         Regex Pattern(string name)
         {
@@ -93,7 +121,9 @@ internal static class StorePages
     /// <summary>Returns each store's reads and writes in a second, as of its last heartbeat.</summary>
     private static async Task<object?> LoadsAsync(PageRequest page)
     {
-        var stats = (await Task.WhenAll((await ListAsync(page)).Select(s => StatsAsync(page, s.Store.Id)))).OfType<StoreStats>().ToList();
+        var stats = (await Task.WhenAll((await ListAsync(page)).Select(s => StatsAsync(page, s.Store.Id))))
+            .OfType<StoreStats>()
+            .ToList();
         return new Dictionary<string, object>
         {
             ["bytes-write-rate"] = Rates(s => s.BytesWritten),
@@ -102,8 +132,13 @@ internal static class StorePages
             ["keys-read-rate"] = Rates(s => s.KeysRead),
         };
 
-        Dictionary<ulong, double> Rates(Func<StoreStats, ulong> amount) => stats.ToDictionary(
-            s => s.StoreId, s => amount(s) / Math.Max(1, s.Interval is { } time ? (double)time.EndTimestamp - time.StartTimestamp : 0));
+        Dictionary<ulong, double> Rates(Func<StoreStats, ulong> amount) =>
+            stats.ToDictionary(
+                s => s.StoreId,
+                s =>
+                    amount(s)
+                    / Math.Max(1, s.Interval is { } time ? (double)time.EndTimestamp - time.StartTimestamp : 0)
+            );
     }
 
     // ---- JSON
@@ -123,7 +158,9 @@ internal static class StorePages
         var store = status.Store.ForClients();
         var (settings, stats) = (await SettingPages.ReadAsync(page, store.Id), await StatsAsync(page, store.Id));
         var lastHeartbeat = TimeProvider.System.GetUtcNow() - TimeSpan.FromMilliseconds(status.SilentMillis);
-        DateTimeOffset? start = stats is { StartTime: > 0 } ? DateTimeOffset.FromUnixTimeSeconds(stats.StartTime) : null;
+        DateTimeOffset? start = stats is { StartTime: > 0 }
+            ? DateTimeOffset.FromUnixTimeSeconds(stats.StartTime)
+            : null;
         return new
         {
             Store = new
@@ -160,7 +197,8 @@ internal static class StorePages
         };
     }
 
-    private static string NameOf(StoreCondition condition) => condition == StoreCondition.Removing ? "Offline" : condition.ToString();
+    private static string NameOf(StoreCondition condition) =>
+        condition == StoreCondition.Removing ? "Offline" : condition.ToString();
 
     /// <summary>Returns a size as PD writes it, for example 1.5GiB.</summary>
     private static string? Size(ulong? bytes)

@@ -14,7 +14,8 @@ internal static class TidbRulePages
     /// <summary>The rank that TiDB wants this group to have.</summary>
     private const int TiFlashIndex = 120;
 
-    private const string NoLabels = "region labels are not supported, so TiDB cannot use table attributes or fast index creation";
+    private const string NoLabels =
+        "region labels are not supported, so TiDB cannot use table attributes or fast index creation";
 
     private static readonly object[] _none = [];
 
