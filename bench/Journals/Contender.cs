@@ -57,7 +57,8 @@ internal sealed class Contender(IHost host, string readJournal) : IAsyncDisposab
         const int count = 3000,
             perTick = 5,
             unmeasured = 500;
-        var (tag, actors) = (NewName(), await StartEntitiesAsync(100));
+        var tag = NewName();
+        var actors = await StartEntitiesAsync(100);
         var query = _system
             .ReadJournalFor<IEventsByTagQuery>(readJournal)
             .EventsByTag(tag, Offset.NoOffset())
@@ -147,7 +148,8 @@ internal sealed class Contender(IHost host, string readJournal) : IAsyncDisposab
                 var last = _count + events.Length;
                 PersistAll(events, _ =>
                 {
-                    if (++_count == last)
+                    _count++;
+                    if (_count == last)
                         Sender.Tell(_count);
                 });
             });

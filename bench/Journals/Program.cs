@@ -35,7 +35,8 @@ async Task CompareAsync(string work, Func<Contender, Task<double>> measure)
 {
     const int warmups = 2,
         rounds = 3;
-    var (own, other) = (new List<double>(), new List<double>());
+    var own = new List<double>();
+    var other = new List<double>();
     for (var round = 0; round < warmups + rounds; round++)
     {
         own.Add(await measure(ours));

@@ -275,7 +275,8 @@ internal sealed class LargeCluster
 
         for (var i = 0; i < led.Length; i++)
         {
-            var (store, regions) = ((ushort)(i + 1), led[i]);
+            var store = (ushort)(i + 1);
+            var regions = led[i];
             At(Now + _options.RegionHeartbeatInterval * i / led.Length, () => Report(store, regions));
         }
 
@@ -396,7 +397,9 @@ internal sealed class LargeCluster
         LeaderMoves = (LeaderMoves.All + 1, LeaderMoves.Back + (_led.Contains((index, to.StoreId)) ? 1 : 0));
         _leaders[region.LeaderStore - 1]--;
         _leaders[(int)to.StoreId - 1]++;
-        (region.Leader, region.LeaderStore, region.Term) = (to.Id, (ushort)to.StoreId, region.Term + 1);
+        region.Leader = to.Id;
+        region.LeaderStore = (ushort)to.StoreId;
+        region.Term++;
         ReportRegion(index);
     }
 
@@ -408,7 +411,8 @@ internal sealed class LargeCluster
         var (error, after) = RegionState.ChangePeers(before, request);
         if (error is not null)
             throw new InvalidOperationException($"PD's step for region {before} is impossible: {error}");
-        (_regions[index].Config, _regions[index].ConfVer) = (after.ToByteArray(), (uint)after.RegionEpoch.ConfVer);
+        _regions[index].Config = after.ToByteArray();
+        _regions[index].ConfVer = (uint)after.RegionEpoch.ConfVer;
         foreach (var peer in after.Peers.Where(p => before.Peers.All(q => q.Id != p.Id)))
             ReceiveSnapshot(index, peer);
         foreach (var peer in before.Peers.Where(p => after.Peers.All(q => q.Id != p.Id)))
@@ -459,9 +463,11 @@ internal sealed class LargeCluster
 
     private ModelRegion NewRegion(int index)
     {
-        var (id, stores) = (IdOf(index), _options.Stores);
+        var id = IdOf(index);
+        var stores = _options.Stores;
         // Each store gets the same number of peers and leaders. Its regions have their other peers on different stores.
-        var (leader, round) = (index % stores, index / stores % ((stores - 1) / 2));
+        var leader = index % stores;
+        var round = index / stores % ((stores - 1) / 2);
         int[] placed = [leader, (leader + 1 + round) % stores, (leader + stores - 1 - round) % stores];
         var config = new Region
         {
@@ -512,7 +518,8 @@ internal sealed class LargeCluster
     private T Ask<T>(PdWork work, IMessage request)
         where T : IPdResponse
     {
-        var (parser, bytes) = (request.Descriptor.Parser, request.ToByteArray());
+        var parser = request.Descriptor.Parser;
+        var bytes = request.ToByteArray();
         var began = _options.CpuTime();
         var received = parser.ParseFrom(bytes);
         var decoded = _options.CpuTime();

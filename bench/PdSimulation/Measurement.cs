@@ -41,11 +41,9 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
     private void MeasureIdle()
     {
         const int Minutes = 2;
-        var (heartbeats, scheduling, encoding) = (
-            CpuOf(PdWork.Heartbeats),
-            CpuOf(PdWork.Scheduling),
-            CpuOf(PdWork.Encoding)
-        );
+        var heartbeats = CpuOf(PdWork.Heartbeats);
+        var scheduling = CpuOf(PdWork.Scheduling);
+        var encoding = CpuOf(PdWork.Encoding);
         var count = cluster.Heartbeats;
         cluster.LongestRun = default;
         cluster.Run(Minutes * _minute);
@@ -58,7 +56,8 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
 
     private void PrintScheduling(double before, int minutes)
     {
-        var (seconds, longest) = ((CpuOf(PdWork.Scheduling) - before) / minutes, cluster.LongestRun.TotalMilliseconds);
+        var seconds = (CpuOf(PdWork.Scheduling) - before) / minutes;
+        var longest = cluster.LongestRun.TotalMilliseconds;
         Print(
             "CPU time for patrol and schedulers",
             $"{seconds:N1} s in a virtual minute, at most {longest:N0} ms at once"
@@ -72,9 +71,11 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
         foreach (var (what, limit) in new[] { ("GetRegion", 1), ("ScanRegions of 16 regions", 16) })
         {
             const int Count = 200_000;
-            var (queries, encoding) = (CpuOf(PdWork.Queries), CpuOf(PdWork.Encoding));
+            var queries = CpuOf(PdWork.Queries);
+            var encoding = CpuOf(PdWork.Encoding);
             cluster.Query(Count, limit);
-            (queries, encoding) = (CpuOf(PdWork.Queries) - queries, CpuOf(PdWork.Encoding) - encoding);
+            queries = CpuOf(PdWork.Queries) - queries;
+            encoding = CpuOf(PdWork.Encoding) - encoding;
             Print(
                 $"answers to {what} in a second of CPU time",
                 $"{Count / queries:N0} by PD's actor, {Count / (queries + encoding):N0} with decoding and encoding"
@@ -84,13 +85,12 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
 
     private void Balance(int added, int minutes, string? csv)
     {
-        var (stores, events, changes, scheduling) = (
-            cluster.DataOfStores.Count,
-            cluster.Events,
-            CpuOf(PdWork.Changes),
-            CpuOf(PdWork.Scheduling)
-        );
-        var (peersBefore, leadersBefore) = (cluster.PeerMoves, cluster.LeaderMoves);
+        var stores = cluster.DataOfStores.Count;
+        var events = cluster.Events;
+        var changes = CpuOf(PdWork.Changes);
+        var scheduling = CpuOf(PdWork.Scheduling);
+        var peersBefore = cluster.PeerMoves;
+        var leadersBefore = cluster.LeaderMoves;
         Print("stores", $"{stores}, then {stores + added}");
         cluster.AddStores(added);
         cluster.LongestRun = default;
@@ -114,7 +114,8 @@ internal sealed class Measurement(LargeCluster cluster, int regions)
         }
 
         Note();
-        var (peers, leaders) = (cluster.PeerMoves, cluster.LeaderMoves);
+        var peers = cluster.PeerMoves;
+        var leaders = cluster.LeaderMoves;
         var least = (double)added / (stores + added);
         Print(
             "virtual time until balanced within 5 %",

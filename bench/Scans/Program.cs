@@ -89,7 +89,7 @@ static void FindFirst(DataSnapshot snapshot, ClearedRanges? cleared, string how)
 {
     var cpu = Process.GetCurrentProcess().TotalProcessorTime;
     using var scanner = new SnapshotScanner(snapshot, new ReadView(3000), [], [], expectedKeys: 1, cleared: cleared);
-    if (scanner.MoveNext() != true)
+    if (scanner.MoveNext() != ScanStep.Row)
         throw new InvalidOperationException("the last key was not found, although it was not deleted");
     var milliseconds = (Process.GetCurrentProcess().TotalProcessorTime - cpu).TotalMilliseconds;
     Console.WriteLine(
@@ -105,7 +105,7 @@ static int Scan(DataSnapshot snapshot, bool isReverse, bool keysOnly)
     using var scanner = new SnapshotScanner(snapshot, new ReadView(100), [], [], isReverse, keysOnly);
     var found = 0;
     var page = new ScanResponse();
-    while (scanner.MoveNext() == true)
+    while (scanner.MoveNext() == ScanStep.Row)
     {
         page.Pairs.Add(
             new KvPair
@@ -114,7 +114,8 @@ static int Scan(DataSnapshot snapshot, bool isReverse, bool keysOnly)
                 Value = scanner.Row.Value,
             }
         );
-        if (++found % PageKeys != 0)
+        found++;
+        if (found % PageKeys != 0)
             continue;
         page.ToByteArray();
         page = new ScanResponse();

@@ -19,7 +19,8 @@ await Task.WhenAll(
         .Select(_ =>
             client.Transactions.RunAsync(async transfer =>
             {
-                var (from, to) = (accounts[Random.Shared.Next(4)], accounts[Random.Shared.Next(4)]);
+                var from = accounts[Random.Shared.Next(4)];
+                var to = accounts[Random.Shared.Next(4)];
                 await transfer.PutObjectAsync(from, await transfer.GetObjectAsync<int>(from) - 1);
                 await transfer.PutObjectAsync(to, await transfer.GetObjectAsync<int>(to) + 1);
             })

@@ -12,7 +12,8 @@ using TiKvActors.Persistence;
 var builder = WebApplication.CreateBuilder(args);
 builder.Logging.SetMinimumLevel(LogLevel.Warning).AddFilter("Microsoft.Hosting", LogLevel.Information);
 int[] nodes = [1, 2, 3];
-var (self, offset) = (builder.Configuration.GetValue("node", 1), builder.Configuration.GetValue("port-offset", 0));
+var self = builder.Configuration.GetValue("node", 1);
+var offset = builder.Configuration.GetValue("port-offset", 0);
 
 builder.Services.AddTiKvActors(node =>
 {

@@ -92,7 +92,8 @@ public sealed class RawRequests
     )
     {
         var request = PutIfAbsent(key, value, ttl);
-        (request.PreviousNotExist, request.PreviousValue) = (false, expected.Bytes);
+        request.PreviousNotExist = false;
+        request.PreviousValue = expected.Bytes;
         return request;
     }
 
@@ -152,7 +153,8 @@ public sealed class RawRequests
     )
     {
         Arguments.Range(start, end);
-        var (low, high) = (_keys.ToRequestStart(start.Span), _keys.ToRequestEnd(end.Span));
+        var low = _keys.ToRequestStart(start.Span);
+        var high = _keys.ToRequestEnd(end.Span);
         return new()
         {
             Context = NewContext(),
@@ -182,11 +184,9 @@ public sealed class RawRequests
         if (response.ResumeKey.IsEmpty || response.Kvs.Count >= request.Limit)
             return null;
         var rest = request.Clone();
-        (rest.Context, rest.StartKey, rest.Limit) = (
-            NewContext(),
-            response.ResumeKey,
-            request.Limit - (uint)response.Kvs.Count
-        );
+        rest.Context = NewContext();
+        rest.StartKey = response.ResumeKey;
+        rest.Limit = request.Limit - (uint)response.Kvs.Count;
         return rest;
     }
 

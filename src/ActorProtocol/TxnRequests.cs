@@ -70,7 +70,10 @@ public sealed class TxnRequests
             )
                 return false;
             if (response.Error is null)
-                (_session, _startTimestamp) = (response.Session, response.StartTimestamp);
+            {
+                _session = response.Session;
+                _startTimestamp = response.StartTimestamp;
+            }
             return true;
         }
 
@@ -80,7 +83,10 @@ public sealed class TxnRequests
             _primaryKey = response.PrimaryKey;
         // The session goes on as if a refused lock had not been sent. Any other write that fails ends it.
         if (response is TxnLockResponse { Error: not null } && _writes > 0)
-            (_writes, _firstKey) = (_writes - 1, null);
+        {
+            _writes--;
+            _firstKey = null;
+        }
         return true;
     }
 
@@ -183,10 +189,12 @@ public sealed class TxnRequests
         {
             Session = Session,
             Keys = { Arguments.Keys(keys) },
-            WaitTimeout =
-                wait is not { } time ? 0
-                : time == TimeSpan.Zero ? -1
-                : (long)Math.Ceiling(time.TotalMilliseconds),
+            WaitTimeout = wait switch
+            {
+                null => 0,
+                { Ticks: 0 } => -1,
+                { } time => (long)Math.Ceiling(time.TotalMilliseconds),
+            },
         };
         CountWrite(request.Keys[0]);
         return request;
@@ -238,7 +246,8 @@ public sealed class TxnRequests
 
     private void CountWrite(ByteString firstKey)
     {
-        if (_writes++ == 0)
+        _writes++;
+        if (_writes == 1)
             _firstKey = firstKey;
     }
 }

@@ -103,15 +103,12 @@ public sealed partial record TikvSettings
                 "tikv.meta.members is empty: a node that runs PD needs a meta group, of which it can be the only member"
             );
         APIVersion? apiVersion = pd.GetString("api-version") is { Length: > 0 } mode ? ParseApiVersion(mode) : null;
+        var directory = config.GetString("data-directory");
+        if (directory.Length == 0 && config.ReadBoolean("store.enabled"))
+            throw new ArgumentException("tikv.data-directory is not set: a node needs a directory for its store");
         return new TikvSettings
         {
-            DataDirectory =
-                config.GetString("data-directory") is var directory
-                && (directory.Length > 0 || !config.ReadBoolean("store.enabled"))
-                    ? directory
-                    : throw new ArgumentException(
-                        "tikv.data-directory is not set: a node needs a directory for its store"
-                    ),
+            DataDirectory = directory,
             PdEnabled = pd.ReadBoolean("enabled"),
             StoreEnabled = config.ReadBoolean("store.enabled"),
             PdEndpoint = NetworkAddress.Normalize(pd.GetString("endpoint")),
@@ -357,9 +354,7 @@ public sealed partial record TikvSettings
             IdleLogEntries = (ulong)Count(region, "idle-log-entries"),
             UndeterminedAfterTicks = Ticks(region, "undetermined-after", tick),
             HibernateAfterTicks =
-                NotNegative(region, "hibernate-after") is var after && after > TimeSpan.Zero
-                    ? Ticks(region, "hibernate-after", tick)
-                    : 0,
+                NotNegative(region, "hibernate-after") > TimeSpan.Zero ? Ticks(region, "hibernate-after", tick) : 0,
             LockWaitLimit = Positive(region, "max-lock-wait"),
             // In-memory locks are persisted in one entry, so together they must fit into it.
             MaxLockBytes = Math.Min(NotNegativeBytes(region, "max-lock-memory"), maxEntry),
@@ -371,10 +366,13 @@ public sealed partial record TikvSettings
         };
     }
 
-    private static EtcdConfig ReadEtcd(Config pd) =>
-        Bytes(pd, "etcd.quota") is var quota && quota <= EtcdConfig.MaxQuotaBytes
+    private static EtcdConfig ReadEtcd(Config pd)
+    {
+        var quota = Bytes(pd, "etcd.quota");
+        return quota <= EtcdConfig.MaxQuotaBytes
             ? new EtcdConfig(quota, Bytes(pd, "etcd.history-size"))
             : throw Invalid("etcd.quota", pd.GetString("etcd.quota"), $"at most {EtcdConfig.MaxQuotaBytes >> 20} MiB");
+    }
 
     private static TimestampOracleConfig ReadTimestamps(Config pd)
     {
@@ -456,21 +454,31 @@ public sealed partial record TikvSettings
             ? (int)bytes
             : throw Invalid(key, config.GetString(key), "a positive size below 2 GiB");
 
-    private static long SizeOrAuto(Config config, string key, long auto) =>
-        config.IsAuto(key) ? auto
-        : config.ReadByteSize(key) is { } bytes and > 0 ? bytes
-        : throw Invalid(key, config.GetString(key), "auto, or a positive size");
+    private static long SizeOrAuto(Config config, string key, long auto)
+    {
+        if (config.IsAuto(key))
+            return auto;
+        if (config.ReadByteSize(key) is { } bytes and > 0)
+            return bytes;
+        throw Invalid(key, config.GetString(key), "auto, or a positive size");
+    }
 
     private static int NotNegativeBytes(Config config, string key) =>
         config.ReadByteSize(key) is { } bytes and >= 0 and <= int.MaxValue
             ? (int)bytes
             : throw Invalid(key, config.GetString(key), "a size below 2 GiB");
 
-    private static TimeSpan Positive(Config config, string key) =>
-        config.ReadTimeSpan(key) is var time && time > TimeSpan.Zero ? time : throw Invalid(key, time, "positive");
+    private static TimeSpan Positive(Config config, string key)
+    {
+        var time = config.ReadTimeSpan(key);
+        return time > TimeSpan.Zero ? time : throw Invalid(key, time, "positive");
+    }
 
-    private static TimeSpan NotNegative(Config config, string key) =>
-        config.ReadTimeSpan(key) is var time && time >= TimeSpan.Zero ? time : throw Invalid(key, time, "a time, or 0");
+    private static TimeSpan NotNegative(Config config, string key)
+    {
+        var time = config.ReadTimeSpan(key);
+        return time >= TimeSpan.Zero ? time : throw Invalid(key, time, "a time, or 0");
+    }
 
     private static ArgumentException Invalid(string key, object value, string allowed) =>
         new($"tikv: {key} = {value} is not allowed, it must be {allowed}");

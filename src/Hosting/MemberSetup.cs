@@ -94,7 +94,8 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
         var planned = ConfigValues.Of(config);
         foreach (var key in _fixedSettings.SelectMany(section => planned.Keys.Where(key => IsIn(section, key))))
         {
-            var (needed, actual) = (TextOf(config.GetValue(key)), TextOf(system.Settings.Config.GetValue(key)));
+            var needed = TextOf(config.GetValue(key));
+            var actual = TextOf(system.Settings.Config.GetValue(key));
             if (actual != needed)
                 throw new ConfigurationException(
                     $"a call after WithTikvMembership has changed {key} from \"{needed}\" to \"{actual}\": "
@@ -111,7 +112,8 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
 
     private static Config Only(string key, HoconValue value)
     {
-        var (root, entries) = (new HoconValue(), new HoconObject());
+        var root = new HoconValue();
+        var entries = new HoconObject();
         entries.Items[key] = value;
         root.AppendValue(entries);
         return new Config(new HoconRoot(root));

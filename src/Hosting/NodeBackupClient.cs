@@ -67,10 +67,14 @@ internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupC
             await client.Imports.FinishAsync(import, cancellationToken).ConfigureAwait(false);
     }
 
-    private static BackupKey? ReadKey(string file, string variable) =>
-        file.Length > 0 ? BackupKey.FromFile(file)
-        : variable.Length > 0 ? BackupKey.FromEnvironment(variable)
-        : null;
+    private static BackupKey? ReadKey(string file, string variable)
+    {
+        if (file.Length > 0)
+            return BackupKey.FromFile(file);
+        if (variable.Length > 0)
+            return BackupKey.FromEnvironment(variable);
+        return null;
+    }
 
     private static StoredBackup Describe(BackupInfo backup) =>
         new(

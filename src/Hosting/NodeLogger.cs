@@ -37,10 +37,13 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
     /// <summary>Returns the settings with which an actor system logs through this class, and only what the logger wants.</summary>
     public static Config ConfigFor(ILogger log)
     {
-        var level =
-            log.IsEnabled(LogLevel.Debug) ? "DEBUG"
-            : log.IsEnabled(LogLevel.Information) ? "INFO"
-            : "WARNING";
+        string level;
+        if (log.IsEnabled(LogLevel.Debug))
+            level = "DEBUG";
+        else if (log.IsEnabled(LogLevel.Information))
+            level = "INFO";
+        else
+            level = "WARNING";
         return ConfigurationFactory.ParseString(
             $"akka {{ loglevel = {level}, loggers = [\"{typeof(NodeLogger).AssemblyQualifiedName}\"] }}"
         );

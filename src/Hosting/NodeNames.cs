@@ -36,11 +36,11 @@ internal static class NodeNames
                 throw new ConfigurationException(
                     $"the host \"{name}\" is neither an IP address nor a valid name; it must have no port"
                 );
-            while (
-                await ResolveAsync(name, cancellationToken).ConfigureAwait(false) is var addresses
-                && !addresses.Any(IsOwn)
-            )
+            while (true)
             {
+                var addresses = await ResolveAsync(name, cancellationToken).ConfigureAwait(false);
+                if (addresses.Any(IsOwn))
+                    break;
                 if (reported is null || reported.Elapsed >= _reportInterval)
                 {
                     report(

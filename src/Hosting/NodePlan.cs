@@ -26,7 +26,10 @@ internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, Grpc
             throw new ConfigurationException(OneSerializationSetup);
         var grpc = GrpcNodeSettings.From(config);
         if (grpc.Common.Tls is { } tls)
-            (config, setups) = (_withTls.WithFallback(config), setups.Concat(tls.ForActors()));
+        {
+            config = _withTls.WithFallback(config);
+            setups = setups.Concat(tls.ForActors());
+        }
         else if (grpc.Enabled)
             PortSecurity.CheckPlaintext(config, grpc.Common.Host, "the ports for clients (tikv.grpc)");
         var origins = (setups.OfType<SettingOrigins>().LastOrDefault() ?? SettingOrigins.OfApplication)

@@ -47,10 +47,14 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
                     [
                         StorageOpen ? null : "the store is not open",
                         .. Outages,
-                        MemberUp ? null
-                        : Obstacle.Length > 0 ? $"not a member of the cluster: {Obstacle}"
-                        : "not a member of the cluster yet (a new cluster needs all PD nodes, with the same tikv.meta.members; "
-                            + "later, a majority is enough)",
+                        MemberUp switch
+                        {
+                            true => null,
+                            false when Obstacle.Length > 0 => $"not a member of the cluster: {Obstacle}",
+                            false =>
+                                "not a member of the cluster yet (a new cluster needs all PD nodes, with the same tikv.meta.members; "
+                                    + "later, a majority is enough)",
+                        },
                         PdKnown ? null : "PD does not answer",
                         PdKnown && !Accepted && Refusals.Count == 0
                             ? "PD has not registered the node's store yet, or the meta group has not accepted its member"

@@ -65,7 +65,8 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
         }
         catch (Exception e) when (e is NodeUnreachableException or OperationCanceledException)
         {
-            (_failedPd, _pd) = (pd, null);
+            _failedPd = pd;
+            _pd = null;
             throw;
         }
     }

@@ -39,7 +39,10 @@ internal sealed class TikvHost : IAsyncDisposable
 
     private TikvHost(ActorSystem system, NodePlan plan, bool ownsSystem, Func<Task>? restarted)
     {
-        (_system, _plan, _ownsSystem, _restarted) = (system, plan, ownsSystem, restarted);
+        _system = system;
+        _plan = plan;
+        _ownsSystem = ownsSystem;
+        _restarted = restarted;
         var directory = plan.Config.GetString("tikv.data-directory", "");
         Access = new NodeAccess(
             () => _system,

@@ -253,7 +253,8 @@ public sealed record TikvNodeOptions
                 .GetStringList(LabelsKey, [])
                 .Where(label => !label.StartsWith(SitePrefix, StringComparison.Ordinal));
             Set(LabelsKey, List(labels.Prepend(SitePrefix + site)));
-            if (given.GetStringList(RolesKey, []) is var roles && roles.Contains(TikvRoles.Pd))
+            var roles = given.GetStringList(RolesKey, []);
+            if (roles.Contains(TikvRoles.Pd))
                 Set(RolesKey, List(roles.Append(Sites.PdRole(site))));
         }
 
@@ -278,7 +279,8 @@ public sealed record TikvNodeOptions
             }
         )
         {
-            if (given.GetInt(key, 0) is var port and > 0)
+            var port = given.GetInt(key, 0);
+            if (port > 0)
                 Set(key, Number(port + ClientPortOffset));
         }
 

@@ -41,7 +41,10 @@ public sealed class TikvService
         Func<Task<TikvHost>>? startHost = null
     )
     {
-        (_options, _loggers, _lifetime, _startHost) = (options, loggers, lifetime, startHost);
+        _options = options;
+        _loggers = loggers;
+        _lifetime = lifetime;
+        _startHost = startHost;
         _log = loggers.CreateLogger(NodeLogger.Category);
         var logging = NodeLogger.ConfigFor(_log);
         _config = (options with { Config = options.Config?.WithFallback(logging) ?? logging }).ToCheckedConfig();
@@ -106,9 +109,11 @@ public sealed class TikvService
         if (host.Ended.IsCompleted)
             return "the node has stopped";
         var now = await NodeReadiness.OfAsync(host).ConfigureAwait(false);
-        return !now.IsReady ? now.Missing
-            : host.Clients is { Serving.IsCompleted: false } ? "the node does not serve clients yet"
-            : "";
+        if (!now.IsReady)
+            return now.Missing;
+        if (host.Clients is { Serving.IsCompleted: false })
+            return "the node does not serve clients yet";
+        return "";
     }
 
     /// <summary>Starts the node once, as soon as its host name resolves. Completes when its storage and its ports are open.</summary>

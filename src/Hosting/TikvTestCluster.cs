@@ -26,8 +26,12 @@ public sealed class TikvTestCluster : IAsyncDisposable
     private readonly DirectoryInfo _directory;
     private readonly Lazy<Task> _disposal;
 
-    private TikvTestCluster(DirectoryInfo directory, IReadOnlyList<TikvService> nodes) =>
-        (_directory, Nodes, _disposal) = (directory, nodes, new Lazy<Task>(StopAsync));
+    private TikvTestCluster(DirectoryInfo directory, IReadOnlyList<TikvService> nodes)
+    {
+        _directory = directory;
+        Nodes = nodes;
+        _disposal = new Lazy<Task>(StopAsync);
+    }
 
     /// <summary>The connection string for further clients, for example that of the application under test.</summary>
     public string ConnectionString =>

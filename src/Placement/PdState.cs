@@ -604,12 +604,11 @@ internal sealed class PdState
 
     public void Restore(PlacementSnapshot snapshot)
     {
-        (_cluster.Identity, _cluster.FirstRegion, _cluster.KeyKind) = (
-            snapshot.Identity,
-            snapshot.FirstRegion,
-            snapshot.KeyKind
-        );
-        (_incarnations.Newest, _incarnations.TimestampWindow) = (snapshot.Incarnation, snapshot.TimestampWindow);
+        _cluster.Identity = snapshot.Identity;
+        _cluster.FirstRegion = snapshot.FirstRegion;
+        _cluster.KeyKind = snapshot.KeyKind;
+        _incarnations.Newest = snapshot.Incarnation;
+        _incarnations.TimestampWindow = snapshot.TimestampWindow;
         Timeline.Saved = snapshot.Timeline?.Clone() ?? new Timeline();
         _ids.WindowEnd = snapshot.IdWindowEnd;
         _versions.Apply(snapshot.ClusterVersion);

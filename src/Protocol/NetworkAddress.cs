@@ -11,10 +11,14 @@ namespace TiKvActors.Protocol;
 public static class NetworkAddress
 {
     /// <param name="host">A name, an IP address with or without brackets, or the path of a Unix socket, which stays as it is.</param>
-    public static string NormalizeHost(string host) =>
-        ParseIPv6(host) is { } address ? $"[{address}]"
-        : Path.IsPathRooted(host) ? host
-        : host.ToLowerInvariant();
+    public static string NormalizeHost(string host)
+    {
+        if (ParseIPv6(host) is { } address)
+            return $"[{address}]";
+        if (Path.IsPathRooted(host))
+            return host;
+        return host.ToLowerInvariant();
+    }
 
     public static string Join(string host, int port) =>
         string.Create(CultureInfo.InvariantCulture, $"{NormalizeHost(host)}:{port}");
@@ -35,7 +39,8 @@ public static class NetworkAddress
     }
 
     /// <returns>The address as it is if it is malformed.</returns>
-    public static string Normalize(string address) => Split(address) is var (host, port) ? Join(host, port) : address;
+    public static string Normalize(string address) =>
+        Split(address) is { } parts ? Join(parts.Host, parts.Port) : address;
 
     /// <summary>Returns whether a host is an IPv6 address, with or without brackets.</summary>
     public static bool IsIPv6(string host) => ParseIPv6(host) is not null;

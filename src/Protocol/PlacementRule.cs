@@ -47,10 +47,14 @@ public sealed partial class PlacementRule
         name.Split('/', 2) is [var group, var id] ? new() { Group = group, Id = id } : new() { Id = name };
 
     /// <summary>Returns the number of replicas that the rule wants.</summary>
-    public uint CountOr(uint maxReplicas) =>
-        HasCount ? Count
-        : (Role, Leadership) == (PeerRole.Voter, RuleLeadership.MayLead) ? maxReplicas
-        : 1;
+    public uint CountOr(uint maxReplicas)
+    {
+        if (HasCount)
+            return Count;
+        if ((Role, Leadership) == (PeerRole.Voter, RuleLeadership.MayLead))
+            return maxReplicas;
+        return 1;
+    }
 
     private static (PeerRole, RuleLeadership) Parse(string name) =>
         name switch

@@ -30,12 +30,14 @@ public sealed record ProgramVersion(string Release, uint Oldest, uint Newest)
 
     /// <param name="subject">What has the cluster version, such as "the cluster".</param>
     /// <returns>The reason and the remedy; null if the program supports the cluster version.</returns>
-    public string? WhyUnsupported(uint clusterVersion, string subject) =>
-        clusterVersion > Newest
-            ? $"this program ({Release}) is too old: {subject} has cluster version {clusterVersion}, and the program supports "
-                + $"at most {Newest}. Start the node with a newer release ({Guide})"
-        : clusterVersion < Oldest
-            ? $"this program ({Release}) is too new: {subject} has cluster version {clusterVersion}, and the program needs "
-                + $"at least {Oldest}. First upgrade all nodes to a release that supports both ({Guide})"
-        : null;
+    public string? WhyUnsupported(uint clusterVersion, string subject)
+    {
+        if (clusterVersion > Newest)
+            return $"this program ({Release}) is too old: {subject} has cluster version {clusterVersion}, and the program supports "
+                + $"at most {Newest}. Start the node with a newer release ({Guide})";
+        if (clusterVersion < Oldest)
+            return $"this program ({Release}) is too new: {subject} has cluster version {clusterVersion}, and the program needs "
+                + $"at least {Oldest}. First upgrade all nodes to a release that supports both ({Guide})";
+        return null;
+    }
 }

@@ -57,7 +57,10 @@ internal sealed class EntryCache(ulong firstIndex)
     public void Reset(ulong firstIndex)
     {
         _ring = new Entry[16];
-        (_head, Count, Bytes, FirstIndex) = (0, 0, 0, firstIndex);
+        _head = 0;
+        Count = 0;
+        Bytes = 0;
+        FirstIndex = firstIndex;
     }
 
     /// <summary>
@@ -89,6 +92,7 @@ internal sealed class EntryCache(ulong firstIndex)
         var larger = new Entry[_ring.Length * 2];
         for (var i = 0; i < Count; i++)
             larger[i] = _ring[(_head + i) & (_ring.Length - 1)];
-        (_ring, _head) = (larger, 0);
+        _ring = larger;
+        _head = 0;
     }
 }

@@ -34,14 +34,16 @@ internal sealed class GroupConfig
         Members = Sorted(Voters.Concat(Outgoing).Concat(Learners).Concat(LearnersNext));
         Ignored = ignored.Count == 0 ? [] : Sorted(ignored.Intersect(Members));
         _heir = Learners.Contains(heir) ? heir : 0;
-        _counted =
-            _heir != 0 ? [_heir]
-            : Ignored.Length == 0 ? Voters
-            : Sorted(Voters.Except(Ignored));
-        _countedOutgoing =
-            _heir != 0 ? []
-            : Ignored.Length == 0 ? Outgoing
-            : Sorted(Outgoing.Except(Ignored));
+        if (_heir != 0)
+        {
+            _counted = [_heir];
+            _countedOutgoing = [];
+        }
+        else
+        {
+            _counted = Ignored.Length == 0 ? Voters : Sorted(Voters.Except(Ignored));
+            _countedOutgoing = Ignored.Length == 0 ? Outgoing : Sorted(Outgoing.Except(Ignored));
+        }
     }
 
     public ulong[] Voters { get; }

@@ -225,7 +225,8 @@ internal sealed class RaftLog
             index <= Applied,
             $"cannot compact the log up to {index}: the applied index is {Applied} ({_name})"
         );
-        (TruncatedTerm, TruncatedIndex) = (TermAt(index)!.Value, index);
+        TruncatedTerm = TermAt(index)!.Value;
+        TruncatedIndex = index;
         while (_cache.FirstIndex <= index && _cache.Count > 0)
             _cache.RemoveFirst();
         if (index == LastIndex)
@@ -236,12 +237,14 @@ internal sealed class RaftLog
 
     public void Restore(Snapshot snapshot)
     {
-        var (index, term) = (snapshot.Metadata.Index, snapshot.Metadata.Term);
+        var index = snapshot.Metadata.Index;
+        var term = snapshot.Metadata.Term;
         Invariant.Check(
             index > Committed,
             $"cannot restore a snapshot at {index}: the committed index is {Committed} already ({_name})"
         );
-        (TruncatedIndex, TruncatedTerm) = (index, term);
+        TruncatedIndex = index;
+        TruncatedTerm = term;
         _cache.Reset(index + 1);
         _terms.Clear();
         _confChanges.Clear();
@@ -261,10 +264,14 @@ internal sealed class RaftLog
         while (_cache.Count > 0 && _cache.FirstIndex <= DurableIndex && _cache.Bytes > LimitAt(_cache.FirstIndex))
             _cache.RemoveFirst();
 
-        long LimitAt(ulong index) =>
-            index > HandedOut ? maxTotal
-            : index > replicatedTo ? maxHandedOut
-            : 0;
+        long LimitAt(ulong index)
+        {
+            if (index > HandedOut)
+                return maxTotal;
+            if (index > replicatedTo)
+                return maxHandedOut;
+            return 0;
+        }
     }
 
     private void RemoveFrom(ulong index, ulong newTerm)

@@ -307,7 +307,8 @@ public sealed partial class RaftNode
         Invariant.Check(term >= Term, $"the term cannot decrease from {Term} to {term} ({_config.Name})");
         if (term == Term)
             return;
-        (Term, _vote) = (term, 0);
+        Term = term;
+        _vote = 0;
         // Drop messages of the old term that wait for a write, because the log may change now. Drop acknowledgements as well, because they
         // might come to wait for a later write.
         _outbox.RemoveAll(m => DependsOnWrite(m) || m is { MsgType: MessageType.MsgAppendResponse, Reject: false });
@@ -346,7 +347,8 @@ public sealed partial class RaftNode
 
     private void TickLeader(TimeSpan now)
     {
-        if (++_electionElapsed >= TimeoutTicks)
+        _electionElapsed++;
+        if (_electionElapsed >= TimeoutTicks)
         {
             _electionElapsed = 0;
             GiveUpTransfer("it took longer than an election timeout");
@@ -367,7 +369,8 @@ public sealed partial class RaftNode
         }
         if (MayDeferUncommitted)
             ReleaseDeferred();
-        if (++_heartbeatElapsed < HeartbeatInterval)
+        _heartbeatElapsed++;
+        if (_heartbeatElapsed < HeartbeatInterval)
             return;
         _heartbeatElapsed = 0;
         StartRound(now);
@@ -617,7 +620,8 @@ public sealed partial class RaftNode
     {
         for (var i = 0; i < _progress.Count; i++)
         {
-            if (_progress.GetValueAtIndex(i) is var peer && peer.Id != Id && !predicate(peer))
+            var peer = _progress.GetValueAtIndex(i);
+            if (peer.Id != Id && !predicate(peer))
                 return false;
         }
         return true;

@@ -323,7 +323,11 @@ public sealed partial class RaftNode
 
     private bool MayDeferUncommitted => LastIndex > Math.Max(CommittedIndex, _releasedUpTo);
 
-    private void ReleaseDeferred() => (_releasedUpTo, _deferredBytes) = (LastIndex, 0);
+    private void ReleaseDeferred()
+    {
+        _releasedUpTo = LastIndex;
+        _deferredBytes = 0;
+    }
 
     private void ForgetSpares()
     {

@@ -75,8 +75,11 @@ public sealed partial class RaftNode
         _random = random;
         _log = new RaftLog(config.Name, initial);
         _group = GroupConfig.From(initial.ConfState);
-        (Term, _vote) = (initial.HardState.Term, initial.HardState.Vote);
-        (_durableTerm, _durableVote, _durableCommit) = (Term, _vote, CommittedIndex);
+        Term = initial.HardState.Term;
+        _vote = initial.HardState.Vote;
+        _durableTerm = Term;
+        _durableVote = _vote;
+        _durableCommit = CommittedIndex;
         Invariant.Check(
             _log.LastTerm <= Term,
             $"the last log entry has term {_log.LastTerm}, above the current term {Term} ({config.Name}): "
@@ -295,8 +298,14 @@ public sealed partial class RaftNode
     /// here yet. Otherwise a removed voter could be destroyed while the remaining peers, having forgotten the commit in a crash, still need
     /// its vote.
     /// </summary>
-    private ulong PublicCommit =>
-        _log.FirstConfChange(_durableCommit, CommittedIndex) is var change and not 0 ? change - 1 : CommittedIndex;
+    private ulong PublicCommit
+    {
+        get
+        {
+            var change = _log.FirstConfChange(_durableCommit, CommittedIndex);
+            return change != 0 ? change - 1 : CommittedIndex;
+        }
+    }
 
     /// <summary>Last index that may be applied now.</summary>
     private ulong ApplicableIndex => Math.Min(PublicCommit, DurableIndex);
@@ -356,11 +365,9 @@ public sealed partial class RaftNode
             $"Ready {ready.Number} was reported as written, but the write in flight is that of Ready {_writing?.Number} ({_config.Name})"
         );
         _writing = null;
-        (_durableTerm, _durableVote, _durableCommit) = (
-            ready.HardState!.Term,
-            ready.HardState.Vote,
-            ready.HardState.Commit
-        );
+        _durableTerm = ready.HardState!.Term;
+        _durableVote = ready.HardState.Vote;
+        _durableCommit = ready.HardState.Commit;
         _log.EndWrite(ready.Snapshot is not null);
         if (ready.Snapshot is not null)
             ForgetApplying(AppliedIndex);
@@ -510,7 +517,8 @@ public sealed partial class RaftNode
         var index = LastIndex;
         for (var i = 0; i < _progress.Count; i++)
         {
-            if (_progress.GetValueAtIndex(i) is var peer && peer.Id != Id)
+            var peer = _progress.GetValueAtIndex(i);
+            if (peer.Id != Id)
                 index = Math.Min(index, peer.Match);
         }
         return index;

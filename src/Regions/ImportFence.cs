@@ -41,7 +41,8 @@ internal static class ImportFence
     private static Region Next(Region region, Fence fence)
     {
         var next = RegionState.WithNextVersion(region);
-        (next.ImportId, next.IsImporting) = (fence.ImportId, fence.Change == Fence.Types.Change.Close);
+        next.ImportId = fence.ImportId;
+        next.IsImporting = fence.Change == Fence.Types.Change.Close;
         // The old versions of deleted keys go with the imported rows, so reads that would need them have to fail.
         if (Discards(region, fence) && !fence.HadNoHistory)
             next.GcSafePoint = Math.Max(region.GcSafePoint, fence.ImportId);

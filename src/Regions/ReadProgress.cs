@@ -56,12 +56,20 @@ internal sealed class ReadProgress(MetaPeer self)
         {
             // Read states from before a merge say nothing about the keys that came with it.
             if (region.MergeIndex > _region.MergeIndex)
-                (_reached, _next, _newest) = (new ReadState(), null, null);
-            (_region, _term, _leaderId, _appliedIndex) = (region, term, leaderId, appliedIndex);
+            {
+                _reached = new ReadState();
+                _next = null;
+                _newest = null;
+            }
+            _region = region;
+            _term = term;
+            _leaderId = leaderId;
+            _appliedIndex = appliedIndex;
             while (_next is not null && _next.AppliedIndex <= appliedIndex)
             {
                 _reached = _next;
-                (_next, _newest) = (_newest, null);
+                _next = _newest;
+                _newest = null;
             }
         }
     }
@@ -73,7 +81,11 @@ internal sealed class ReadProgress(MetaPeer self)
             if (state.AppliedIndex < _region.MergeIndex || state.SafeTs <= (_newest ?? _next ?? _reached).SafeTs)
                 return;
             if (state.AppliedIndex <= _appliedIndex)
-                (_reached, _next, _newest) = (state, null, null);
+            {
+                _reached = state;
+                _next = null;
+                _newest = null;
+            }
             else if (_next is null)
                 _next = state;
             else
@@ -176,7 +188,8 @@ internal sealed class ReadProgressTable
             if (!progress.Overlaps(startKey, endKey))
                 continue;
             progress.NoteDemand();
-            if (progress.SafeTs is var safeTs and not 0)
+            var safeTs = progress.SafeTs;
+            if (safeTs != 0)
                 lowest = Math.Min(lowest, safeTs);
         }
 

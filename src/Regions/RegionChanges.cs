@@ -38,7 +38,8 @@ internal sealed class RegionChanges
     {
         lock (_gate)
         {
-            (var taken, _byRegion) = (_byRegion, []);
+            var taken = _byRegion;
+            _byRegion = [];
             return taken;
         }
     }

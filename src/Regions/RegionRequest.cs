@@ -137,11 +137,13 @@ internal abstract class WriteRequest(Context context, TimeSpan deadline) : Regio
 
     public abstract void Succeed();
 
-    public override ByteString? PickKey(Random random) =>
-        Mutations.Count == 0 ? null
-        : Mutations[random.Next(Mutations.Count)] is var picked
-            ? picked.Put?.Key ?? picked.Delete?.Key ?? picked.DeleteRange?.StartKey
-        : null;
+    public override ByteString? PickKey(Random random)
+    {
+        if (Mutations.Count == 0)
+            return null;
+        var picked = Mutations[random.Next(Mutations.Count)];
+        return picked.Put?.Key ?? picked.Delete?.Key ?? picked.DeleteRange?.StartKey;
+    }
 
     public override Error? CheckKeys(Region region)
     {

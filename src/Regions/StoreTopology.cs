@@ -38,10 +38,9 @@ internal sealed class StoreTopology(ulong storeId, TimeSpan tickInterval)
     /// <summary>Forgets the round trip to a store that no longer answers. Called by the same thread.</summary>
     public void NoteProbe(ulong otherId)
     {
-        if (
-            (_unanswered[otherId] = _unanswered.GetValueOrDefault(otherId) + 1) > Samples
-            && _roundTrips.TryRemove(otherId, out _)
-        )
+        var unanswered = _unanswered.GetValueOrDefault(otherId) + 1;
+        _unanswered[otherId] = unanswered;
+        if (unanswered > Samples && _roundTrips.TryRemove(otherId, out _))
             CountExtraTicks();
     }
 

@@ -44,11 +44,9 @@ public sealed class ConsoleSite(ConsoleOptions options)
     public async Task HandleAsync(HttpContext http)
     {
         var headers = http.Response.Headers;
-        (headers.ContentSecurityPolicy, headers.XContentTypeOptions, headers.CacheControl) = (
-            ContentPolicy,
-            "nosniff",
-            "no-store"
-        );
+        headers.ContentSecurityPolicy = ContentPolicy;
+        headers.XContentTypeOptions = "nosniff";
+        headers.CacheControl = "no-store";
         try
         {
             await RouteAsync(http);

@@ -50,10 +50,10 @@ internal sealed class Entity(ActorSystem system, string id, string? plugin)
         {
             PersistenceId = id;
             if (plugin is not null)
-                (JournalPluginId, SnapshotPluginId) = (
-                    $"akka.persistence.journal.{plugin}",
-                    $"akka.persistence.snapshot-store.{plugin}"
-                );
+            {
+                JournalPluginId = $"akka.persistence.journal.{plugin}";
+                SnapshotPluginId = $"akka.persistence.snapshot-store.{plugin}";
+            }
             Recover<RecoveryCompleted>(_ => { });
             RecoverAny(message => Recovered.Add(message is SnapshotOffer offer ? offer.Snapshot : message));
             Command<Action<Puppet>>(command =>

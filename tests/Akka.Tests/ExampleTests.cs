@@ -28,7 +28,8 @@ public sealed class ExampleTests(SharedCluster shared)
     [Fact]
     public async Task Actor_recovers_its_events_with_Akka_Hosting_and_with_HOCON_alone()
     {
-        var (builder, endpoint) = (Host.CreateEmptyApplicationBuilder(null), shared.Cluster.ConnectionString);
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var endpoint = shared.Cluster.ConnectionString;
         // begin
         builder.Services.AddAkka("shop", akka => akka.WithTikvPersistence(endpoint));
         // end
@@ -116,7 +117,9 @@ public sealed class ExampleTests(SharedCluster shared)
             akka.WithTikvPersistence(shared.NewJournal() with { Identifier = "sql", IsDefaultPlugin = false });
         });
         await app.Entity("ada", "sql").PersistAsync("pear", "fig");
-        var (system, console, ids) = (app.System, new FirstLine(), new[] { "ada" });
+        var system = app.System;
+        var console = new FirstLine();
+        var ids = new[] { "ada" };
         var sqlReadJournal = system.ReadJournalFor<TikvReadJournal>("akka.persistence.query.journal.sql");
 
         // begin
@@ -141,15 +144,14 @@ public sealed class ExampleTests(SharedCluster shared)
     [Fact]
     public async Task Lock_fences_a_transaction_and_an_election_runs_its_leader()
     {
-        var (builder, endpoint) = (Host.CreateEmptyApplicationBuilder(null), shared.Cluster.ConnectionString);
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var endpoint = shared.Cluster.ConnectionString;
         // begin
         builder.Services.AddTikvClient(endpoint).AddTikvLocks();
         // end
         await using var services = builder.Services.BuildServiceProvider();
-        var (locks, tikv) = (
-            services.GetRequiredService<TikvLockProvider>(),
-            services.GetRequiredService<ITikvClient>()
-        );
+        var locks = services.GetRequiredService<TikvLockProvider>();
+        var tikv = services.GetRequiredService<ITikvClient>();
         await tikv.Transactions.RunAsync(transaction => transaction.DeleteAsync("invoice:7"));
 
         // begin
@@ -165,7 +167,8 @@ public sealed class ExampleTests(SharedCluster shared)
         // end
         Assert.Equal("sent", await tikv.Transactions.RunAsync(transaction => transaction.GetStringAsync("invoice:7")));
 
-        var (stoppingToken, hasLed) = (CancellationToken.None, false);
+        var stoppingToken = CancellationToken.None;
+        var hasLed = false;
         // begin
         var election = locks.CreateElection("scheduler");
         await election.RunAsync((term, token) => ScheduleAsync(term.FencingToken, token), stoppingToken);
@@ -183,7 +186,8 @@ public sealed class ExampleTests(SharedCluster shared)
     [Fact]
     public async Task Singleton_and_shard_run_under_leases()
     {
-        var (endpoint, props) = (shared.Cluster.ConnectionString, Props.Create<Scheduler>());
+        var endpoint = shared.Cluster.ConnectionString;
+        var props = Props.Create<Scheduler>();
         var extractor = HashCodeMessageExtractor.Create(1, _ => "ada");
         Func<string, Props> cartProps = _ => Props.Create<Cart>();
         await using var app = await Application.StartAsync(akka =>

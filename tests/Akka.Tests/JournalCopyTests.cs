@@ -21,7 +21,8 @@ public sealed class JournalCopyTests(SharedCluster shared)
     public async Task Copy_keeps_numbers_tags_and_snapshots_and_a_second_run_adds_what_is_new()
     {
         await using var app = await StartAsync();
-        var (longLived, compacted) = (app.Entity("long", "old"), app.Entity("compacted", "old"));
+        var longLived = app.Entity("long", "old");
+        var compacted = app.Entity("compacted", "old");
         await longLived.PersistAsync([.. Enumerable.Range(1, 1200).Select(n => new Tagged($"{n}", ["red"]))]);
         await longLived.DeleteAsync(100);
         await compacted.PersistAsync("1", "2");

@@ -27,7 +27,9 @@ public sealed class LeaseTests(SharedCluster shared)
     public async Task Lease_has_one_owner_and_reports_its_loss()
     {
         await using var app = await Application.StartAsync(akka => akka.WithTikvLease(_lease));
-        var (ada, grace, lost) = (LeaseOf(app, "ada"), LeaseOf(app, "grace"), new TaskCompletionSource<Exception>());
+        var ada = LeaseOf(app, "ada");
+        var grace = LeaseOf(app, "grace");
+        var lost = new TaskCompletionSource<Exception>();
         Assert.Equal((true, true, false), (await ada.Acquire(), await ada.Acquire(), await grace.Acquire()));
         Assert.True(await grace.Release() && ada.CheckLease());
         Assert.All(await Task.WhenAll(ada.Release(), ada.Acquire(), ada.Release()), Assert.True);

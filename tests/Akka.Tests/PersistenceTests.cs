@@ -113,28 +113,26 @@ public sealed class PersistenceTests(SharedCluster shared)
     [Fact]
     public async Task Recoveries_and_queries_wait_for_a_store_that_starts_later()
     {
-        var (offset, directory) = (Application.FreePortOffset(), Directory.CreateTempSubdirectory("tikv-test-"));
+        var offset = Application.FreePortOffset();
+        var directory = Directory.CreateTempSubdirectory("tikv-test-");
         await using (
             var early = await Application.StartAsync(a =>
                 a.WithTikvPersistence($"127.0.0.1:{2379 + offset},connectTimeout=1s")
             )
         )
         {
-            var (write, query) = (
-                early.Entity("a").PersistAsync("first"),
-                early.RunAsync(early.Queries.CurrentEventsByTag("none"))
-            );
+            var write = early.Entity("a").PersistAsync("first");
+            var query = early.RunAsync(early.Queries.CurrentEventsByTag("none"));
             Assert.Equal([HealthStatus.Unhealthy, HealthStatus.Unhealthy], await early.CheckPluginsAsync());
 
             await using var embedded = await Application.StartAsync(akka =>
                 akka.WithTikvPersistence()
                     .WithTikv(node =>
-                        (node.DataDirectory, node.Port, node.ClientPortOffset) = (
-                            directory.FullName,
-                            2551 + offset,
-                            offset
-                        )
-                    )
+                    {
+                        node.DataDirectory = directory.FullName;
+                        node.Port = 2551 + offset;
+                        node.ClientPortOffset = offset;
+                    })
             );
             await Task.WhenAll(write, query);
             Assert.Equal(["first"], await embedded.Entity("a").RecoveredAsync());

@@ -15,7 +15,9 @@ public sealed class QueryTests(SharedCluster shared)
     public async Task Current_queries_return_what_is_acknowledged_and_not_deleted()
     {
         await using var app = await shared.StartAsync();
-        var (a, b, queries) = (app.Entity("a"), app.Entity("b"), app.Queries);
+        var a = app.Entity("a");
+        var b = app.Entity("b");
+        var queries = app.Queries;
         await b.PersistAsync(Red("b1"));
         await a.PersistAsync(Red("a1"), "a2", Red("a3"));
         await b.PersistAsync(Red("b2"));
@@ -47,10 +49,8 @@ public sealed class QueryTests(SharedCluster shared)
             .Range(0, 3)
             .Select(_ => app.RunAsync(app.Queries.EventsByTag("red").Take(1000)))
             .ToList();
-        var (all, ids) = (
-            app.EventsAsync(app.Queries.AllEvents().Take(1000)),
-            app.RunAsync(app.Queries.PersistenceIds().Take(100))
-        );
+        var all = app.EventsAsync(app.Queries.AllEvents().Take(1000));
+        var ids = app.RunAsync(app.Queries.PersistenceIds().Take(100));
         var one = app.EventsAsync(app.Queries.EventsByPersistenceId("7", 9, 10));
         await Task.WhenAll(
             Enumerable
@@ -75,7 +75,8 @@ public sealed class QueryTests(SharedCluster shared)
     [Fact]
     public async Task Live_and_resumed_queries_fail_when_the_journal_gets_another_history()
     {
-        var (journal, other) = (shared.NewJournal(), shared.NewJournal());
+        var journal = shared.NewJournal();
+        var other = shared.NewJournal();
         await using var app = await Application.StartAsync(akka => akka.WithTikvPersistence(journal));
         await using var otherApp = await Application.StartAsync(akka => akka.WithTikvPersistence(other));
         await app.Entity("a").PersistAsync(Red("paid bob"));
@@ -147,7 +148,8 @@ public sealed class QueryTests(SharedCluster shared)
     [Fact]
     public async Task Live_query_is_quiet_until_an_event_wakes_it()
     {
-        var (client, calls) = (Intercepted.Wrap(shared.Cluster.Client), 0);
+        var client = Intercepted.Wrap(shared.Cluster.Client);
+        var calls = 0;
         client.OnCall = result =>
         {
             Interlocked.Increment(ref calls);
@@ -161,7 +163,8 @@ public sealed class QueryTests(SharedCluster shared)
         await using var app = await Application.StartAsync(akka =>
             akka.AddSetup(new TikvClientSetup(_ => client)).WithTikvPersistence(options)
         );
-        var (byTag, byId) = (app.Queries.EventsByTag("red"), app.Queries.EventsByPersistenceId("a", 1, 9));
+        var byTag = app.Queries.EventsByTag("red");
+        var byId = app.Queries.EventsByPersistenceId("a", 1, 9);
         var queries = Task.WhenAll(app.EventsAsync(byTag.Take(1)), app.EventsAsync(byId.Take(1)));
         await Eventually.TrueAsync(() => calls > 1, "the first looks");
         await Eventually.TrueAsync(IsQuietAsync, "the end of the polls");

@@ -19,7 +19,8 @@ public sealed class ReadmeTests(SharedCluster shared)
     [Fact]
     public async Task Examples_of_persistence_locks_and_the_cache_run()
     {
-        var (builder, endpoint) = (Host.CreateEmptyApplicationBuilder(null), shared.Cluster.ConnectionString);
+        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var endpoint = shared.Cluster.ConnectionString;
         // begin
         builder.Services.AddTikvClient(endpoint); // or AddTiKvActors, for a node in this process
         builder.Services.AddAkka("shop", akka => akka.WithTikvPersistence());
@@ -29,12 +30,10 @@ public sealed class ReadmeTests(SharedCluster shared)
         var host = builder.Build();
         await host.StartAsync();
         await using var app = new Application(host);
-        var (system, locks, cache, tikv) = (
-            Get<ActorSystem>(),
-            Get<TikvLockProvider>(),
-            Get<IDistributedCache>(),
-            Get<ITikvClient>()
-        );
+        var system = Get<ActorSystem>();
+        var locks = Get<TikvLockProvider>();
+        var cache = Get<IDistributedCache>();
+        var tikv = Get<ITikvClient>();
         await app.Entity("cart").PersistAsync(new Tagged("pears", ["order"]));
 
         // begin

@@ -45,7 +45,8 @@ public sealed class SampleTests(ITestOutputHelper output) : IDisposable
                 "the passivation"
             );
         await ForEachAccountAsync(account => CallAsync(HttpMethod.Get, 1, account, ""));
-        var (events, statements) = (_acknowledged.Values.Sum(amounts => amounts.Length), new Dictionary<int, int[]>());
+        var events = _acknowledged.Values.Sum(amounts => amounts.Length);
+        var statements = new Dictionary<int, int[]>();
         await Eventually.TrueAsync(HasCaughtUpAsync, () => $"{events} deposits in the statements");
         Assert.InRange(events, 3 * Accounts, _lastAmount);
         Assert.All(_acknowledged, account => Assert.Equal(account.Value, statements[account.Key]));
@@ -86,10 +87,8 @@ public sealed class SampleTests(ITestOutputHelper output) : IDisposable
         );
         if (!response.IsSuccessStatusCode)
             return false;
-        var (before, now) = (
-            _acknowledged.GetValueOrDefault(account, []),
-            (await response.Content.ReadFromJsonAsync<int[]>())!
-        );
+        var before = _acknowledged.GetValueOrDefault(account, []);
+        var now = (await response.Content.ReadFromJsonAsync<int[]>())!;
         Assert.Equal(before, now.Take(before.Length));
         Assert.Distinct(now);
         _acknowledged[account] = now;

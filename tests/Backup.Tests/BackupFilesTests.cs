@@ -116,9 +116,11 @@ public sealed class BackupFilesTests : IDisposable
         );
         Assert.Contains("is not encrypted", await FailureAsync(_location.VerifyAsync("plain", _key)));
 
-        static bool Reveals(string file) =>
-            File.ReadAllText(file, Encoding.Latin1) is var text
-            && (text.Contains("secret") || text.Contains(Convert.ToHexStringLower("secret"u8)));
+        static bool Reveals(string file)
+        {
+            var text = File.ReadAllText(file, Encoding.Latin1);
+            return (text.Contains("secret") || text.Contains(Convert.ToHexStringLower("secret"u8)));
+        }
     }
 
     [Fact]

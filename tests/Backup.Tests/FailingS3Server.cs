@@ -50,7 +50,8 @@ internal sealed class FailingS3Server : IAsyncDisposable
     private async Task ServeAsync(HttpContext context)
     {
         Interlocked.Increment(ref _requests);
-        var (request, response) = (context.Request, context.Response);
+        var request = context.Request;
+        var response = context.Response;
         using var upload = new MemoryStream();
         await request.Body.CopyToAsync(upload);
         var fault = FaultOf($"{request.Method} {request.Path}{request.QueryString}");
@@ -71,7 +72,8 @@ internal sealed class FailingS3Server : IAsyncDisposable
             return;
         }
 
-        (response.StatusCode, response.ContentLength) = (status, body.Length);
+        response.StatusCode = status;
+        response.ContentLength = body.Length;
         await response.Body.WriteAsync(
             fault is S3Fault.CutBody or S3Fault.StalledBody ? body[..(body.Length / 2)] : body
         );

@@ -143,7 +143,7 @@ internal sealed partial class FakeCluster
             r.KeyOnly
         );
         var response = new ScanResponse();
-        while (response.Pairs.Count < r.Limit && scanner.MoveNext() == true)
+        while (response.Pairs.Count < r.Limit && scanner.MoveNext() == ScanStep.Row)
             response.Pairs.Add(ToPair(ByteString.CopyFrom(Memcomparable.Decode(scanner.Key)), scanner.Row));
         return response;
     }

@@ -35,10 +35,8 @@ internal sealed partial class FakeCluster : ITransport
     public FakeCluster(APIVersion apiVersion = APIVersion.V2)
     {
         ApiVersion = apiVersion;
-        (_rawKeys, _txnKeys) = (
-            new RawKeySpace(apiVersion, KeyspaceId.Default),
-            new TxnKeySpace(apiVersion, KeyspaceId.Default)
-        );
+        _rawKeys = new RawKeySpace(apiVersion, KeyspaceId.Default);
+        _txnKeys = new TxnKeySpace(apiVersion, KeyspaceId.Default);
         var region = new Region
         {
             Id = 1,
@@ -147,8 +145,11 @@ internal sealed partial class FakeCluster : ITransport
         lock (_lock)
         {
             var index = _regions.FindIndex(r => RegionKeys.Contains(r.StartKey.Span, r.EndKey.Span, key.Span));
-            var (left, right) = (_regions[index].Clone(), _regions[index].Clone());
-            (left.EndKey, right.StartKey, right.Id) = (key, key, ++_lastId);
+            var left = _regions[index].Clone();
+            var right = _regions[index].Clone();
+            left.EndKey = key;
+            right.StartKey = key;
+            right.Id = ++_lastId;
             left.RegionEpoch.Version++;
             right.RegionEpoch.Version++;
             foreach (var peer in right.Peers)

@@ -70,7 +70,8 @@ public sealed class LazyConnectionTests
         _cluster.OnPd = (_, _, _) => answer.Task;
         await using var client = _cluster.NewClient(new TikvClientOptions());
         using var first = new CancellationTokenSource();
-        var (cancelled, patient) = (client.Raw.GetAsync("k", first.Token), client.Raw.GetAsync("k"));
+        var cancelled = client.Raw.GetAsync("k", first.Token);
+        var patient = client.Raw.GetAsync("k");
         await first.CancelAsync();
         await Assert.ThrowsAnyAsync<OperationCanceledException>(() => cancelled);
         answer.SetResult(null);

@@ -62,7 +62,8 @@ public class RawApiFailureTests
     public async Task First_calls_of_a_client_share_one_request_for_the_addresses_of_the_stores()
     {
         await using var tikv = await _cluster.ConnectAsync();
-        var (requests, answer) = (0, new TaskCompletionSource());
+        var requests = 0;
+        var answer = new TaskCompletionSource();
         _cluster.OnPd = async (_, request, _) =>
         {
             if (request is Protocol.Pdpb.GetAllStoresRequest)
@@ -302,7 +303,8 @@ public class RawApiFailureTests
         {
             if (address != "n2:2")
                 throw new NodeUnreachableException(address, "connection refused");
-            if (++asked > 1)
+            asked++;
+            if (asked > 1)
                 await Task.Delay(Timeout.Infinite, attempt);
             return FakeCluster.Failed(request, RegionErrors.NotLeader(1, null));
         };

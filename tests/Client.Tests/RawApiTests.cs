@@ -191,7 +191,8 @@ public class RawApiTests
         var cluster = new FakeCluster();
         await using var tikv = await cluster.ConnectAsync();
         var client = tikv.Raw;
-        var (longKey, bigValue) = (new byte[8193], new byte[8 * 1024 * 1024]);
+        var longKey = new byte[8193];
+        var bigValue = new byte[8 * 1024 * 1024];
         ReadOnlyMemory<byte> k = "k".B();
         await Refused("the key is empty", () => client.GetAsync(default));
         await Refused("8193 bytes, the limit is 8192", () => client.GetAsync(longKey));

@@ -71,11 +71,9 @@ public class TimestampClientTests
         var gate = new TaskCompletionSource<IPdResponse?>();
         _cluster.OnPd = (_, _, _) => gate.Task;
         var one = admin.GetTimestampAsync();
-        var (three, another, most) = (
-            admin.GetTimestampsAsync(3),
-            admin.GetTimestampAsync(),
-            admin.GetTimestampsAsync(1 << 18)
-        );
+        var three = admin.GetTimestampsAsync(3);
+        var another = admin.GetTimestampAsync();
+        var most = admin.GetTimestampsAsync(1 << 18);
         _cluster.OnPd = null;
         gate.SetResult(null);
         var firsts = await Task.WhenAll(one, three, another, most);

@@ -41,7 +41,8 @@ public sealed class BatchStreamTests : IAsyncLifetime
         Assert.False(more.IsCompleted);
         Assert.InRange(_memory.Bytes, ResponseBacklog.MaxBytes - (2 * ValueBytes), ResponseBacklog.MaxBytes);
 
-        var (taken, bytes) = (new Dictionary<ulong, BatchCommandsResponse.Types.Response>(), 0L);
+        var taken = new Dictionary<ulong, BatchCommandsResponse.Types.Response>();
+        var bytes = 0L;
         var taking = stream.TakeAllAsync(
             batch =>
             {

@@ -299,8 +299,13 @@ public sealed class ConnectionTests : IAsyncLifetime
         var buffer = new byte[4096];
         try
         {
-            while (await socket.ReceiveAsync(buffer) is var more and > 0)
-                all.Write(buffer, 0, more);
+            while (true)
+            {
+                var received = await socket.ReceiveAsync(buffer);
+                if (received == 0)
+                    break;
+                all.Write(buffer, 0, received);
+            }
         }
         catch (SocketException e) when (e.SocketErrorCode == SocketError.ConnectionReset)
         {

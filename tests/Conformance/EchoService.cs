@@ -27,8 +27,14 @@ internal sealed class EchoService : Echo.EchoBase
     public long Written => Interlocked.Read(ref _written);
 
     /// <summary>For how long a server stream has been waiting for its client.</summary>
-    public TimeSpan Waiting =>
-        Interlocked.Read(ref _waitsSince) is var since and not 0 ? Stopwatch.GetElapsedTime(since) : TimeSpan.Zero;
+    public TimeSpan Waiting
+    {
+        get
+        {
+            var since = Interlocked.Read(ref _waitsSince);
+            return since == 0 ? TimeSpan.Zero : Stopwatch.GetElapsedTime(since);
+        }
+    }
 
     public GrpcService ToService() => new(Echo.Descriptor, binder => Echo.BindService(binder, this));
 

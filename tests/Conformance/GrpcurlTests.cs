@@ -33,7 +33,8 @@ public sealed class GrpcurlTests
         using var found = JsonDocument.Parse(
             await RunAsync(pds[2], "pdpb.PD/GetRegion", new { header, region_key = "a2V5" })
         );
-        var (region, leader) = (found.RootElement.GetProperty("region"), found.RootElement.GetProperty("leader"));
+        var region = found.RootElement.GetProperty("region");
+        var leader = found.RootElement.GetProperty("leader");
         using var store = JsonDocument.Parse(
             await RunAsync(
                 pds[0],

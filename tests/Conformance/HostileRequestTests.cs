@@ -75,13 +75,10 @@ public sealed class HostileRequestTests : IAsyncLifetime
             random.NextBytes(body);
             // Most requests get a valid header, so that the server also parses the message.
             if (body.Length > 5 && random.Next(4) > 0)
-                (body[0], body[1], body[2], body[3], body[4]) = (
-                    (byte)random.Next(2),
-                    0,
-                    0,
-                    0,
-                    (byte)random.Next(body.Length)
-                );
+            {
+                byte[] header = [(byte)random.Next(2), 0, 0, 0, (byte)random.Next(body.Length)];
+                header.CopyTo(body, 0);
+            }
             var method = random.GetItems(["Unary", "ServerStream", "ClientStream", "Bidirectional"], 1)[0];
             // The request has a timeout, because a random message may ask the service to wait forever.
             await _client.CallAsync(method, body, ("grpc-encoding", "gzip"), ("grpc-timeout", "1S"));

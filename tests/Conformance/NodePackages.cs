@@ -12,10 +12,8 @@ internal static class NodePackages
 
     private static string? Install()
     {
-        var (wanted, installed) = (
-            File.ReadAllText(Path.Combine(Directory, "package-lock.json")),
-            Path.Combine(Directory, "installed")
-        );
+        var wanted = File.ReadAllText(Path.Combine(Directory, "package-lock.json"));
+        var installed = Path.Combine(Directory, "installed");
         if (File.Exists(installed) && File.ReadAllText(installed) == wanted)
             return null;
         try

@@ -72,7 +72,8 @@ internal sealed partial class ProgramRun
             }
         )!;
         process.StandardInput.Close();
-        var (output, errors) = (process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
+        var output = process.StandardOutput.ReadToEndAsync();
+        var errors = process.StandardError.ReadToEndAsync();
         using var patience = new CancellationTokenSource(_patience);
         try
         {

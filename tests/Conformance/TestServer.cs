@@ -11,8 +11,12 @@ internal sealed class TestServer : IAsyncDisposable
 {
     private readonly GrpcServer _server;
 
-    private TestServer(GrpcServer server, EchoService echo, ConcurrentQueue<string> reports) =>
-        (_server, Echo, Reports) = (server, echo, reports);
+    private TestServer(GrpcServer server, EchoService echo, ConcurrentQueue<string> reports)
+    {
+        _server = server;
+        Echo = echo;
+        Reports = reports;
+    }
 
     public EchoService Echo { get; }
 
@@ -29,7 +33,8 @@ internal sealed class TestServer : IAsyncDisposable
 
     public static async Task<TestServer> StartAsync(Func<GrpcSettings, GrpcSettings>? change = null)
     {
-        var (echo, reports) = (new EchoService(), new ConcurrentQueue<string>());
+        var echo = new EchoService();
+        var reports = new ConcurrentQueue<string>();
         // The server sends no pings. A client with one thread can't answer them while it prepares thousands of calls,
         // and would lose its connection.
         var settings = new GrpcSettings("127.0.0.1", 0) { KeepAliveTime = Timeout.InfiniteTimeSpan };

@@ -96,7 +96,8 @@ public sealed class TidbPdTests
     {
         await using var playground = await QuietPlayground.StartAsync("v1", PlaygroundProcess.FreePortOffset());
         using var channel = GrpcChannel.ForAddress($"http://{playground.Endpoint}");
-        var (pd, kv) = (new PD.PDClient(channel), new KV.KVClient(channel));
+        var pd = new PD.PDClient(channel);
+        var kv = new KV.KVClient(channel);
         var key = ByteString.CopyFromUtf8("/tidb/ddl/global_schema_version");
         var header = new RequestHeader { ClusterId = (await kv.PutAsync(new() { Key = key })).Header.ClusterId };
 

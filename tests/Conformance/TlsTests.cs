@@ -37,9 +37,11 @@ public sealed class TlsTests : IDisposable
     [Fact]
     public async Task Changed_certificate_files_apply_to_new_connections()
     {
-        var (second, file) = (CertificateAuthority.Create("Second"), AuthorityFile(_authority));
+        var second = CertificateAuthority.Create("Second");
+        var file = AuthorityFile(_authority);
         await using var server = await StartAsync(file);
-        var (first, client) = (_authority.Certificate("client", []), second.Certificate("client", []));
+        var first = _authority.Certificate("client", []);
+        var client = second.Certificate("client", []);
         Assert.Equal("page by HTTP/2\n", await PageAsync(server, _authority, first));
 
         // The server reports a certificate that it can't use, and keeps using the former one.

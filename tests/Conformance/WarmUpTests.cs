@@ -16,8 +16,10 @@ public sealed class WarmUpTests
     [Fact]
     public async Task Warm_up_makes_the_first_calls_of_a_client_and_writes_nothing()
     {
-        var (seen, reports) = (new ConcurrentQueue<string>(), new ConcurrentQueue<string>());
-        var (pd, store) = (new Placement(seen), new Store(seen));
+        var seen = new ConcurrentQueue<string>();
+        var reports = new ConcurrentQueue<string>();
+        var pd = new Placement(seen);
+        var store = new Store(seen);
         GrpcService[] services =
         [
             new(PD.Descriptor, binder => PD.BindService(binder, pd)),

@@ -166,7 +166,8 @@ public sealed class FaultFsTests
     {
         using var fs = new FaultFs();
         var random = new Random();
-        var (synced, loss) = (0ul, "");
+        var synced = 0ul;
+        var loss = "";
         for (var round = 1; round <= Tier.Count(8, full: 30); round++)
         {
             using var probe = Start(fs, ["endless-rows"]);

@@ -156,7 +156,8 @@ public sealed class ActorClientTests(SharedPlayground cluster) : IAsyncLifetime
     public async Task Transaction_commits_after_a_refused_lock()
     {
         var txn = Protocol().Transactions(cluster.ActorAddress);
-        var (holder, writer) = (new TxnRequests(), new TxnRequests());
+        var holder = new TxnRequests();
+        var writer = new TxnRequests();
         Assert.Null((await AskAsync(holder, holder.Begin(pessimistic: true))).Error);
         Assert.Null((await AskAsync(holder, holder.Lock(["held-by-actor"]))).Error);
 

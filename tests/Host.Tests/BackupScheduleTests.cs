@@ -26,7 +26,8 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
     public async Task Embedded_node_makes_backups_when_they_are_due_and_deletes_only_its_own()
     {
         await using var cluster = await TikvTestCluster.StartAsync();
-        var (client, schedules) = (cluster.Client, cluster.Client.BackupSchedules);
+        var client = cluster.Client;
+        var schedules = cluster.Client.BackupSchedules;
         using var location = BackupLocation.Open(_folder.Path);
         await FillAsync(client);
         await client.Backups.CreateAsync(location, new BackupOptions { Name = "often-20200101-000000" });
@@ -59,7 +60,8 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
     [Fact]
     public async Task Scheduled_backup_is_resumed_after_PDs_node_is_killed_and_no_secret_shows()
     {
-        var (key, secret) = (RandomNumberGenerator.GetHexString(64), RandomNumberGenerator.GetHexString(40));
+        var key = RandomNumberGenerator.GetHexString(64);
+        var secret = RandomNumberGenerator.GetHexString(40);
         await using var cluster = new ServerCluster(3, print)
         {
             HasManagement = true,
@@ -273,7 +275,11 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
     {
         BackupScheduleInfo? info = null;
         return Eventually.TrueAsync(
-            async () => (info = await client.BackupSchedules.GetAsync(schedule)) is not null && condition(info),
+            async () =>
+            {
+                info = await client.BackupSchedules.GetAsync(schedule);
+                return info is not null && condition(info);
+            },
             () => $"schedule {schedule} gets further than {info?.State}: {info?.LastError}"
         );
     }

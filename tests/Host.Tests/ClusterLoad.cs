@@ -17,7 +17,8 @@ internal sealed class ClusterLoad : IAsyncDisposable
 
     private ClusterLoad(TikvClient client, TimestampLoad timestamps)
     {
-        (_client, _timestamps) = (client, timestamps);
+        _client = client;
+        _timestamps = timestamps;
         _running = Task.Run(WriteAsync);
     }
 

@@ -697,7 +697,8 @@ public class CommandLineTests(SharedPlayground cluster)
         var range = (await JsonAsync("ctl", "scheduler", "list")).Single(s =>
             s.GetProperty("name").GetString() == "scatter-range"
         );
-        var (start, end) = (range.GetProperty("start").GetString()!, range.GetProperty("end").GetString()!);
+        var start = range.GetProperty("start").GetString()!;
+        var end = range.GetProperty("end").GetString()!;
         Assert.Equal(("spread:", "spread;"), (start, end));
         Assert.Contains("scatter-range from spread: to spread;", (await RunAsync("ctl", "scheduler", "list")).Output);
         await SucceedsAsync("ctl", "scheduler", "remove", "scatter-range", "--start", start, "--end", end);
@@ -1097,7 +1098,8 @@ public class CommandLineTests(SharedPlayground cluster)
     [Fact]
     public async Task Tables_show_the_longest_keys_and_values_in_full()
     {
-        var (key, value) = (new string('k', 8_000), new string('v', 100_000));
+        var key = new string('k', 8_000);
+        var value = new string('v', 100_000);
         Assert.Equal(0, (await RunAsync("txn", "put", key, value)).ExitCode);
         Assert.Matches($@"\n *{key} +Put +\d+ +\d+ +{value} *\n$", (await RunAsync("ctl", "mvcc", "get", key)).Output);
     }
@@ -1341,7 +1343,8 @@ public class CommandLineTests(SharedPlayground cluster)
             arguments is ["raw" or "txn" or "ctl" or "bench", ..] && !arguments.Contains("--help")
                 ? [.. arguments, "--endpoint", cluster.Endpoint]
                 : arguments;
-        var (output, error) = (new StringWriter(), new StringWriter());
+        var output = new StringWriter();
+        var error = new StringWriter();
         var exitCode = await Tkv.RunAsync(all, new InvocationConfiguration { Output = output, Error = error });
         return (exitCode, output.ToString(), error.ToString());
     }

@@ -147,7 +147,8 @@ public class ExactBytesTests(SharedPlayground cluster)
             Environment = { ["TKV_ENDPOINT"] = cluster.Endpoint, ["LC_ALL"] = "C.UTF-8" },
         };
         using var shell = Process.Start(start)!;
-        var (output, error) = (shell.StandardOutput.ReadToEndAsync(), shell.StandardError.ReadToEndAsync());
+        var output = shell.StandardOutput.ReadToEndAsync();
+        var error = shell.StandardError.ReadToEndAsync();
         try
         {
             await shell.WaitForExitAsync().WaitAsync(TimeSpan.FromSeconds(90));

@@ -33,7 +33,8 @@ public class ExporterTests
     [Fact]
     public async Task Times_to_live_are_requested_concurrently_up_to_a_limit()
     {
-        var (underWay, most) = (0, 0);
+        var underWay = 0;
+        var most = 0;
         var full = new TaskCompletionSource();
         var lines = Exporter.WithTimesToLiveAsync(
             Pairs(3 * Exporter.RequestsInFlight),
@@ -55,7 +56,8 @@ public class ExporterTests
     [Fact]
     public async Task Large_values_that_wait_for_their_time_to_live_are_bounded()
     {
-        var (read, answer) = (0, new TaskCompletionSource<RawTtl?>());
+        var read = 0;
+        var answer = new TaskCompletionSource<RawTtl?>();
         var pairs = Enumerable
             .Range(0, 20)
             .Select(i =>

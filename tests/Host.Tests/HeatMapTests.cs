@@ -76,7 +76,8 @@ public class HeatMapTests
     /// <summary>Returns the sum over time of the row that has exactly the range of a region; 0 if there is no such row.</summary>
     private static double TotalOf(HeatMap map, Protocol.Metapb.Region region)
     {
-        var (row, times) = (map.Keys.IndexOf(region.StartKey), map.TimesMillis);
+        var row = map.Keys.IndexOf(region.StartKey);
+        var times = map.TimesMillis;
         return row < 0 || map.Keys[row + 1] != region.EndKey
             ? 0
             : Enumerable

@@ -33,7 +33,8 @@ public class ImporterTests
     [Fact]
     public async Task Batches_are_sent_concurrently_up_to_a_limit()
     {
-        var (underWay, most) = (0, 0);
+        var underWay = 0;
+        var most = 0;
         var full = new TaskCompletionSource();
         var importer = new Importer(
             async (_, _) =>

@@ -51,7 +51,8 @@ public class LeaseTests
     {
         // PD runs only on the leader's node, which isn't restarted, so the test doesn't have to wait for PD.
         await using var story = await Story.StartAsync(pds: 1);
-        var (leader, followers) = (story.Cluster.Nodes[0], story.Cluster.Nodes.Skip(1).ToList());
+        var leader = story.Cluster.Nodes[0];
+        var followers = story.Cluster.Nodes.Skip(1).ToList();
         for (var round = 0; round < 5; round++)
         {
             await story.TransferAsync(leader);
@@ -94,7 +95,9 @@ public class LeaseTests
 
         private Story(TemporaryDirectory directory, ProcessCluster cluster, TikvClient client)
         {
-            (_directory, Cluster, _client) = (directory, cluster, client);
+            _directory = directory;
+            Cluster = cluster;
+            _client = client;
             _systems =
             [
                 .. Enumerable

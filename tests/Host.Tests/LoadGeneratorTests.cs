@@ -33,7 +33,8 @@ public class LoadGeneratorTests
     [Fact]
     public async Task Open_loop_counts_a_stall_for_all_operations_that_it_holds_up()
     {
-        var (stall, calls) = (TimeSpan.FromMilliseconds(200), 0);
+        var stall = TimeSpan.FromMilliseconds(200);
+        var calls = 0;
         var result = await LoadGenerator.RunAsync(
             _options with
             {

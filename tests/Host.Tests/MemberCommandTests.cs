@@ -80,7 +80,8 @@ public sealed class MemberCommandTests
 
     private static async Task<(int ExitCode, string Output, string Error)> TypeAsync(string[] arguments)
     {
-        var (output, error) = (new StringWriter(), new StringWriter());
+        var output = new StringWriter();
+        var error = new StringWriter();
         var exitCode = await Tkv.RunAsync(arguments, new InvocationConfiguration { Output = output, Error = error });
         return (exitCode, output.ToString(), error.ToString());
     }

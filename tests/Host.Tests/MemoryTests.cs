@@ -123,9 +123,11 @@ public sealed class MemoryTests(ITestOutputHelper print)
                     try
                     {
                         var error = (await store.RawPutAsync(put)).RegionError;
-                        return error is null ? "written"
-                            : error.ServerIsBusy is null ? $"{error}"
-                            : "busy";
+                        if (error is null)
+                            return "written";
+                        if (error.ServerIsBusy is null)
+                            return $"{error}";
+                        return "busy";
                     }
                     catch (RpcException e) when (e.StatusCode == StatusCode.ResourceExhausted)
                     {

@@ -34,15 +34,17 @@ public sealed class NodeReportTests(SharedPlayground playground)
     public Task Each_node_has_joined_and_knows_the_round_trips_to_the_others() =>
         Eventually.TrueAsync(
             async () =>
-                await ReportsAsync(new NodeReportRequest { WithEvents = true }) is var nodes
-                && nodes.All(node =>
+            {
+                var nodes = await ReportsAsync(new NodeReportRequest { WithEvents = true });
+                return nodes.All(node =>
                     node.RoundTrips.Where(r => r.Micros > 0)
                         .Select(r => r.Address)
                         .SequenceEqual(nodes.Except([node]).Select(n => n.Address))
                     && node.Events.Any(e =>
                         e.Text == $"Node {node.Address} joined the cluster, with the roles pd, store"
                     )
-                ),
+                );
+            },
             "all round trips are measured"
         );
 

@@ -30,7 +30,8 @@ internal sealed class OtlpReceiver : IAsyncDisposable
                     port.Protocols = isGrpc ? HttpProtocols.Http2 : HttpProtocols.Http1
                 )
             );
-        (_web, _path) = (builder.Build(), isGrpc ? "" : "/v1/traces");
+        _web = builder.Build();
+        _path = isGrpc ? "" : "/v1/traces";
         _web.Run(context => ReceiveAsync(context, isGrpc));
     }
 
@@ -51,7 +52,7 @@ internal sealed class OtlpReceiver : IAsyncDisposable
     private static IEnumerable<ByteString> Field(ByteString message, int number)
     {
         var input = message.CreateCodedInput();
-        while (input.ReadTag() is var tag and not 0)
+        for (var tag = input.ReadTag(); tag != 0; tag = input.ReadTag())
         {
             if (WireFormat.GetTagFieldNumber(tag) == number)
                 yield return input.ReadBytes();

@@ -113,7 +113,8 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
     [Fact]
     public async Task Program_in_the_archive_stores_a_key_with_its_own_copy_of_dotnet()
     {
-        var (name, offset) = ($"tkv-{Feed.Version}-{Feed.Runtime}", PlaygroundProcess.FreePortOffset());
+        var name = $"tkv-{Feed.Version}-{Feed.Runtime}";
+        var offset = PlaygroundProcess.FreePortOffset();
         await feed.RunAsync($"tar -xzf packages/{name}.tar.gz && test -f {name}/LICENSE");
         var tkv = $"env -i DOTNET_ROOT=/nowhere {name}/tkv";
         Assert.StartsWith(Feed.Version, await feed.RunAsync($"{tkv} --version"));
@@ -192,10 +193,8 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
         /// <summary>Copies a sample into a project that references packages in place of projects.</summary>
         public string CopySample(string name)
         {
-            var (from, to) = (
-                Path.Combine(Repository.Root, "samples", name),
-                Directory.CreateDirectory(File(name)).FullName
-            );
+            var from = Path.Combine(Repository.Root, "samples", name);
+            var to = Directory.CreateDirectory(File(name)).FullName;
             foreach (var source in Directory.GetFiles(from, "*.cs"))
                 System.IO.File.Copy(source, Path.Combine(to, Path.GetFileName(source)));
             var project = Regex.Replace(

@@ -17,8 +17,12 @@ internal sealed class ServerCluster : IAsyncDisposable
     private readonly ITestOutputHelper? _print;
 
     /// <param name="network">Node n runs on host n + 1 of this network. Null: all nodes use this machine's loopback address.</param>
-    public ServerCluster(int nodes, ITestOutputHelper? print = null, TapNetwork? network = null) =>
-        (_nodes, _print, _network) = (new TkvProcess?[nodes], print, network);
+    public ServerCluster(int nodes, ITestOutputHelper? print = null, TapNetwork? network = null)
+    {
+        _nodes = new TkvProcess?[nodes];
+        _print = print;
+        _network = network;
+    }
 
     /// <summary>The number of members of the meta group. They are the first nodes of the cluster.</summary>
     public int Members { get; init; } = 3;

@@ -67,10 +67,10 @@ public sealed class ServerReportTests(ITestOutputHelper print)
         await using var tikv = new TikvClient(cluster.Endpoints);
         var nodes = await Eventually.NotNullAsync(
             async () =>
-                (await tikv.Monitoring.GetReportAsync(new NodeReportRequest { WithSettings = true })).Nodes is var all
-                && all.All(n => n.Error.Length == 0)
-                    ? all
-                    : null,
+            {
+                var all = (await tikv.Monitoring.GetReportAsync(new NodeReportRequest { WithSettings = true })).Nodes;
+                return all.All(n => n.Error.Length == 0) ? all : null;
+            },
             "all nodes report"
         );
         Assert.All(nodes, node =>

@@ -212,7 +212,8 @@ public class ServerTests(ITestOutputHelper print)
             cluster.Launch(2, "--role store").ReadyAsync()
         );
         await cluster.AreMembersAsync(0, 1, 2);
-        var (address, port) = (cluster.AddressOf(2), cluster.AddressOf(2).Split(':')[1]);
+        var address = cluster.AddressOf(2);
+        var port = cluster.AddressOf(2).Split(':')[1];
         using var output = new StringWriter();
         using var error = new StringWriter();
         var exitCode = await Tkv.RunAsync(
@@ -335,7 +336,8 @@ public class ServerTests(ITestOutputHelper print)
         await cluster.StartAsync(0, 1, 2);
         // The first start lacks --seed, so the node founds its own cluster.
         await cluster.Launch(3, seeds: "").ReadyAsync();
-        var (own, other) = (await ClusterIdAsync(3), await ClusterIdAsync(0));
+        var own = await ClusterIdAsync(3);
+        var other = await ClusterIdAsync(0);
         Assert.Equal(0, await cluster[3].TerminateAsync());
 
         var stray = cluster.Launch(3);

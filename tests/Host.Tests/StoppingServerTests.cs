@@ -19,7 +19,8 @@ public sealed class StoppingServerTests(ITestOutputHelper print)
         await server.StartAsync("--set tikv.management.allow-changes=on");
         using var storeChannel = SingleServer.ChannelTo(server.StorePort);
         using var pdChannel = SingleServer.ChannelTo(server.PdPort);
-        var (store, pd) = (new Tikv.TikvClient(storeChannel), new PD.PDClient(pdChannel));
+        var store = new Tikv.TikvClient(storeChannel);
+        var pd = new PD.PDClient(pdChannel);
         var batch = new BatchCommandsRequest
         {
             RequestIds = { 1 },

@@ -37,7 +37,8 @@ internal sealed class TimestampLoad : IAsyncDisposable
 
     private TimestampLoad(TikvClient client, TimestampOrder order)
     {
-        (_client, _order) = (client, order);
+        _client = client;
+        _order = order;
         _running = Task.Run(TakeAsync);
     }
 

@@ -103,7 +103,8 @@ public sealed class KeyspacesTests
         Assert.Equal(KeyKind.Transactional, Choose(KeyKind.Raw).KeyKind);
         Assert.Equal(KeyKind.Transactional, Identity().KeyKind);
         Assert.Equal(events, _journal.Count);
-        var (replayed, restored) = (New(2, APIVersion.V1), New(3, APIVersion.V1));
+        var replayed = New(2, APIVersion.V1);
+        var restored = New(3, APIVersion.V1);
         _journal.ForEach(replayed.Apply);
         restored.Restore(_pd.ToSnapshot());
         Assert.Equal(KeyKind.Transactional, replayed.ToSnapshot().KeyKind);
@@ -133,7 +134,8 @@ public sealed class KeyspacesTests
         Assert.Equal(["r000002", "x000000", "x000001", "x000002"], SplitKeys(region));
         region.EndKey = Bound("r000002");
         Assert.Empty(SplitKeys(region));
-        (region.StartKey, region.EndKey) = (Bound("x000002"), ByteString.Empty);
+        region.StartKey = Bound("x000002");
+        region.EndKey = ByteString.Empty;
         Assert.Empty(SplitKeys(region));
     }
 

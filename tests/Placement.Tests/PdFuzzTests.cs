@@ -24,7 +24,8 @@ public sealed class PdFuzzTests
     [Fact]
     public void No_request_makes_PD_throw_now_or_on_replay()
     {
-        var (persisted, watch) = (new HashSet<Type>(), Stopwatch.StartNew());
+        var persisted = new HashSet<Type>();
+        var watch = Stopwatch.StartNew();
         var seed = Fuzz.Seed;
         for (; seed < Fuzz.Seed + FewestSeeds || watch.Elapsed < Fuzz.Time; seed++)
         {
@@ -202,7 +203,9 @@ public sealed class PdFuzzTests
         /// <summary>Checks that both the journal and a snapshot lead to PD's state, and goes on with one of them.</summary>
         private void Restart()
         {
-            var (snapshot, replayed, restored) = (_pd.ToSnapshot(), NewPd(), NewPd());
+            var snapshot = _pd.ToSnapshot();
+            var replayed = NewPd();
+            var restored = NewPd();
             Journal.ForEach(e => replayed.Apply(Copy(e)));
             restored.Restore((PlacementSnapshot)Copy(snapshot));
             Assert.Equal(Sorted(snapshot), Sorted(replayed.ToSnapshot()));

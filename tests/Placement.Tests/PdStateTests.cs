@@ -527,10 +527,8 @@ public sealed class PdStateTests
     {
         Bootstrap();
         Persist([_pd.ExtendTimestamps(end: 9_000, TimeSpan.FromSeconds(2))]);
-        var (issued, first) = (
-            Ask<AllocIDResponse>(new AllocIDRequest { Header = Header }).Id,
-            _pd.ToSnapshot().FirstRegion
-        );
+        var issued = Ask<AllocIDResponse>(new AllocIDRequest { Header = Header }).Id;
+        var first = _pd.ToSnapshot().FirstRegion;
         Persist([Reset(new Store { Id = 3, Address = "old:3" }, new Store { Id = 77, Address = "host:77" })]);
         Restart();
         Assert.True(Ask<AllocIDResponse>(new AllocIDRequest { Header = Header }).Id > issued + 1_000_000);

@@ -131,7 +131,10 @@ internal sealed class RandomRequests(Random random, RegionTable regions)
         region.RegionEpoch.Version += (ulong)random.Next(2);
         region.RegionEpoch.ConfVer += (ulong)random.Next(2);
         if (OneIn(2))
-            (region.StartKey, region.EndKey) = (Key(), Key());
+        {
+            region.StartKey = Key();
+            region.EndKey = Key();
+        }
         if (OneIn(3))
             region.Id = (ulong)random.Next(30);
         if (OneIn(5))

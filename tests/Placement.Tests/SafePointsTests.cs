@@ -143,8 +143,10 @@ public sealed class SafePointsTests
         {
             var random = new Random(seed);
             var promised = new Dictionary<string, (ulong Ts, long Until)>();
-            var (wall, latest) = (Noon, Noon);
-            var (txn, gc) = (0ul, 0ul);
+            var wall = Noon;
+            var latest = Noon;
+            var txn = 0ul;
+            var gc = 0ul;
             _points = new SafePointTable();
             for (var step = 0; step < 80; step++)
             {
@@ -183,7 +185,8 @@ public sealed class SafePointsTests
 
                 var at = $"seed {seed}, step {step}";
                 Assert.True(_points.Txn >= txn && _points.Gc >= gc && _points.Gc <= _points.Txn, at);
-                (txn, gc) = (_points.Txn, _points.Gc);
+                txn = _points.Txn;
+                gc = _points.Gc;
                 // Checks the barriers that had not expired at any time that the clock has shown.
                 foreach (var (name, (ts, until)) in promised.Where(p => p.Value.Until >= latest))
                 {

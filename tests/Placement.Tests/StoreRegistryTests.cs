@@ -278,7 +278,9 @@ public sealed class StoreRegistryTests
         _now += TimeSpan.FromSeconds(20);
         Heartbeat(1);
         Heartbeat(2);
-        var (one, two, three) = (region.Peers[0], region.Peers[1], region.Peers[2]);
+        var one = region.Peers[0];
+        var two = region.Peers[1];
+        var three = region.Peers[2];
 
         // Before the leader's own peer is removed, the leadership is transferred to a peer that can take over.
         var step = Report(region, three, pending: [one]);
@@ -312,12 +314,14 @@ public sealed class StoreRegistryTests
 
         // The region's leader leaves a joint configuration by itself.
         region = region.Clone();
-        (region.Peers[2].Role, region.Peers[3].Role) = (PeerRole.DemotingVoter, PeerRole.IncomingVoter);
+        region.Peers[2].Role = PeerRole.DemotingVoter;
+        region.Peers[3].Role = PeerRole.IncomingVoter;
         region.RegionEpoch.ConfVer += 2;
         Assert.Null(Report(region, one).ChangePeerV2);
 
         region = region.Clone();
-        (region.Peers[2].Role, region.Peers[3].Role) = (PeerRole.Learner, PeerRole.Voter);
+        region.Peers[2].Role = PeerRole.Learner;
+        region.Peers[3].Role = PeerRole.Voter;
         region.RegionEpoch.ConfVer += 2;
         var removed = Assert.Single(Report(region, one).ChangePeerV2.Changes);
         Assert.Equal((ConfChangeType.RemoveNode, three.Id), (removed.ChangeType, removed.Peer.Id));
@@ -347,7 +351,9 @@ public sealed class StoreRegistryTests
         Assert.Equal(StoreCondition.Removing, Status(4).Condition);
         Assert.Contains("have not reported", Status(4).WaitsFor);
         var right = left.Clone();
-        (right.Id, right.StartKey, right.EndKey) = (99, left.EndKey, ByteString.Empty);
+        right.Id = 99;
+        right.StartKey = left.EndKey;
+        right.EndKey = ByteString.Empty;
         Report(right, right.Peers[0]);
         Heartbeat(1);
         Assert.Equal(StoreCondition.Tombstone, Status(4).Condition);
@@ -398,7 +404,8 @@ public sealed class StoreRegistryTests
         Persist(_pd.Start([]));
         var region = Bootstrap(4);
         var right = region.Clone();
-        (right.Id, right.StartKey) = (99, ByteString.CopyFromUtf8("m"));
+        right.Id = 99;
+        right.StartKey = ByteString.CopyFromUtf8("m");
         right.RegionEpoch.Version++;
         region = region.Clone();
         region.EndKey = right.StartKey;

@@ -248,8 +248,12 @@ internal sealed class StoreRemovalSimulation
             Lead(region, Any(able).Id);
     }
 
-    private static void Lead(ModelRegion region, ulong peerId) =>
-        (region.Leader, region.Term, region.MustReport) = (peerId, region.Term + 1, true);
+    private static void Lead(ModelRegion region, ulong peerId)
+    {
+        region.Leader = peerId;
+        region.Term++;
+        region.MustReport = true;
+    }
 
     private void Split(ModelRegion region)
     {
@@ -285,7 +289,8 @@ internal sealed class StoreRemovalSimulation
                 )
                 .Select(p => p.Id)
         );
-        (region.Config, region.MustReport) = (regions[1], true);
+        region.Config = regions[1];
+        region.MustReport = true;
         _regions.Add(left);
     }
 
@@ -385,7 +390,8 @@ internal sealed class StoreRemovalSimulation
         var (error, next) = RegionState.ChangePeers(region.Config, request);
         Assert.True(error is null, $"a step makes no sense: {error}");
         region.Empty.UnionWith(next.Peers.Where(p => region.Config.Peers.All(q => q.Id != p.Id)).Select(p => p.Id));
-        (region.Config, region.MustReport) = (next, true);
+        region.Config = next;
+        region.MustReport = true;
     }
 
     private void Check()

@@ -15,7 +15,8 @@ public sealed class PackedRowTests
     [InlineData(128, 127, long.MaxValue)]
     public void Row_is_read_back_whole_or_not_at_all(int keyBytes, int valueBytes, long livesUntil)
     {
-        var (key, value) = (Enumerable.Repeat((byte)0xFF, keyBytes).ToArray(), new byte[valueBytes]);
+        var key = Enumerable.Repeat((byte)0xFF, keyBytes).ToArray();
+        var value = new byte[valueBytes];
         var packed = Pack(key, value, livesUntil);
 
         var row = new PackedRow((byte[])[.. packed, 7]);
@@ -37,7 +38,8 @@ public sealed class PackedRowTests
     [Fact]
     public void Sum_ignores_the_order_but_not_expiry_times_or_the_end_of_a_key()
     {
-        var (lasting, expiring) = (Pack("a"u8, "bc"u8, 0), Pack("a"u8, "bc"u8, 5));
+        var lasting = Pack("a"u8, "bc"u8, 0);
+        var expiring = Pack("a"u8, "bc"u8, 5);
         Assert.Equal(RowSum.Of(expiring) + RowSum.Of(lasting), RowSum.Of([.. lasting, .. expiring], aliveAt: 5));
         Assert.Equal(RowSum.Of(lasting), RowSum.Of([.. lasting, .. expiring], aliveAt: 6));
         Assert.NotEqual(RowSum.Of(lasting), RowSum.Of(expiring));

@@ -45,10 +45,12 @@ public partial class WireFactsTests
                 wrong.Add($"{message.FullName}: kvproto has no such message");
             foreach (var field in message.Fields.InDeclarationOrder().Where(f => f.FieldNumber < FirstOwnField))
             {
-                var label =
-                    field.IsMap ? "map"
-                    : field.IsRepeated ? "repeated"
-                    : "optional";
+                var label = field switch
+                {
+                    { IsMap: true } => "map",
+                    { IsRepeated: true } => "repeated",
+                    _ => "optional",
+                };
                 var ours = $"{field.Name} {TypeName(field)} {label} {field.ContainingOneof?.Name}";
                 var theirs = facts.TryGetValue((message.FullName, field.FieldNumber), out var r)
                     ? $"{r[3]} {r[4]} {r[5]} {r[6]}"
@@ -106,10 +108,8 @@ public partial class WireFactsTests
                 Assert.Contains(row[4], message.ReservedName);
                 continue;
             }
-            var (from, to) = (
-                int.Parse(row[2], CultureInfo.InvariantCulture),
-                int.Parse(row[3], CultureInfo.InvariantCulture)
-            );
+            var from = int.Parse(row[2], CultureInfo.InvariantCulture);
+            var to = int.Parse(row[3], CultureInfo.InvariantCulture);
             Assert.Contains(message.ReservedRange, r => r.Start == from && r.End == to + 1);
         }
     }

@@ -20,10 +20,12 @@ public class GroupConfigTests
                     .Split(' ', StringSplitOptions.RemoveEmptyEntries)
                     .Select(c => new ConfChangeSingle
                     {
-                        ChangeType =
-                            c[0] == 'v' ? ConfChangeType.AddNode
-                            : c[0] == 'l' ? ConfChangeType.AddLearnerNode
-                            : ConfChangeType.RemoveNode,
+                        ChangeType = c[0] switch
+                        {
+                            'v' => ConfChangeType.AddNode,
+                            'l' => ConfChangeType.AddLearnerNode,
+                            _ => ConfChangeType.RemoveNode,
+                        },
                         NodeId = ulong.Parse(c[1..]),
                     }),
             },

@@ -53,10 +53,13 @@ public class QuorumTests
                 var majority = votes.Length / 2 + 1;
                 var canWin = votes.Count(v => v != false) >= majority;
                 var canLose = votes.Count(v => v != true) > votes.Length - majority;
-                var expected =
-                    !canWin ? VoteOutcome.Lost
-                    : !canLose ? VoteOutcome.Won
-                    : VoteOutcome.Pending;
+                VoteOutcome expected;
+                if (!canWin)
+                    expected = VoteOutcome.Lost;
+                else if (!canLose)
+                    expected = VoteOutcome.Won;
+                else
+                    expected = VoteOutcome.Pending;
                 return Quorum.Count(voters, v => votes[v]) == expected;
             })
         );
@@ -75,10 +78,13 @@ public class QuorumTests
                     ulong Value(ulong id) => (int)id < values.Length ? values[id] : 0UL;
                     bool? Vote(ulong id) => (int)id < votes.Length ? votes[id] : null;
                     var halves = new[] { Quorum.Count(config.Voters, Vote), Quorum.Count(config.Outgoing, Vote) };
-                    var outcome =
-                        halves.Contains(VoteOutcome.Lost) ? VoteOutcome.Lost
-                        : halves.Contains(VoteOutcome.Pending) ? VoteOutcome.Pending
-                        : VoteOutcome.Won;
+                    VoteOutcome outcome;
+                    if (halves.Contains(VoteOutcome.Lost))
+                        outcome = VoteOutcome.Lost;
+                    else if (halves.Contains(VoteOutcome.Pending))
+                        outcome = VoteOutcome.Pending;
+                    else
+                        outcome = VoteOutcome.Won;
                     return config.Reached(Value)
                             == Math.Min(Quorum.Reached(config.Voters, Value), Quorum.Reached(config.Outgoing, Value))
                         && config.Count(Vote) == outcome;

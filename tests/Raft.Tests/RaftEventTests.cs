@@ -132,7 +132,8 @@ public class RaftEventTests
             group.PassElectionTimeout();
             Assert.True(group[2].Node.Campaign(group.Now));
             var refusal = Refusal(from: 3, to: 2, term: 6);
-            (refusal.Commit, refusal.LogTerm) = (6, 6);
+            refusal.Commit = 6;
+            refusal.LogTerm = 6;
             Step(group, refusal);
         },
         [(RaftEventKind.SteppedDown, "it has not heard from a majority for an election timeout")] = group =>

@@ -184,10 +184,12 @@ internal sealed class Scenario
         };
         foreach (var word in words.Where(w => w != "leave"))
         {
-            var type =
-                word[0] == 'v' ? ConfChangeType.AddNode
-                : word[0] == 'l' ? ConfChangeType.AddLearnerNode
-                : ConfChangeType.RemoveNode;
+            var type = word[0] switch
+            {
+                'v' => ConfChangeType.AddNode,
+                'l' => ConfChangeType.AddLearnerNode,
+                _ => ConfChangeType.RemoveNode,
+            };
             change.Changes.Add(new ConfChangeSingle { ChangeType = type, NodeId = ulong.Parse(word[1..]) });
         }
         Print(Group[id].Node.ProposeConfChange(change));

@@ -20,8 +20,12 @@ internal sealed class TestPeer
 
     public TestPeer(TestGroup group, RaftConfig config, ConfState confState, ulong index, ulong term)
     {
-        (_group, Config, _confState) = (group, config, confState);
-        (_appliedIndex, _truncatedIndex, _truncatedTerm) = (index, index, term);
+        _group = group;
+        Config = config;
+        _confState = confState;
+        _appliedIndex = index;
+        _truncatedIndex = index;
+        _truncatedTerm = term;
         _hardState = new HardState { Term = term, Commit = index };
         Node = Create();
     }
@@ -130,8 +134,10 @@ internal sealed class TestPeer
     private void Install(SnapshotMetadata metadata)
     {
         _journal.Clear();
-        (_truncatedIndex, _truncatedTerm) = (metadata.Index, metadata.Term);
-        (_appliedIndex, _confState) = (metadata.Index, metadata.ConfState);
+        _truncatedIndex = metadata.Index;
+        _truncatedTerm = metadata.Term;
+        _appliedIndex = metadata.Index;
+        _confState = metadata.ConfState;
     }
 
     private RaftNode Create() =>

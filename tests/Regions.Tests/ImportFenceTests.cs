@@ -40,12 +40,8 @@ public sealed class ImportFenceTests
         var (next, refusal) = ImportFence.Apply(region, fence);
 
         var changed = $"{(next.IsImporting ? "closed" : "opened")} by {next.ImportId}";
-        Assert.Equal(
-            expected,
-            refusal is not null ? "refused"
-                : ReferenceEquals(next, region) ? "unchanged"
-                : changed
-        );
+        var result = ReferenceEquals(next, region) ? "unchanged" : changed;
+        Assert.Equal(expected, refusal is null ? result : "refused");
         Assert.Equal(expected == changed ? 2ul : 1, next.RegionEpoch.Version);
         Assert.Equal((discards, discards ? id : 0), (ImportFence.Discards(region, fence), next.GcSafePoint));
     }

@@ -66,7 +66,8 @@ internal sealed class CertificateAuthority
 
     private X509Certificate2 Sign(CertificateRequest request, ECDsa key, int firstDay, double lastDay)
     {
-        var (begin, end) = (DateTimeOffset.UtcNow.AddDays(firstDay), DateTimeOffset.UtcNow.AddDays(lastDay));
+        var begin = DateTimeOffset.UtcNow.AddDays(firstDay);
+        var end = DateTimeOffset.UtcNow.AddDays(lastDay);
         using var signed = request.Create(_certificate, begin, end, RandomNumberGenerator.GetBytes(8));
         return signed.CopyWithPrivateKey(key);
     }

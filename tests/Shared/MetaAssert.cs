@@ -17,7 +17,8 @@ internal static class MetaAssert
             };
             Assert.Equal(model.Highest(id), Ask(view, askHighest).HighestSequenceNr);
             Assert.Equal(model.Events(id), Read(view, id, 0, long.MaxValue, long.MaxValue, long.MaxValue).Events);
-            var (highest, first) = (model.Highest(id), model.Highest(id) - model.Events(id).Count + 1);
+            var highest = model.Highest(id);
+            var first = model.Highest(id) - model.Events(id).Count + 1;
             long[] edges = [-1, 1, first - 1, first, (first + highest) / 2, highest, highest + 1];
             foreach (var from in edges.Distinct())
             {
@@ -65,7 +66,8 @@ internal static class MetaAssert
             MaxEvents = max,
             MaxBytes = maxBytes,
         };
-        (read.FromSequenceNr, read.ToSequenceNr) = (from, to);
+        read.FromSequenceNr = from;
+        read.ToSequenceNr = to;
         return Ask(view, new MetaQuery { ReadEvents = read });
     }
 

@@ -113,7 +113,8 @@ internal sealed class MetaModel
 
     private MetaResult Execute(Command.AppendEvents append)
     {
-        var (id, accepted) = (append.PersistenceId, _accepted[append.PersistenceId]);
+        var id = append.PersistenceId;
+        var accepted = _accepted[append.PersistenceId];
         var first = append.Events[0].SequenceNr;
         if (first == accepted.Count + 1)
         {

@@ -79,10 +79,12 @@ internal sealed class RandomEtcdRequests(Random random)
             RangeEnd = End(),
             Limit = limit,
             // Only its leases can make a valid transaction fail, because etcd chooses another one of several errors.
-            Revision =
-                !OneIn(3) ? 0
-                : depth == 0 ? NearRevision()
-                : Revision,
+            Revision = OneIn(3) switch
+            {
+                false => 0,
+                true when depth == 0 => NearRevision(),
+                true => Revision,
+            },
             SortOrder = order,
             // Without an order, etcd applies the limit before it sorts.
             SortTarget = order == SortOrder.None && limit > 0 ? SortTarget.Key : (SortTarget)random.Next(5),
@@ -118,17 +120,23 @@ internal sealed class RandomEtcdRequests(Random random)
             3 => new() { Target = CompareTarget.Lease, Lease = random.Next(3) },
             _ => new() { Target = CompareTarget.Value, Value = Value() },
         };
-        (compare.Key, compare.RangeEnd, compare.Result) = (Key(), End(), (CompareResult)random.Next(4));
+        compare.Key = Key();
+        compare.RangeEnd = End();
+        compare.Result = (CompareResult)random.Next(4);
         return compare;
     }
 
     private ByteString Key() =>
         OneIn(100) ? ByteString.Empty : ByteString.CopyFromUtf8(_keys[random.Next(_keys.Length)]);
 
-    private ByteString End() =>
-        OneIn(3) ? ByteString.Empty
-        : OneIn(4) ? ByteString.CopyFrom(0)
-        : Key();
+    private ByteString End()
+    {
+        if (OneIn(3))
+            return ByteString.Empty;
+        if (OneIn(4))
+            return ByteString.CopyFrom(0);
+        return Key();
+    }
 
     private ByteString Value() => OneIn(3) ? ByteString.Empty : ByteString.CopyFromUtf8($"{random.Next(4)}");
 

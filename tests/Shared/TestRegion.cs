@@ -60,7 +60,10 @@ internal sealed class TestRegion
             var decision = Decide(command);
             Apply(command, WritesOf(decision));
             if (decision is TxnDecision.SetFlashback guard)
-                (_region, decision) = (RegionState.WithFlashback(_region, guard.StartTs), guard.Then);
+            {
+                _region = RegionState.WithFlashback(_region, guard.StartTs);
+                decision = guard.Then;
+            }
             if (decision is not TxnDecision.Next next || steps == maxSteps)
                 return (decision, steps, null);
             command = next.Command;
@@ -73,7 +76,8 @@ internal sealed class TestRegion
     /// </summary>
     private TxnDecision Decide(TxnCommand command)
     {
-        var (first, second) = (DecideOnce(command, LocksOf(command)), DecideOnce(command, null));
+        var first = DecideOnce(command, LocksOf(command));
+        var second = DecideOnce(command, null);
         Assert.Equal(WritesOf(first)?.Mutations ?? [], WritesOf(second)?.Mutations ?? []);
         return second;
     }

@@ -35,7 +35,8 @@ internal sealed class Checker
 
     public Checker(World world, ulong bootstrapIndex)
     {
-        (_world, _bootstrapIndex) = (world, bootstrapIndex);
+        _world = world;
+        _bootstrapIndex = bootstrapIndex;
         CompletedPosition = bootstrapIndex;
     }
 
@@ -96,10 +97,12 @@ internal sealed class Checker
         );
         if (message.Term != disk.HardState.Term)
             return;
-        var vote =
-            message.MsgType == MessageType.MsgRequestVote ? node.Id
-            : message.MsgType == MessageType.MsgRequestVoteResponse ? message.To
-            : 0;
+        var vote = message.MsgType switch
+        {
+            MessageType.MsgRequestVote => node.Id,
+            MessageType.MsgRequestVoteResponse => message.To,
+            _ => 0ul,
+        };
         World.Check(vote == 0 || disk.HardState.Vote == vote, () =>
             $"durability: peer {node.Id} votes for {vote} in term {message.Term}, and its disk knows a vote for {disk.HardState.Vote}"
         );

@@ -68,10 +68,13 @@ internal sealed class Client(Cluster cluster)
     private Operation Draw(ulong floor)
     {
         var profile = cluster.Profile;
-        var kind =
-            _world.Chance(profile.ReadShare) ? OperationKind.Read
-            : _world.Chance(0.3) ? OperationKind.CompareAndSwap
-            : OperationKind.Write;
+        OperationKind kind;
+        if (_world.Chance(profile.ReadShare))
+            kind = OperationKind.Read;
+        else if (_world.Chance(0.3))
+            kind = OperationKind.CompareAndSwap;
+        else
+            kind = OperationKind.Write;
         var id = cluster.NextOperationId();
         Operation? operation = null;
         operation = new Operation(

@@ -17,7 +17,8 @@ internal sealed class Cluster
 
     public Cluster(World world, SimProfile profile)
     {
-        (World, Profile) = (world, profile);
+        World = world;
+        Profile = profile;
         Settings = DrawSettings();
         ThinkTime = world.Pick([0.2, 1, 4]);
         Network = new Network(world, profile, Settings.ElectionTimeout);

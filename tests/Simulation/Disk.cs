@@ -25,7 +25,8 @@ internal sealed class Disk
     public Disk(StateMachine? initial)
     {
         _states = [initial ?? StateMachine.Empty];
-        (TruncatedIndex, TruncatedTerm) = (State.Applied, State.AppliedTerm);
+        TruncatedIndex = State.Applied;
+        TruncatedTerm = State.AppliedTerm;
         HardState = new HardState { Term = TruncatedTerm, Commit = TruncatedIndex };
     }
 
@@ -80,7 +81,8 @@ internal sealed class Disk
         if (index <= TruncatedIndex)
             return;
         _entries.RemoveRange(0, (int)(index - TruncatedIndex));
-        (TruncatedIndex, TruncatedTerm) = (index, term);
+        TruncatedIndex = index;
+        TruncatedTerm = term;
     }
 
     /// <summary>Simulates a power failure: loses or keeps the write in flight, and loses some of the unsynced states.</summary>
@@ -118,7 +120,8 @@ internal sealed class Disk
     private void Install(Snapshot snapshot)
     {
         _entries.Clear();
-        (TruncatedIndex, TruncatedTerm) = (snapshot.Metadata.Index, snapshot.Metadata.Term);
+        TruncatedIndex = snapshot.Metadata.Index;
+        TruncatedTerm = snapshot.Metadata.Term;
         _states.Clear();
         _states.Add(StateMachine.From(snapshot));
     }

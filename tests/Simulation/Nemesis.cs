@@ -17,7 +17,9 @@ internal sealed class Nemesis
 
     public Nemesis(Cluster cluster)
     {
-        (_cluster, _world, _profile) = (cluster, cluster.World, cluster.Profile);
+        _cluster = cluster;
+        _world = cluster.World;
+        _profile = cluster.Profile;
         _timeout = cluster.Settings.ElectionTimeout;
         _faults =
         [

@@ -35,7 +35,10 @@ internal sealed partial class SimNode
 
     public SimNode(Cluster cluster, ulong id, Disk disk)
     {
-        (_cluster, _world, Id, Disk) = (cluster, cluster.World, id, disk);
+        _cluster = cluster;
+        _world = cluster.World;
+        Id = id;
+        Disk = disk;
         disk.Written = entries => cluster.Checker.ObserveEntries(this, entries);
         // The rates of any two clocks stay within the drift bound. The extremes are picked often, because they are the most likely to
         // show bugs.

@@ -39,7 +39,8 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
             var ofKind = kinds[seed % kinds.Count].ToList();
             var file = ofKind[random.Next(ofKind.Count)];
             var path = Path.Combine(_copy.Directory, file);
-            var (offset, bit) = (random.NextInt64(new FileInfo(path).Length), random.Next(8));
+            var offset = random.NextInt64(new FileInfo(path).Length);
+            var bit = random.Next(8);
             Flip(path, offset, bit);
             var outcome = $"{Kind(file)}: {Outcome($"seed {seed}: bit {bit} at {offset} of {file}")}";
             outcomes[outcome] = outcomes.GetValueOrDefault(outcome) + 1;

@@ -306,7 +306,8 @@ public sealed class PersistenceTests : IDisposable
             Command<AppendUnserializable>(_ => PersistAsync(new Entry(), _ => Sender.Tell(new Done())));
             Command<Truncate>(truncate =>
             {
-                (_waiting, _deleteTo) = (Sender, truncate.DeleteTo);
+                _waiting = Sender;
+                _deleteTo = truncate.DeleteTo;
                 // Set the snapshot's number here. Eventsourced.SaveSnapshot would use the actor's last number, and recovery would skip the
                 // events that are still in the log.
                 var metadata = new Akka.Persistence.SnapshotMetadata(

@@ -103,12 +103,10 @@ public class RawValueTests
     [Fact]
     public void Checksum_does_not_depend_on_the_order_and_can_be_combined()
     {
-        var (forth, back, left, right) = (
-            new RangeChecksum(),
-            new RangeChecksum(),
-            new RangeChecksum(),
-            new RangeChecksum()
-        );
+        var forth = new RangeChecksum();
+        var back = new RangeChecksum();
+        var left = new RangeChecksum();
+        var right = new RangeChecksum();
         forth.Add("a"u8, "1"u8);
         forth.Add("bb"u8, "22"u8);
         back.Add("bb"u8, "22"u8);

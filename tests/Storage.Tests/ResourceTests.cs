@@ -91,21 +91,32 @@ public sealed class ResourceTests
     [Fact]
     public void Heap_counts_as_nearly_full_only_if_a_collection_does_not_help()
     {
-        var (time, live, garbage, collections) = (new Clock(), 100L, 800L, 0);
+        var time = new Clock();
+        var live = 100L;
+        var garbage = 800L;
+        var collections = 0;
         var watch = new HeapWatch(
             1000,
             () => live + garbage,
-            () => (garbage, collections) = (0, collections + 1),
+            () =>
+            {
+                garbage = 0;
+                collections++;
+            },
             time
         );
         Assert.False(watch.IsNearlyFull());
-        (garbage, time.Milliseconds) = (800, 500);
+        garbage = 800;
+        time.Milliseconds = 500;
         Assert.False(watch.IsNearlyFull());
         Assert.Equal(1, collections);
 
-        (live, time.Milliseconds) = (900, 2000);
+        live = 900;
+        time.Milliseconds = 2000;
         Assert.True(watch.IsNearlyFull());
-        (live, garbage, time.Milliseconds) = (100, 800, 2500);
+        live = 100;
+        garbage = 800;
+        time.Milliseconds = 2500;
         Assert.True(watch.IsNearlyFull());
         Assert.Equal(2, collections);
         time.Milliseconds = 3000;
@@ -118,11 +129,9 @@ public sealed class ResourceTests
     [InlineData(int.MaxValue)]
     public void Clients_are_refused_first_and_no_connection_gets_the_descriptors_for_files(long limit)
     {
-        var (client, management, node) = (
-            FileDescriptors.FirstRefused(ConnectionKind.Client, limit),
-            FileDescriptors.FirstRefused(ConnectionKind.Management, limit),
-            FileDescriptors.FirstRefused(ConnectionKind.Node, limit)
-        );
+        var client = FileDescriptors.FirstRefused(ConnectionKind.Client, limit);
+        var management = FileDescriptors.FirstRefused(ConnectionKind.Management, limit);
+        var node = FileDescriptors.FirstRefused(ConnectionKind.Node, limit);
         Assert.True(limit / 2 < client && client < management && management < node);
         Assert.True(limit - node >= FileDescriptors.ForTableFiles(limit) + 128);
     }

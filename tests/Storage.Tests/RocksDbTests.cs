@@ -109,8 +109,10 @@ public sealed class RocksDbTests : IDisposable
     public void Use_after_dispose_throws()
     {
         Put("a"u8, "1"u8);
-        var (data, journal) = (Data, _store.Engines.Journal);
-        var (batch, snapshot) = (data.NewBatch(), data.NewSnapshot());
+        var data = Data;
+        var journal = _store.Engines.Journal;
+        var batch = data.NewBatch();
+        var snapshot = data.NewSnapshot();
         var cursor = snapshot.OpenCursor(ColumnFamily.Default, [], []);
         cursor.SeekToFirst();
         Assert.Equal("a"u8, cursor.Key);

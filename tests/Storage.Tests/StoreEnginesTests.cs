@@ -319,7 +319,8 @@ public sealed class StoreEnginesTests : IDisposable
     {
         for (var i = 0; i < 20; i++)
             _store.Reopen();
-        var (files, threads) = (OpenFiles(), Threads());
+        var files = OpenFiles();
+        var threads = Threads();
         for (var i = 0; i < 150; i++)
             _store.Reopen();
         // If every opening leaked one, there would be 150 more. The limits leave room for other tests in this process.

@@ -78,7 +78,9 @@ internal sealed class BackupRunner : UntypedActor
     private void Start(StartBackup order)
     {
         _log.BackupStarted(order.Name, order.Spec.Location);
-        var (pd, self, stop) = (Context.Parent, Self, _backups[order.Name] = new CancellationTokenSource());
+        var pd = Context.Parent;
+        var self = Self;
+        var stop = _backups[order.Name] = new CancellationTokenSource();
         Task.Run(() => new BackupAttempt(Client, order, stop.Token).RunAsync(Report))
             .PipeTo(
                 Self,
@@ -91,8 +93,11 @@ internal sealed class BackupRunner : UntypedActor
 
     private void Start(FeedRecord feed)
     {
-        var (name, last) = (feed.Spec.Name, feed.Progress);
-        var (pd, self, stop) = (Context.Parent, Self, _feeds[name] = new CancellationTokenSource());
+        var name = feed.Spec.Name;
+        var last = feed.Progress;
+        var pd = Context.Parent;
+        var self = Self;
+        var stop = _feeds[name] = new CancellationTokenSource();
         if (last.Error.Length == 0)
             _log.FeedStarted(name, feed.Spec.Location);
         Task.Run(() => Client.RunFeedAsync(feed, Report, stop.Token))

@@ -257,10 +257,11 @@ internal sealed class RequestGateway : UntypedActor
         // Refuse a safe point above PD's: garbage collection would remove versions that other clients still read,
         // and this cannot be undone.
         if (message is GCRequest { SafePoint: var safePoint } && safePoint > _node.SafePoints.Gc)
-            (request, refusal) = (
-                null,
-                $"safe point {safePoint} is beyond PD's safe point, which this store knows to be {_node.SafePoints.Gc}"
-            );
+        {
+            request = null;
+            refusal =
+                $"safe point {safePoint} is beyond PD's safe point, which this store knows to be {_node.SafePoints.Gc}";
+        }
         if (request is null)
         {
             responder.Respond(scope.Fail(message, refusal!));

@@ -119,7 +119,8 @@ internal sealed class BatchReplies(IActorRef sender, IActorRef gateway, Response
         while (!_ready.IsEmpty)
         {
             var batch = new BatchCommandsResponse();
-            var (bytes, reserved) = (0, 0L);
+            var bytes = 0;
+            var reserved = 0L;
             while (bytes < maxBytes && _ready.TryDequeue(out var next))
             {
                 bytes += next.Response.CalculateSize() + 16;

@@ -19,10 +19,13 @@ public static class ResourceBudgetReader
             var share = resources.ReadDouble("share");
             if (share is not (> 0 and <= 1))
                 throw Invalid(resources, "share", "above 0 and at most 1");
-            long? memory =
-                resources.IsAuto("memory") ? null
-                : resources.ReadByteSize("memory") is { } bytes and >= MinMemoryBytes ? bytes
-                : throw Invalid(resources, "memory", $"auto, or at least {MinMemoryBytes >> 20} MiB");
+            long? memory = null;
+            if (!resources.IsAuto("memory"))
+            {
+                memory = resources.ReadByteSize("memory");
+                if (memory is null or < MinMemoryBytes)
+                    throw Invalid(resources, "memory", $"auto, or at least {MinMemoryBytes >> 20} MiB");
+            }
             return ResourceBudget.Of(ProcessLimits.Read(), share, memory);
         }
     }

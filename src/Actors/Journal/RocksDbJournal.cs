@@ -47,7 +47,8 @@ public sealed class RocksDbJournal : AsyncWriteJournal
     {
         var journal = _storage.Engines.Journal;
         await journal.WhenDurable();
-        var (from, left) = (fromSequenceNr, max);
+        var from = fromSequenceNr;
+        var left = max;
         // Read in chunks, so that a long log neither pins old table files nor delays other recoveries.
         while (left > 0 && from <= toSequenceNr)
         {
@@ -58,7 +59,8 @@ public sealed class RocksDbJournal : AsyncWriteJournal
             );
             if (read.Count < wanted)
                 return;
-            (from, left) = (read.Last + 1, left - read.Count);
+            from = read.Last + 1;
+            left -= read.Count;
         }
     }
 

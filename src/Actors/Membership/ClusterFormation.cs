@@ -133,7 +133,8 @@ internal sealed class ClusterFormation
             return;
         }
 
-        (_newestIncarnation, _founder) = (record?.Revision ?? 0, incarnation?.Founder);
+        _newestIncarnation = record?.Revision ?? 0;
+        _founder = incarnation?.Founder;
         Observe(view);
         RestartIfOutdated();
         if (_hasEnded)

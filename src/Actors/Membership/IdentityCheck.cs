@@ -55,7 +55,10 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
             return new IdentityDecision(IdentityVerdict.Confirmed);
 
         var isMember = own.GroupId != 0;
-        var (same, blank, expected, open) = (0, 0, 0, 0);
+        var same = 0;
+        var blank = 0;
+        var expected = 0;
+        var open = 0;
         var foreign = new List<string>();
         foreach (var other in Others)
         {

@@ -185,7 +185,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             case MembershipRequest request:
                 if (_formation.Answer(request, View()) is { } answer)
                 {
-                    (answer.Identity, answer.ClusterVersion) = (_group.Identity.Current, _version.Current);
+                    answer.Identity = _group.Identity.Current;
+                    answer.ClusterVersion = _version.Current;
                     Sender.Tell(answer);
                 }
 
@@ -270,7 +271,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     private void Receive(MembershipResponse response, TimeSpan now)
     {
-        var (address, identity) = (response.From.Address, response.Identity);
+        var address = response.From.Address;
+        var identity = response.Identity;
         _identities.Receive(address, identity);
         if (identity is not null)
         {
@@ -334,7 +336,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                     );
                 break;
             case FormationAction.CommitRecord commit:
-                var (number, incarnation) = (commit.ExpectedRevision + 1, commit.Incarnation);
+                var number = commit.ExpectedRevision + 1;
+                var incarnation = commit.Incarnation;
                 _group
                     .PutRecordAsync(Record, commit.ExpectedRevision, incarnation.ToByteString())
                     .PipeTo(

@@ -21,7 +21,8 @@ internal sealed class QuarantineGuard : MinimalActorRef
 
     private QuarantineGuard(ExtendedActorSystem system)
     {
-        (_provider, _events) = ((IRemoteActorRefProvider)system.Provider, system.EventStream);
+        _provider = (IRemoteActorRefProvider)system.Provider;
+        _events = system.EventStream;
         Path = _provider.TempPath();
     }
 

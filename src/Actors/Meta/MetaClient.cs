@@ -183,7 +183,9 @@ internal sealed class MetaClient : IExtension
 
         public Caller(MetaSettings settings, MemberCache cache, NodeIdentity identity, string address)
         {
-            (_cache, _identity, _address) = (cache, identity, address);
+            _cache = cache;
+            _identity = identity;
+            _address = address;
             var members = cache.Current.Members;
             var nearest = 0;
             for (var i = 0; i < members.Count; i++)

@@ -187,7 +187,10 @@ internal sealed partial class MetaGroup
         if (_services.Router.Find(MetaRegion.Id) is { } peer)
             peer.Tell(PeerMessage.GetStatus.Instance);
         else
-            (_status, _view) = (null, null);
+        {
+            _status = null;
+            _view = null;
+        }
     }
 
     /// <summary>Returns whether this member is a voter. Until then, only the other members count towards a majority.</summary>
@@ -332,7 +335,8 @@ internal sealed partial class MetaGroup
         if (_isRequestingTable)
             return;
         _isRequestingTable = true;
-        var (self, address) = (_self, _address);
+        var self = _self;
+        var address = _address;
         TellAsync().PipeTo(Self);
 
         async Task<object> TellAsync()
@@ -391,7 +395,8 @@ internal sealed partial class MetaGroup
         var id = hello.Header.FromStoreId;
         if (!_answering.Add(id))
             return;
-        var (sender, admission) = (Sender, _admission);
+        var sender = Sender;
+        var admission = _admission;
         AnswerAsync().PipeTo(Self);
 
         async Task<object> AnswerAsync()
@@ -447,13 +452,15 @@ internal sealed partial class MetaGroup
                         return decided.Table;
                     })
                     .ConfigureAwait(false);
-                (response.Verdict, response.Why) = (decided.Verdict, decided.Why);
+                response.Verdict = decided.Verdict;
+                response.Why = decided.Why;
                 if (decided.Verdict == Verdict.Accepted)
                     response.Members.Add(MemberPlan.Describe(table, view));
             }
             catch (Exception e) when (e is MetaGroupException or AskTimeoutException)
             {
-                (response.Verdict, response.Why) = (Verdict.Unknown, e.Message);
+                response.Verdict = Verdict.Unknown;
+                response.Why = e.Message;
             }
 
             return new MembersAnswered(reply, response);
@@ -518,7 +525,8 @@ internal sealed partial class MetaGroup
 
     private void ExecuteStep(MemberStep step, ulong revision, PeerStatus status, TimeSpan now)
     {
-        var (number, self) = (++_step, Self);
+        var number = ++_step;
+        var self = Self;
         _stepDeadline = now + _stepTimeout;
         var peer = _services.Router.Find(MetaRegion.Id) ?? ActorRefs.Nobody;
         switch (step)

@@ -108,7 +108,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
         base.PreStart();
         _client.NotifyMemberOpened();
         OpenServices(clusterId: 0, _self, APIVersion.V2, new StoreCounters(), ActorRefs.Nobody);
-        var (engines, self, listed) = (_node.Engines, _self, _listed);
+        var engines = _node.Engines;
+        var self = _self;
+        var listed = _listed;
         _slowWorker.Tell(
             new SlowWorker.Run("reading the state of the meta group's member", () => Load(engines, self, listed))
         );
@@ -270,7 +272,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
         if (!_admission.IsComplete || !Timers.IsTimerActive("hello"))
             return;
         Timers.Cancel("hello");
-        var (engines, region) = (_node.Engines, MetaAdmission.FirstConfiguration(_listed));
+        var engines = _node.Engines;
+        var region = MetaAdmission.FirstConfiguration(_listed);
         var self = region.Peers.First(p => p.Id == _self);
         var membership = _admission.Found();
         _slowWorker.Tell(new SlowWorker.Run("writing the meta group's first configuration", () =>
@@ -286,7 +289,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
         if (!Timers.IsTimerActive("hello"))
             return;
         Timers.Cancel("hello");
-        var (engines, membership) = (_node.Engines, _admission.Membership);
+        var engines = _node.Engines;
+        var membership = _admission.Membership;
         _slowWorker.Tell(new SlowWorker.Run("recording that this member was added", () =>
             {
                 engines.SetMetaMembership(membership);
@@ -325,7 +329,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
         if (response.Refused.Length > 0 && IsNewRefusal(response.Refused))
             _log.MetaMemberRefused(hello.Header?.FromStoreId ?? 0, response.Refused);
         // Answer from the worker, after any earlier write for the same member.
-        var (engines, membership, sender) = (_node.Engines, _admission.Membership, Sender);
+        var engines = _node.Engines;
+        var membership = _admission.Membership;
+        var sender = Sender;
         _slowWorker.Tell(new SlowWorker.Run("recording a member of the meta group", () =>
             {
                 if (!membership.Equals(engines.MetaMembership))

@@ -33,7 +33,8 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
     public MemberStep? Announce(IReadOnlyList<string> preferred, PeerStatus status, MemberView view, TimeSpan now)
     {
         var cluster = Cluster.Get(system);
-        if (now - (_leadsSince ??= now) < _firstAnswers || cluster.SelfMember.Status != MemberStatus.Up)
+        _leadsSince ??= now;
+        if (now - _leadsSince < _firstAnswers || cluster.SelfMember.Status != MemberStatus.Up)
             return null;
 
         var state = cluster.State;

@@ -28,7 +28,11 @@ internal sealed class PdSiteRecord(MetaClient group)
     {
         var wanted = new PreferredSites { Sites = { sites } };
         if (_writing.IsCompleted && (!wanted.Equals(_wanted) || now - _checkedAt >= _checkInterval))
-            (_wanted, _checkedAt, _writing) = (wanted, now, WriteAsync(wanted.ToByteString()));
+        {
+            _wanted = wanted;
+            _checkedAt = now;
+            _writing = WriteAsync(wanted.ToByteString());
+        }
     }
 
     private async Task WriteAsync(ByteString value)

@@ -60,7 +60,8 @@ public class ReplicatedJournal : AsyncWriteJournal
     )
     {
         var first = Math.Max(1, fromSequenceNr);
-        var (next, left) = (first, max);
+        var next = first;
+        var left = max;
         while (left > 0 && next <= toSequenceNr)
         {
             var read = new Query.ReadEvents

@@ -105,7 +105,9 @@ public sealed class ReplicatedSnapshotStore : SnapshotStore
             await SaveAsync(PartsOf(metadata.PersistenceId), PartOf(i, metadata.SequenceNr * MaxParts + i))
                 .ConfigureAwait(false);
         var first = PartOf(0, metadata.SequenceNr);
-        (first.SerializerId, first.SerializerManifest, first.MoreParts) = (serializerId, manifest, more);
+        first.SerializerId = serializerId;
+        first.SerializerManifest = manifest;
+        first.MoreParts = more;
         await SaveAsync(metadata.PersistenceId, first).ConfigureAwait(false);
 
         MetaSnapshot PartOf(int number, long sequenceNr)

@@ -13,7 +13,8 @@ public static class CertificateExpiry
     /// <summary>Returns the end of a sentence, such as "expires at 2027-01-31 12:00 UTC"; null if it is too early for a warning.</summary>
     public static string? Describe(X509Certificate2 certificate, DateTimeOffset now)
     {
-        var (begin, end) = (new DateTimeOffset(certificate.NotBefore), new DateTimeOffset(certificate.NotAfter));
+        var begin = new DateTimeOffset(certificate.NotBefore);
+        var end = new DateTimeOffset(certificate.NotAfter);
         return end - now > _notice || end - now > (end - begin) / 5
             ? null
             : string.Create(

@@ -43,7 +43,9 @@ public sealed class NodeConnectionLimit : ITransportAdapterProvider
 
         public LimitedTransport(Transport tcp)
         {
-            (_tcp, Config, System) = (tcp, tcp.Config, tcp.System);
+            _tcp = tcp;
+            Config = tcp.Config;
+            System = tcp.System;
             _serverChannel = FieldOf(tcp.GetType(), "ServerChannel");
             _acceptor = new Acceptor(channel => Secure(channel, target: null));
         }

@@ -93,7 +93,8 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
 
     private NodeSample Sample()
     {
-        var (at, cpuTime) = (Stopwatch.GetTimestamp(), Environment.CpuUsage.TotalTime);
+        var at = Stopwatch.GetTimestamp();
+        var cpuTime = Environment.CpuUsage.TotalTime;
         var sample = new NodeSample
         {
             EndMillis = NodeHistory.EndAt(Now),
@@ -104,7 +105,8 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
             CpuMicros = (ulong)(cpuTime - _cpuTime).TotalMicroseconds,
             MemoryBytes = (ulong)Environment.WorkingSet,
         };
-        (_sampledAt, _cpuTime) = (at, cpuTime);
+        _sampledAt = at;
+        _cpuTime = cpuTime;
         _tikv.RequestMonitor.TakeSample(sample);
         return sample;
     }

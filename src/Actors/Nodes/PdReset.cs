@@ -170,10 +170,12 @@ public sealed class PdReset
             return 0;
         using var snapshot = _engines.Data.NewSnapshot();
         using var cursor = snapshot.OpenCursor(ColumnFamily.Write, [], [], fillCache: false);
-        var (last, limit) = (0ul, (ulong)TimestampLayout.Compose(before, 0));
+        var last = 0ul;
+        var limit = (ulong)TimestampLayout.Compose(before, 0);
         for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
         {
-            if (MvccKeys.TimestampOf(cursor.Key) is var timestamp && timestamp < limit)
+            var timestamp = MvccKeys.TimestampOf(cursor.Key);
+            if (timestamp < limit)
                 last = Math.Max(last, timestamp);
         }
 

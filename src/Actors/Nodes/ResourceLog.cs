@@ -39,7 +39,8 @@ internal sealed class ResourceLog : UntypedActor, IWithTimers
         var refused = FileDescriptors.RefusedConnections;
         if (refused > _refused && !_wasRefusing)
             _log.ConnectionsRefused(FileDescriptors.Limit);
-        (_wasRefusing, _refused) = (refused > _refused, refused);
+        _wasRefusing = refused > _refused;
+        _refused = refused;
 
         var isHeapFull = HeapWatch.OfProcess.IsNearlyFull();
         if (isHeapFull && !_wasHeapFull)

@@ -46,10 +46,10 @@ internal sealed class RoundTrips(Func<string, Task> ping)
                     probe.Running is null
                     || (probe.Running.IsCompleted && Stopwatch.GetElapsedTime(probe.BeganAt) >= maxAge)
                 )
-                    (probe.BeganAt, probe.Running) = (
-                        Stopwatch.GetTimestamp(),
-                        Task.Run(() => MeasureAsync(member.Address, probe))
-                    );
+                {
+                    probe.BeganAt = Stopwatch.GetTimestamp();
+                    probe.Running = Task.Run(() => MeasureAsync(member.Address, probe));
+                }
             }
         }
     }

@@ -72,7 +72,8 @@ public sealed class TikvExtension : IExtension
             throw new ArgumentException(
                 "tikv.data-directory is not set: a node that may run PD needs a directory for its member of the meta group"
             );
-        if (FileDescriptors.Limit is var limit and < FileDescriptors.MinLimit)
+        var limit = FileDescriptors.Limit;
+        if (limit < FileDescriptors.MinLimit)
             throw new ArgumentException(
                 $"the process may open only {limit} files, but a node needs {FileDescriptors.MinLimit}: raise the limit (ulimit -n)"
             );
@@ -250,26 +251,33 @@ public sealed class TikvExtension : IExtension
     /// Until they have caught up, asks the other stores, which takes up to 2.5 s.
     /// </summary>
     /// <returns>Empty if there is nothing to wait for.</returns>
-    public Task<string> CatchingUpAsync() =>
-        !KeepsData ? Task.FromResult("")
-        : ServingNode is { } node ? node.CatchUp.CheckAsync(() => ReplicaSurveys.OfAsync(node))
-        : Task.FromResult(NotServing);
+    public Task<string> CatchingUpAsync()
+    {
+        if (!KeepsData)
+            return Task.FromResult("");
+        if (ServingNode is { } node)
+            return node.CatchUp.CheckAsync(() => ReplicaSurveys.OfAsync(node));
+        return Task.FromResult(NotServing);
+    }
 
     /// <summary>
     /// Asks the other stores whether every region, and the meta group, keeps a majority of up-to-date replicas if this node stops now.
     /// Takes up to 2.5 s, and doesn't need PD. The answer reserves nothing: two nodes may each be safe to stop, but not together.
     /// </summary>
     /// <returns>The reasons why the node should not stop; empty if it may.</returns>
-    public async Task<IReadOnlyList<string>> WhyUnsafeToStopAsync() =>
-        !KeepsData ? []
-        : ServingNode is { } node
-            ?
+    public async Task<IReadOnlyList<string>> WhyUnsafeToStopAsync()
+    {
+        if (!KeepsData)
+            return [];
+        if (ServingNode is { } node)
+            return
             [
                 .. (await ReplicaSurveys.OfAsync(node).ConfigureAwait(false))
                     .SelectMany(s => s.WhyUnsafeToStop())
                     .Distinct(),
-            ]
-        : [NotServing];
+            ];
+        return [NotServing];
+    }
 
     /// <summary>
     /// Reserves the stop of this node if the cluster can spare it. Other nodes then count it as stopped, so of two nodes that can't both be
@@ -349,10 +357,8 @@ public sealed class TikvExtension : IExtension
         lock (_gate)
         {
             ObjectDisposedException.ThrowIf(_terminated, _system);
-            if (
-                FreeSpace(Settings.DataDirectory) is var free
-                && free < Math.Min(Settings.Disk.ReserveBytes, RecoveryBytes)
-            )
+            var free = FreeSpace(Settings.DataDirectory);
+            if (free < Math.Min(Settings.Disk.ReserveBytes, RecoveryBytes))
             {
                 throw _hasBeenOpen
                     ? new StorageException(

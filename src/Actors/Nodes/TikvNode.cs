@@ -166,7 +166,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     private void Open()
     {
         Become(Opening);
-        var (extension, listed) = (_extension, _settings.Meta.Members);
+        var extension = _extension;
+        var listed = _settings.Meta.Members;
         _slowWorker.Tell(new SlowWorker.Run("opening the engines", () =>
             {
                 var engines = extension.OpenEngines();
@@ -325,7 +326,8 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
                 );
                 break;
             case SaveEvidence:
-                var (extension, engines) = (_extension, _engines!);
+                var extension = _extension;
+                var engines = _engines!;
                 _slowWorker.Tell(new SlowWorker.Run("saving the evidence of writes", () =>
                     {
                         extension.TrySave(engines.SaveEvidence);
@@ -371,7 +373,9 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     private void Close()
     {
         Become(Closing);
-        var (extension, engines, failure) = (_extension, _engines!, _failure);
+        var extension = _extension;
+        var engines = _engines!;
+        var failure = _failure;
         _slowWorker.Tell(new SlowWorker.Run("closing the engines", () =>
             {
                 // Otherwise the node could vote again after a restart, as long as the node that knows better is away.

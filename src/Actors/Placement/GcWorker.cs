@@ -73,7 +73,8 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
                 _isRunning = false;
                 break;
             case AdvanceTxnSafePointResponse begun:
-                var (safePoint, pd) = (begun.NewTxnSafePoint, Context.Parent);
+                var safePoint = begun.NewTxnSafePoint;
+                var pd = Context.Parent;
                 ResolveAsync(safePoint, pd, Context.System)
                     .PipeTo(
                         Self,

@@ -130,7 +130,9 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
     public Pd(PdSettings settings, PdRandom random)
     {
-        (_settings, _random, _clock) = (settings, random, _group.Clock);
+        _settings = settings;
+        _random = random;
+        _clock = _group.Clock;
         var cluster = Context.System.Settings.HasCluster ? Cluster.Get(Context.System) : null;
         _state = new PdState(
             settings.Config,
@@ -375,7 +377,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         PersistAll(events, @event =>
         {
             Apply(@event);
-            if (--left > 0)
+            left--;
+            if (left > 0)
                 return;
             then();
             SaveSnapshotIfDue();
@@ -498,7 +501,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     {
         if (_isReleasing)
             return;
-        if (_timestamps.ServesFrom - _clock.Now is var left && left > TimeSpan.Zero)
+        var left = _timestamps.ServesFrom - _clock.Now;
+        if (left > TimeSpan.Zero)
             Timers.StartSingleTimer(nameof(LeaseExpired), LeaseExpired.Instance, left);
         else
             IssueTimestamps();

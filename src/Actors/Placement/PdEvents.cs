@@ -42,10 +42,8 @@ internal sealed class PdEvents(EventLog events)
 
     public void OperatorEnded(RegionOperator ended)
     {
-        var (goal, seconds) = (
-            ended.Goal,
-            (ended.EndedAt - ended.Began).TotalSeconds.ToString("0.#", CultureInfo.InvariantCulture)
-        );
+        var goal = ended.Goal;
+        var seconds = (ended.EndedAt - ended.Began).TotalSeconds.ToString("0.#", CultureInfo.InvariantCulture);
         events.Record(
             Kind.Move,
             $"Operator {goal.Kind} of region {goal.RegionId} ({Describe(goal)}) {Describe(ended.Status)} after {seconds} s"

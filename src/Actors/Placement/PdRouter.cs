@@ -29,7 +29,8 @@ internal sealed class PdRouter : UntypedActor
 
     private void Follow(PdSiteChosen chosen)
     {
-        (_term, _heardAt) = (chosen.Term, Stopwatch.GetTimestamp());
+        _term = chosen.Term;
+        _heardAt = Stopwatch.GetTimestamp();
         if (chosen.Site == _site.Current)
             return;
         _site.Current = chosen.Site;

@@ -52,7 +52,8 @@ internal sealed class Applier : UntypedActor, IWithTimers
         IChangeSink changes
     )
     {
-        (_inbox, _queues) = (inbox, queues);
+        _inbox = inbox;
+        _queues = queues;
         var self = Self;
         _applier = new EntryApplier<IActorRef>(
             engine,

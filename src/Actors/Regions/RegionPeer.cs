@@ -287,7 +287,8 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     /// <summary>Reads the journal directly, not through Akka.Persistence, on a worker's thread.</summary>
     void IPeerHost.ReadLog(LogReadTask task)
     {
-        var (storage, id) = (_services.Storage, PersistenceId);
+        var storage = _services.Storage;
+        var id = PersistenceId;
         _services.SlowWorker.Tell(
             new SlowWorker.Run($"reading entries {task.Read.FirstIndex} to {task.Read.LastIndex}", () =>
             {

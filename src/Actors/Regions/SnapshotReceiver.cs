@@ -63,10 +63,8 @@ internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
         switch (message)
         {
             case SnapshotChunkResponse { Compressed: { } compressed }:
-                if (
-                    LinkCompression.Expand(compressed, SnapshotChunkResponse.Parser) is var plain
-                    && _pull!.IsFor(plain)
-                )
+                var plain = LinkCompression.Expand(compressed, SnapshotChunkResponse.Parser);
+                if (_pull!.IsFor(plain))
                     OnChunk(plain);
                 break;
             case SnapshotChunkResponse response when _pull!.IsFor(response):

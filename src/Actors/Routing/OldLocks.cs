@@ -33,7 +33,8 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
     /// <exception cref="RegionCallException">A region failed; some locks may be left.</exception>
     public async Task<int> ResolveAllAsync(ulong safePoint, IReadOnlyDictionary<ByteString, ByteString> lockless)
     {
-        var (resolved, start) = (0, ByteString.Empty);
+        var resolved = 0;
+        var start = ByteString.Empty;
         while (true)
         {
             if (lockless.TryGetValue(start, out var end))

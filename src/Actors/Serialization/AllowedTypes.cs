@@ -153,7 +153,8 @@ internal sealed class AllowedTypes
     {
         if (!type.IsConstructedGenericType)
             return null;
-        var (definition, arguments) = (type.GetGenericTypeDefinition(), type.GenericTypeArguments);
+        var definition = type.GetGenericTypeDefinition();
+        var arguments = type.GenericTypeArguments;
         if (_sequenceInterfaces.Contains(definition))
         {
             _sequenceElements.Add(arguments[0]);

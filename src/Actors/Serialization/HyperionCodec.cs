@@ -227,7 +227,8 @@ internal sealed class HyperionCodec
         public override void WriteValue(Stream stream, object value, SerializerSession session)
         {
             var payload = (Payload)stream;
-            if (++payload.Depth > MaxObjectDepth)
+            payload.Depth++;
+            if (payload.Depth > MaxObjectDepth)
                 throw new SerializationException(
                     $"a {fields.Type} is nested more than {MaxObjectDepth} levels deep, or contains itself"
                 );
@@ -244,7 +245,8 @@ internal sealed class HyperionCodec
         public override object ReadValue(Stream stream, DeserializerSession session)
         {
             var payload = (Payload)stream;
-            if (++payload.Depth > MaxValueDepth)
+            payload.Depth++;
+            if (payload.Depth > MaxValueDepth)
                 throw new SerializationException($"values are nested more than {MaxValueDepth} levels deep");
             Exception cause;
             try

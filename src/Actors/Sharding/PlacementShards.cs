@@ -94,7 +94,9 @@ public sealed class PlacementShards
 
     private static bool TryParse(string text, out KeyMode mode, out KeyspaceId keyspace, out byte[] start)
     {
-        (mode, keyspace, start) = (default, default, []);
+        mode = default;
+        keyspace = default;
+        start = [];
         var digits = text.Length - HeadLength;
         if (
             digits < 2

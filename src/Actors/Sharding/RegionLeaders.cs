@@ -70,7 +70,8 @@ internal sealed class RegionLeaders(ICanTell pd, MonotonicClock clock, TimeSpan 
     private async Task<T?> AskAsync<T>(IPdRequest request, TimeSpan deadline)
         where T : class, IPdResponse
     {
-        if (deadline - clock.Now is var left && left <= TimeSpan.Zero)
+        var left = deadline - clock.Now;
+        if (left <= TimeSpan.Zero)
             return null;
         try
         {

@@ -49,7 +49,8 @@ internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
 
     public FeedServer(StoreServices services, IActorRef lockCleaner)
     {
-        (_services, _lockCleaner) = (services, lockCleaner);
+        _services = services;
+        _lockCleaner = lockCleaner;
         _hub = new FeedHub(this, services.Changes, services.FeedTotals, services.Settings.Feeds);
         var self = Self;
         services.Changes.Announce = () => self.Tell(Signal.Applied);

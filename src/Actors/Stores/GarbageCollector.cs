@@ -69,8 +69,12 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
         public void Respond(IMessage response) => collector.Tell(new Page(walk, (GCResponse)response));
     }
 
-    public GarbageCollector(StoreServices services, KnownSafePoints safePoints, CollectorSettings settings) =>
-        (_services, _safePoints, _settings) = (services, safePoints, settings);
+    public GarbageCollector(StoreServices services, KnownSafePoints safePoints, CollectorSettings settings)
+    {
+        _services = services;
+        _safePoints = safePoints;
+        _settings = settings;
+    }
 
     public ITimerScheduler Timers { get; set; } = null!;
 
@@ -112,7 +116,7 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
     {
         SetReceiveTimeout(null);
         var next = _regions.Next(AppliedIndexOf);
-        _walk = next is var (regionId, safePoint, applied) ? new Walk(regionId, safePoint, applied) : null;
+        _walk = next is { } due ? new Walk(due.RegionId, due.SafePoint, due.AppliedIndex) : null;
         if (_walk is not null)
             Timers.StartSingleTimer("page", NextPage.Instance, pause);
     }
@@ -143,7 +147,9 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
             return;
         }
 
-        var (from, safePoint, deadline) = (walk.From, walk.SafePoint, walk.AskedAt + PageTimeout);
+        var from = walk.From;
+        var safePoint = walk.SafePoint;
+        var deadline = walk.AskedAt + PageTimeout;
         var scope = new RequestScope(
             new PageResponder(Self, walk),
             _services.ApiVersion,

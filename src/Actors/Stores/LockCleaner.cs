@@ -62,7 +62,8 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
 
     public LockCleaner(StoreServices services, TimeSpan interval)
     {
-        (_services, _interval) = (services, interval);
+        _services = services;
+        _interval = interval;
         var transport = new ActorTransport(
             Context.System,
             services.Pd,
@@ -186,7 +187,8 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     /// <summary>Returns the expired locks that hold the safe timestamps of regions back, and notes each region's oldest lock.</summary>
     private List<LockInfo> FindIn(IReadOnlyList<Protocol.Metapb.Region> regions, Dictionary<ulong, LockRecord> oldest)
     {
-        var (expired, now) = (new List<LockInfo>(), _services.PdTime.Milliseconds);
+        var expired = new List<LockInfo>();
+        var now = _services.PdTime.Milliseconds;
         using var snapshot = _services.Engines.Data.NewSnapshot();
         using var reader = new MvccReader(snapshot);
         // Each transaction gets at most half of the list, so a large live one leaves room for the locks of dead ones.
@@ -199,12 +201,12 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
                     continue;
                 if (!oldest.TryGetValue(region.Id, out var known) || found.StartTs < known.StartTs)
                     oldest[region.Id] = found;
-                if (
-                    ExpiryOf(found) < now
-                    && expired.Count < MaxLocks
-                    && (counts[found.StartTs] = counts.GetValueOrDefault(found.StartTs) + 1) <= MaxLocks / 2
-                )
+                var taken = counts.GetValueOrDefault(found.StartTs);
+                if (ExpiryOf(found) < now && expired.Count < MaxLocks && taken < MaxLocks / 2)
+                {
+                    counts[found.StartTs] = taken + 1;
                     expired.Add(found.ToLockInfo(key.Span));
+                }
             }
         }
 

@@ -132,7 +132,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     protected void OpenServices(ulong clusterId, ulong storeId, APIVersion mode, StoreCounters counters, ICanTell pd)
     {
-        var (clock, engines, slow) = (_node.Clock, _node.Engines, "tikv.dispatchers.slow");
+        var clock = _node.Clock;
+        var engines = _node.Engines;
+        var slow = "tikv.dispatchers.slow";
         var queues = new StoreQueues();
         var topology = new StoreTopology(storeId, _settings.Store.TickInterval);
         var source = SnapshotSource.Props(engines.Data, clock, _settings.Snapshot, clusterId, storeId, to =>
@@ -355,7 +357,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     private void OnProbeAnswered(TimeSpan sentAt, Address? from)
     {
-        var (now, address) = (_services.Clock.Now, $"{from?.Host}:{from?.Port}");
+        var now = _services.Clock.Now;
+        var address = $"{from?.Host}:{from?.Port}";
         _services.Network.Answered(sentAt, now);
         foreach (var (storeId, _) in _services.Addresses.Where(known => known.Value == address && sentAt <= now))
             _services.Topology.NoteRoundTrip(storeId, now - sentAt);
@@ -376,7 +379,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         if (!Accept(batch.Header))
             return;
-        var (from, now) = (batch.Header.FromStoreId, _services.Clock.Now);
+        var from = batch.Header.FromStoreId;
+        var now = _services.Clock.Now;
         var isAccepted = _senders.Accepts(from, Sender.Path.Address, _services.Addresses.GetValueOrDefault(from), now);
         HeardFrom(from, isAccepted);
         if (!isAccepted)
@@ -458,7 +462,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     {
         if (!_services.Links.TryGetValue(storeId, out var link))
         {
-            var (witness, name) = (_node.Engines.Witness, NameOf(storeId));
+            var witness = _node.Engines.Witness;
+            var name = NameOf(storeId);
             var props = StoreLink
                 .Props(
                     HeaderTo(storeId),
@@ -482,7 +487,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     protected StoreHeader HeaderTo(ulong storeId)
     {
         var header = StoreProtocol.Header(_services.ClusterId, _services.StoreId, storeId);
-        (header.Incarnation, header.GroupId) = (_incarnation, GroupId);
+        header.Incarnation = _incarnation;
+        header.GroupId = GroupId;
         return header;
     }
 
@@ -545,7 +551,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     void IStoreHost<IActorRef>.ReadStateOfFailed(ulong regionId, IReadOnlySet<ulong> known)
     {
-        var (engine, storeId) = (_services.Engines.Data, _services.StoreId);
+        var engine = _services.Engines.Data;
+        var storeId = _services.StoreId;
         _slowWorker.Tell(
             new SlowWorker.Run($"reading the state of region {regionId}", () =>
                 PeerStates.ReadFailedPeer(engine, storeId, regionId, known)

@@ -53,7 +53,9 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
 
     public SpaceKeeper(NodeState node, DiskSettings settings, Func<string, long> freeSpace)
     {
-        (_node, _settings, _freeSpace) = (node, settings, freeSpace);
+        _node = node;
+        _settings = settings;
+        _freeSpace = freeSpace;
         _reclaimer = new Reclaimer(node.Engines, this, _end.Token);
     }
 
@@ -79,7 +81,8 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
                 WorkAfter(_wanted > _compaction.Number ? TimeSpan.Zero : worked.Pause);
                 break;
             case Compacted compacted:
-                (_isWorking, _compaction) = (false, compacted.State);
+                _isWorking = false;
+                _compaction = compacted.State;
                 WorkIfIdle();
                 break;
             case CompactStoreRequest request:
@@ -131,7 +134,8 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
 
     private Worked Reclaim()
     {
-        var (clock, pause) = (_node.Clock, TimeSpan.Zero);
+        var clock = _node.Clock;
+        var pause = TimeSpan.Zero;
         for (var sliceEnd = clock.Now + _slice; clock.Now < sliceEnd; )
         {
             var began = clock.Now;
@@ -169,8 +173,10 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
             if (state.Steps == 0)
             {
                 // The rest of the round would work on sections that no longer exist.
-                (_round, _compactionSteps) = (null, _reclaimer.CompactEverything());
-                (state.Steps, state.BytesBefore) = ((uint)_compactionSteps.Count, (ulong)_reclaimer.UsedBytes);
+                _round = null;
+                _compactionSteps = _reclaimer.CompactEverything();
+                state.Steps = (uint)_compactionSteps.Count;
+                state.BytesBefore = (ulong)_reclaimer.UsedBytes;
             }
 
             _compactionSteps[(int)state.StepsDone++].Run();

@@ -160,12 +160,10 @@ internal sealed partial class Store
     /// <summary>Returns the state of the store, and its load since the last call.</summary>
     private StoreStats TakeStats()
     {
-        var (counters, disk, engines, now) = (
-            _services.Counters,
-            _node.Disk,
-            _services.Engines,
-            (ulong)_services.Clock.UnixSeconds
-        );
+        var counters = _services.Counters;
+        var disk = _node.Disk;
+        var engines = _services.Engines;
+        var now = (ulong)_services.Clock.UnixSeconds;
         var load = new LoadTotals(
             counters.WrittenBytes,
             counters.WrittenRows,
@@ -193,7 +191,8 @@ internal sealed partial class Store
             DamagedPeersId = { _damaged.PeerIds },
             Damage = engines.Data.Damage ?? _damaged.FirstDamage ?? "",
         };
-        (_reportedLoad, _loadReportedAt) = (load, now);
+        _reportedLoad = load;
+        _loadReportedAt = now;
         return stats;
     }
 
@@ -432,7 +431,8 @@ internal sealed partial class Store
         _node.StoreAcceptance = Acceptance.Refused(message);
         Become(Removed);
         Timers.CancelAll();
-        (_node.Services, _node.Feeds) = (null, null);
+        _node.Services = null;
+        _node.Feeds = null;
         foreach (var child in Context.GetChildren())
             Context.Stop(child);
         _node.ReportRemoval(message);

@@ -41,7 +41,8 @@ internal sealed partial class Store
         if (wanted.Number == 0 || wanted.Number == _currentRecoveryRequest)
             return;
         _currentRecoveryRequest = wanted.Number;
-        var (engine, storeId) = (_services.Engines.Data, _services.StoreId);
+        var engine = _services.Engines.Data;
+        var storeId = _services.StoreId;
         _slowWorker.Tell(new SlowWorker.Run("reading the regions for PD", () =>
             {
                 var regions = PeerStates.RegionsIn(engine);

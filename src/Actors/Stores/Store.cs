@@ -25,7 +25,8 @@ internal sealed partial class Store : PeerSupervisor
     public Store(TikvSettings settings, NodeState node, string address, ClientAddresses clients)
         : base(settings, node, NodePaths.StoreName)
     {
-        (_address, _clients) = (address, clients);
+        _address = address;
+        _clients = clients;
         _pdPath = ActorPath.Parse(NodePaths.Pd(Context.System, settings.PdEndpoint));
         _pd = Context.ActorSelection(_pdPath);
     }
@@ -51,7 +52,8 @@ internal sealed partial class Store : PeerSupervisor
 
     protected override void PostStop()
     {
-        (_node.Services, _node.Feeds) = (null, null);
+        _node.Services = null;
+        _node.Feeds = null;
         base.PostStop();
     }
 

@@ -149,13 +149,16 @@ internal sealed class StoreLink : UntypedActor
             return;
         _waiting.Dequeue();
         _queues.Linking.Leave(1);
-        if (_dropped++ == 0)
+        _dropped++;
+        if (_dropped == 1)
             _log.MessagesDropped(_header.ToStoreId, _dropped);
     }
 
     private void Send(StoreRaftBatch batch)
     {
-        (batch.Header, batch.Journal, batch.ClusterVersion) = (_header, _report(), _version.Current);
+        batch.Header = _header;
+        batch.Journal = _report();
+        batch.ClusterVersion = _version.Current;
         _store?.Tell(batch);
     }
 

@@ -47,12 +47,14 @@ public sealed class ActorTls(Func<NodeCertificates> current) : Setup
             .Extensions.OfType<X509EnhancedKeyUsageExtension>()
             .SingleOrDefault()
             ?.EnhancedKeyUsages.Cast<Oid>();
-        var problem =
+        string? problem = null;
+        if (
             usages?.Select(usage => usage.Value).ToHashSet().IsSupersetOf([PeerCertificate.ForServers, ForClients])
             == false
-                ? "is not valid for both servers and clients"
-            : host is not null && !own.MatchesHostname(host.Trim('[', ']')) ? $"is not for its host {host}"
-            : null;
+        )
+            problem = "is not valid for both servers and clients";
+        else if (host is not null && !own.MatchesHostname(host.Trim('[', ']')))
+            problem = $"is not for its host {host}";
         return problem is null
             ? null
             : $"the node's certificate {problem}, so other nodes refuse it. Replace the files of tikv.tls";

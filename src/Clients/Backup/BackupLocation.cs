@@ -172,19 +172,23 @@ public sealed class BackupLocation : IDisposable
     /// <summary>Returns the full path of the folder, or the URL without its parameters.</summary>
     public override string ToString() => _storage.Describe("");
 
-    internal BackupFiles FilesOf(string name, BackupKey? key) =>
-        BackupFiles.IsName(name) ? new(_storage, name, key)
-        : LogFiles.IsName(name)
-            ? throw new InvalidRequestException($"{name} is a log, not a full backup: it needs a time to restore to")
-        : throw new InvalidRequestException(
+    internal BackupFiles FilesOf(string name, BackupKey? key)
+    {
+        if (BackupFiles.IsName(name))
+            return new(_storage, name, key);
+        if (LogFiles.IsName(name))
+            throw new InvalidRequestException($"{name} is a log, not a full backup: it needs a time to restore to");
+        throw new InvalidRequestException(
             $"\"{name}\" cannot be the name of a backup: use 1 to 100 letters, digits, hyphens, underscores and dots, with no dot first"
         );
+    }
 
     internal LogFiles LogOf(string name, BackupKey? key) => new(_storage, name, key);
 
     internal async Task<List<LogHistory>> ReadLogsAsync(CancellationToken cancellation)
     {
-        var (logs, backups) = (new List<LogHistory>(), default(IReadOnlyList<BackupInfo>));
+        var logs = new List<LogHistory>();
+        var backups = default(IReadOnlyList<BackupInfo>);
         foreach (
             var name in (await _storage.ListFoldersAsync(cancellation))
                 .Where(LogFiles.IsName)

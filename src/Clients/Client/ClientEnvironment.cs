@@ -78,14 +78,17 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
             pairs.Select(p => p.Error?.Abort).FirstOrDefault(abort => !string.IsNullOrEmpty(abort));
     }
 
-    public override Exception Refused(Operation operation, string text) =>
-        PermissionDenied.Is(text) ? new PermissionDeniedException($"{operation} failed: {text}")
-        : text.Contains("mismatch cluster id", StringComparison.Ordinal)
-            ? new ServerErrorException(
+    public override Exception Refused(Operation operation, string text)
+    {
+        if (PermissionDenied.Is(text))
+            return new PermissionDeniedException($"{operation} failed: {text}");
+        if (text.Contains("mismatch cluster id", StringComparison.Ordinal))
+            return new ServerErrorException(
                 $"{operation} failed: {text}. The endpoints now belong to another cluster, so this client's data is not there: "
                     + "if that is intended, create a new client or restart the application"
-            )
-        : new ServerErrorException($"{operation} failed: {text}");
+            );
+        return new ServerErrorException($"{operation} failed: {text}");
+    }
 
     public override Exception Invalid(Operation operation, string text) =>
         new InvalidRequestException($"{operation} was refused: {text}");

@@ -61,8 +61,8 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
         if (span.IdFormat == ActivityIdFormat.W3C)
             context.TraceParent = span.Id!;
         span.SetTag("tikv.region.id", (long)context.RegionId);
-        if (NetworkAddress.Split(address) is var (host, port))
-            span.SetTag("network.peer.address", host).SetTag("network.peer.port", port);
+        if (NetworkAddress.Split(address) is { } peer)
+            span.SetTag("network.peer.address", peer.Host).SetTag("network.peer.port", peer.Port);
     }
 
     /// <summary>Runs a call in a span, and measures it.</summary>

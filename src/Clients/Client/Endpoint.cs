@@ -38,12 +38,9 @@ internal readonly record struct Endpoint(string Host, int Port)
         var address = text.StartsWith(Http, StringComparison.OrdinalIgnoreCase)
             ? text[Http.Length..].TrimEnd('/')
             : text;
-        if (
-            (NetworkAddress.Split(address) ?? NetworkAddress.Split(NetworkAddress.Join(address, defaultPort)))
-                is var (host, port)
-            && Uri.CheckHostName(host) != UriHostNameType.Unknown
-        )
-            return new Endpoint(host, port);
+        var parts = NetworkAddress.Split(address) ?? NetworkAddress.Split(NetworkAddress.Join(address, defaultPort));
+        if (parts is { } node && Uri.CheckHostName(node.Host) != UriHostNameType.Unknown)
+            return new Endpoint(node.Host, node.Port);
         throw new InvalidRequestException($"malformed endpoint \"{text}\": write HOST:PORT with a port of 1 to 65535");
     }
 

@@ -81,7 +81,8 @@ internal sealed partial class RawClient
                 )
                 .ConfigureAwait(false);
             var requestKey = Keys.ToRequestKey(key.Span);
-            var (before, after) = (ByteString.CopyFrom(expected ?? []), ByteString.CopyFrom(value.Span));
+            var before = ByteString.CopyFrom(expected ?? []);
+            var after = ByteString.CopyFrom(value.Span);
             var response = await Router
                 .SendAsync<RawCASResponse>(call, requestKey, () => new RawCASRequest
                     {

@@ -54,7 +54,8 @@ internal static partial class StrictSettings
     private static object? ValueOf(PropertyInfo property, object? current, List<Setting> given, string name)
     {
         var type = Nullable.GetUnderlyingType(property.PropertyType) ?? property.PropertyType;
-        var (own, nested) = (given.FindAll(s => s.Path.Length == 0), given.FindAll(s => s.Path.Length > 0));
+        var own = given.FindAll(s => s.Path.Length == 0);
+        var nested = given.FindAll(s => s.Path.Length > 0);
         if (own.Count > 1)
             throw new InvalidRequestException($"{name} is given twice");
         var text = own.FirstOrDefault()?.Value;
@@ -129,9 +130,10 @@ internal static partial class StrictSettings
         return TimeSpan.FromMilliseconds(double.Parse(parts[1].Value, CultureInfo.InvariantCulture) * unit);
     }
 
-    private static bool CanBind(Type type) =>
-        (Nullable.GetUnderlyingType(type) ?? type) is var plain
-        && (
+    private static bool CanBind(Type type)
+    {
+        var plain = Nullable.GetUnderlyingType(type) ?? type;
+        return (
             plain.IsEnum
             || IsList(plain)
             || IsOptions(plain)
@@ -141,6 +143,7 @@ internal static partial class StrictSettings
             || plain == typeof(long)
             || plain == typeof(TimeSpan)
         );
+    }
 
     private static bool IsList(Type type) =>
         type == typeof(IReadOnlyList<string>) || type == typeof(IReadOnlyCollection<string>);

@@ -50,7 +50,8 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     {
         Cluster = new ClusterConnection(options.Copy(), startTransport);
         TxnCluster = new TxnCluster(Cluster);
-        (Raw, Transactions) = (new RawClient(Cluster), new TransactionClient(TxnCluster));
+        Raw = new RawClient(Cluster);
+        Transactions = new TransactionClient(TxnCluster);
     }
 
     /// <inheritdoc/>

@@ -134,10 +134,11 @@ internal sealed class TransactionClient : ITransactionClient
                 {
                     await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
                 }
-                else if (_cluster.RequestKey(conflict.Key) is var key && turn?.Key != key)
+                else if (turn?.Key != _cluster.RequestKey(conflict.Key))
                 {
                     turn?.Dispose();
                     turn = null;
+                    var key = _cluster.RequestKey(conflict.Key);
                     turn = await _cluster
                         .Conflicts.EnterAsync(key, call.Remaining, cancellationToken)
                         .ConfigureAwait(false)

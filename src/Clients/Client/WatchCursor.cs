@@ -5,8 +5,12 @@ namespace TiKvActors.Client;
 /// <summary>A place in the history of a cluster's transactional keys, from which a watch resumes. Store it as its text.</summary>
 public readonly record struct WatchCursor
 {
-    internal WatchCursor(ulong clusterId, ulong timestamp, ulong startTimestamp) =>
-        (ClusterId, Timestamp, StartTimestamp) = (clusterId, timestamp, startTimestamp);
+    internal WatchCursor(ulong clusterId, ulong timestamp, ulong startTimestamp)
+    {
+        ClusterId = clusterId;
+        Timestamp = timestamp;
+        StartTimestamp = startTimestamp;
+    }
 
     /// <summary>The commit timestamp up to which changes were delivered.</summary>
     public ulong Timestamp { get; }

@@ -26,7 +26,8 @@ internal static class BenchReport
     private static void PrintText(Output output, LoadResult result, ServerCost? cost)
     {
         var options = result.Options;
-        var (measured, before) = (options.Duration.TotalSeconds, options.Warmup.TotalSeconds);
+        var measured = options.Duration.TotalSeconds;
+        var before = options.Warmup.TotalSeconds;
         output.Line(
             Text($"{options.Workload}: {options.Clients} clients, ")
                 + (options.Rate is { } rate ? Text($"{rate:N0} operations due a second, ") : "")
@@ -58,7 +59,8 @@ internal static class BenchReport
                     $"increments   {increments.Acknowledged:N0} acknowledged, {increments.Found:N0} found in the values"
                 ) + (increments.IsRight ? "" : ": WRONG")
             );
-        var (cpu, pauses) = (result.Generator.Cpu.TotalSeconds, result.Generator.Pauses.TotalSeconds);
+        var cpu = result.Generator.Cpu.TotalSeconds;
+        var pauses = result.Generator.Pauses.TotalSeconds;
         output.Line(Text($"generator    CPU {cpu:0.0} s, {pauses:0.0} s paused for garbage collection"));
         if (cost == null)
         {
@@ -82,7 +84,8 @@ internal static class BenchReport
     private static string CpuPerOperation(LoadResult result, ServerCost cost)
     {
         var done = (double)result.Done * result.Options.Batch;
-        var (generator, servers) = (result.Generator.Cpu.TotalMicroseconds / done, cost.Cpu.TotalMicroseconds / done);
+        var generator = result.Generator.Cpu.TotalMicroseconds / done;
+        var servers = cost.Cpu.TotalMicroseconds / done;
         return Text($"CPU per item {generator:0.00} us in the generator, {servers:0.00} us in the servers: ")
             + Text($"one core does {1e6 / (generator + servers):N0} /s");
     }

@@ -82,7 +82,8 @@ internal sealed class LoadGenerator
         while (await WaitForTurnAsync(cancellation) is { } lateness)
         {
             Random.Shared.NextBytes(value);
-            var (kind, begin) = (_kinds[Random.Shared.Next(_kinds.Length)], _watch.Elapsed);
+            var kind = _kinds[Random.Shared.Next(_kinds.Length)];
+            var begin = _watch.Elapsed;
             try
             {
                 await kind.Run(Key(_options.NextKey(Random.Shared)), value, cancellation);

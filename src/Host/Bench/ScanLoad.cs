@@ -25,7 +25,8 @@ internal sealed class ScanLoad(ITransactionClient client, int keys)
             new ParallelOptions { MaxDegreeOfParallelism = ParallelTransactions, CancellationToken = cancellation },
             async (part, token) =>
             {
-                var (first, end) = (part * KeysOfTransaction, Math.Min(keys, (part + 1) * KeysOfTransaction));
+                var first = part * KeysOfTransaction;
+                var end = Math.Min(keys, (part + 1) * KeysOfTransaction);
                 await client.RunAsync(transaction => PutAsync(transaction, first, end, valueBytes, token), null, token);
                 lock (gate)
                     progress(stored += end - first);
@@ -36,7 +37,8 @@ internal sealed class ScanLoad(ITransactionClient client, int keys)
     /// <summary>Scans once. Can be used as a <see cref="LoadGenerator.Operation"/>.</summary>
     public async Task RunAsync(byte[] key, byte[] value, CancellationToken cancellation)
     {
-        if (await CountAsync(null, cancellation) is var found && found != keys)
+        var found = await CountAsync(null, cancellation);
+        if (found != keys)
             throw new InvalidOperationException($"a scan found {found} of {keys} keys");
     }
 

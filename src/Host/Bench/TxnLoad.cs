@@ -27,10 +27,9 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
             {
                 for (var i = 0; i < writes; i++)
                 {
-                    var written =
-                        i == 0 ? key
-                        : apart ? DistantKey(key, i)
-                        : AdjacentKey(key, i);
+                    var written = key;
+                    if (i > 0)
+                        written = apart ? DistantKey(key, i) : AdjacentKey(key, i);
                     if (increments)
                         IncrementCounter(value, await transaction.LockAsync(written, null, cancellation));
                     await transaction.PutAsync(written, value, cancellation);

@@ -87,11 +87,9 @@ internal sealed class AccessCommand(CommonOptions common)
         };
         return WithAction(command, async (parsed, tikv, output, cancellation) =>
         {
-            var (keyspace, rate, bytes) = (
-                parsed.GetValue(name),
-                ReadRate(parsed.GetValue(requests)),
-                ReadSize(parsed.GetValue(size))
-            );
+            var keyspace = parsed.GetValue(name);
+            var rate = ReadRate(parsed.GetValue(requests));
+            var bytes = ReadSize(parsed.GetValue(size));
             if (rate is not null || bytes is not null)
             {
                 var named = keyspace

@@ -157,10 +157,8 @@ internal sealed class BackupCommand
             },
             async (parsed, location, display, cancellation) =>
             {
-                var (backups, logs) = (
-                    await location.ListAsync(cancellation),
-                    await location.ListLogsAsync(cancellation)
-                );
+                var backups = await location.ListAsync(cancellation);
+                var logs = await location.ListLogsAsync(cancellation);
                 if (backups.Count > 0)
                     Printer(parsed).List(backups);
                 else if (logs.Count == 0)

@@ -153,7 +153,8 @@ internal static class BackupScheduleCommand
         CancellationToken cancellation
     )
     {
-        var (backup, failures) = (info.Current!.Name, info.Failures);
+        var backup = info.Current!.Name;
+        var failures = info.Failures;
         while (info.Current is { } current && current.Name == backup && info.Failures == failures)
         {
             if (current.Bytes > 0)

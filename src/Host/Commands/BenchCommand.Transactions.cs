@@ -61,11 +61,9 @@ internal static partial class BenchCommand
             {
                 await using var tikv = await _common.ConnectAsync(parsed, cancellation);
                 var client = tikv.Transactions;
-                var (writes, pessimistic, increment) = (
-                    parsed.GetValue(_writes),
-                    parsed.GetValue(_pessimistic),
-                    parsed.GetValue(_increment)
-                );
+                var writes = parsed.GetValue(_writes);
+                var pessimistic = parsed.GetValue(_pessimistic);
+                var increment = parsed.GetValue(_increment);
                 var load = new TxnLoad(client, writes, pessimistic, increment, parsed.GetValue(_apart));
                 var before = increment ? await load.SumAsync(cancellation) : 0;
                 var name =

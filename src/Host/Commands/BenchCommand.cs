@@ -135,7 +135,9 @@ internal static partial class BenchCommand
                 )
         );
         tso.Add(_batch);
-        var (txn, scan, ycsb) = (Txn(), Scan(), Ycsb());
+        var txn = Txn();
+        var scan = Scan();
+        var ycsb = Ycsb();
         foreach (var load in new[] { put, get, tso, txn, scan, ycsb })
         {
             foreach (var option in new Option[] { _clients, _rate, _seconds, _warmup, _histogram })
@@ -244,7 +246,8 @@ internal static partial class BenchCommand
         Func<LoadResult, Task>? after = null
     ) => _common.WithTikv(parsed, cancellation, async (tikv, output) =>
         {
-            var (client, admin) = (tikv.Raw, tikv.Admin);
+            var client = tikv.Raw;
+            var admin = tikv.Admin;
             var histogram = ResultFile.Of(parsed, _histogram);
             if (prefill is not null)
             {

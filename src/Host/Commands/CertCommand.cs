@@ -106,10 +106,8 @@ internal static class CertCommand
         };
         command.SetAction(parsed =>
         {
-            var (certificates, given) = (
-                new CertificateFolder(parsed.GetRequiredValue(folder)),
-                parsed.GetRequiredValue(name)
-            );
+            var certificates = new CertificateFolder(parsed.GetRequiredValue(folder));
+            var given = parsed.GetRequiredValue(name);
             if (certificates.Has(given) && given != CertificateFolder.Authority && !parsed.GetValue(renew))
                 throw new CommandException(
                     ExitCode.Failed,
@@ -128,12 +126,13 @@ internal static class CertCommand
             DefaultValueFactory = _ => byDefault,
         };
 
-    private static TimeSpan Read(ParseResult parsed, Option<string> validFor) =>
-        Durations.Parse(validFor.Name, parsed.GetRequiredValue(validFor)) is var time
-        && time > TimeSpan.Zero
-        && time <= _maxValidity
+    private static TimeSpan Read(ParseResult parsed, Option<string> validFor)
+    {
+        var time = Durations.Parse(validFor.Name, parsed.GetRequiredValue(validFor));
+        return time > TimeSpan.Zero && time <= _maxValidity
             ? time
             : throw new CommandException(ExitCode.BadUsage, $"{validFor.Name} must be from 1s to {_maxValidity.Days}d");
+    }
 
     private static void Report(ParseResult parsed, CertificateFolder certificates, string name, DateTimeOffset end) =>
         parsed.InvocationConfiguration.Output.Write(

@@ -195,10 +195,13 @@ internal static class ClusterCommand
         var late = status
             .Nodes.Where(n => n.HoldsBack)
             .Select(n => n.IsSilent ? $"{n.Address} (down, or just starting)" : n.Address);
-        var next =
-            status.Next == 0 ? ""
-            : string.Join(", ", late) is { Length: > 0 } nodes ? $"; version {status.Next} waits for {nodes}"
-            : $"; all nodes support version {status.Next}";
+        string next;
+        if (status.Next == 0)
+            next = "";
+        else if (string.Join(", ", late) is { Length: > 0 } nodes)
+            next = $"; version {status.Next} waits for {nodes}";
+        else
+            next = $"; all nodes support version {status.Next}";
         return $"cluster version {status.Version}{(status.IsHeld ? ", held" : "")}{next}";
     }
 

@@ -78,11 +78,9 @@ internal static class ConsoleCommand
     private static Uri UrlOf(string node, TikvTlsOptions? tls)
     {
         var address = node.Split("://")[^1].TrimEnd('/');
-        return
-            (NetworkAddress.Split(address) ?? NetworkAddress.Split(NetworkAddress.Join(address, DefaultPort)))
-                is var (host, port)
-            && Uri.CheckHostName(host) != UriHostNameType.Unknown
-            ? new Uri($"{(tls is null ? "http" : "https")}://{NetworkAddress.Join(host, port)}/")
+        var parts = NetworkAddress.Split(address) ?? NetworkAddress.Split(NetworkAddress.Join(address, DefaultPort));
+        return parts is { } server && Uri.CheckHostName(server.Host) != UriHostNameType.Unknown
+            ? new Uri($"{(tls is null ? "http" : "https")}://{NetworkAddress.Join(server.Host, server.Port)}/")
             : throw new CommandException(
                 ExitCode.BadUsage,
                 $"\"{node}\" is not the address of a node: write HOST or HOST:PORT"

@@ -40,7 +40,8 @@ internal sealed class FeedCommand(CommonOptions common)
 
     private Command Create(string path)
     {
-        var (flags, name) = (new BackupFlags(), NameArgument());
+        var flags = new BackupFlags();
+        var name = NameArgument();
         var keepFor = Duration(
             "--keep-for",
             "How far back restores can go, at least; a full backup is made this often",
@@ -135,13 +136,12 @@ internal sealed class FeedCommand(CommonOptions common)
     private static async Task RemoveAsync(TikvClient client, string name, Output output, CancellationToken cancellation)
     {
         var now = await client.Admin.GetTimestampAsync(cancellation);
-        FeedInfo info;
-        while (
-            (info = await FindAsync(client.Feeds, name, cancellation)).State == FeedState.Running
-            && info.Checkpoint < now
-            && info.Lag < _maxFinalLag
-        )
+        var info = await FindAsync(client.Feeds, name, cancellation);
+        while (info.State == FeedState.Running && info.Checkpoint < now && info.Lag < _maxFinalLag)
+        {
             await Task.Delay(_pollInterval, cancellation);
+            info = await FindAsync(client.Feeds, name, cancellation);
+        }
         await client.Feeds.RemoveAsync(name, cancellation);
         output.Message($"removed feed {name}; restorable: {WindowOf(info, await client.GetClockAsync(cancellation))}");
     }

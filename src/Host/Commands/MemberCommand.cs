@@ -52,7 +52,8 @@ internal static class MemberCommand
 
     private static Command Add(CommonOptions common)
     {
-        var (id, address) = (Id("ID"), Address());
+        var id = Id("ID");
+        var address = Address();
         var command = new Command(
             "add",
             "Add a member\n\n"
@@ -67,7 +68,8 @@ internal static class MemberCommand
         command.SetAction(
             (parsed, cancellation) =>
             {
-                var (member, at) = (parsed.GetRequiredValue(id), parsed.GetRequiredValue(address));
+                var member = parsed.GetRequiredValue(id);
+                var at = parsed.GetRequiredValue(address);
                 return ChangeAsync(
                     common,
                     parsed,
@@ -113,7 +115,9 @@ internal static class MemberCommand
 
     private static Command Replace(CommonOptions common)
     {
-        var (old, id, address) = (Id("OLD"), Id("NEW"), Address());
+        var old = Id("OLD");
+        var id = Id("NEW");
+        var address = Address();
         var command = new Command(
             "replace",
             "Replace a member, for example one whose directory was lost\n\n"
@@ -129,11 +133,9 @@ internal static class MemberCommand
         command.SetAction(
             (parsed, cancellation) =>
             {
-                var (from, to, at) = (
-                    parsed.GetRequiredValue(old),
-                    parsed.GetRequiredValue(id),
-                    parsed.GetRequiredValue(address)
-                );
+                var from = parsed.GetRequiredValue(old);
+                var to = parsed.GetRequiredValue(id);
+                var at = parsed.GetRequiredValue(address);
                 return ChangeAsync(
                     common,
                     parsed,
@@ -168,11 +170,14 @@ internal static class MemberCommand
         {
             var members = await change(tikv.Admin);
             var start = TimeProvider.System.GetTimestamp();
-            var (told, problem) = ("", "");
+            var told = "";
+            var problem = "";
             while (!parsed.GetValue(_noWait) && !isDone(members))
             {
-                if ((problem.Length > 0 ? problem : Progress(members, subject)) is var progress && progress != told)
-                    output.Message(told = progress);
+                var progress = problem.Length > 0 ? problem : Progress(members, subject);
+                if (progress != told)
+                    output.Message(progress);
+                told = progress;
                 if (TimeProvider.System.GetElapsedTime(start) > common.Timeout(parsed))
                 {
                     throw new CommandException(
@@ -184,7 +189,8 @@ internal static class MemberCommand
                 await Task.Delay(_pollInterval, cancellation);
                 try
                 {
-                    (members, problem) = (await tikv.Admin.ListMembersAsync(cancellation), "");
+                    members = await tikv.Admin.ListMembersAsync(cancellation);
+                    problem = "";
                 }
                 catch (TikvException e)
                 {

@@ -55,10 +55,13 @@ internal static class Numbers
         };
         if (isNumber || error.SymbolResult!.Tokens is not [var token])
             return null;
-        var why =
-            BigInteger.TryParse(token.Value, CultureInfo.InvariantCulture, out _) ? "out of range"
-            : type == typeof(double) ? "not a number"
-            : "not a whole number";
+        string why;
+        if (BigInteger.TryParse(token.Value, CultureInfo.InvariantCulture, out _))
+            why = "out of range";
+        else if (type == typeof(double))
+            why = "not a number";
+        else
+            why = "not a whole number";
         return $"{name} {token.Value}: {why}";
     }
 }

@@ -219,7 +219,12 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
     }
 
     private static string Place(PlacementRuleStatus status) =>
-        $"{status.Rule.Index}{(status.IsOverridden ? ", overridden" : status.Rule.Override ? ", overrides" : "")}";
+        status switch
+        {
+            { IsOverridden: true } => $"{status.Rule.Index}, overridden",
+            { Rule.Override: true } => $"{status.Rule.Index}, overrides",
+            _ => $"{status.Rule.Index}",
+        };
 
     private static string Replicas(PlacementRuleStatus status) =>
         $"{status.Replicas} {status.Rule.RoleName}{(status.Replicas == 1 ? "" : "s")}"
@@ -228,7 +233,8 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
     private static void Json(Output output, PlacementRuleInfo info, RegionPrinter.KeyFormat format) =>
         output.JsonLine(json =>
         {
-            var (status, rule) = (info.Status, info.Status.Rule);
+            var status = info.Status;
+            var rule = info.Status.Rule;
             json.WriteStartObject();
             json.WriteString("id", rule.Id);
             if (info.Range.Keyspace is { } keyspace)

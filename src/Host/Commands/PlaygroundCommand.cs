@@ -41,10 +41,8 @@ internal static class PlaygroundCommand
         pds.Validators.Add(result =>
         {
             var given = result.Given<int>();
-            var most =
-                result.GetResult(stores) is { Tokens.Count: > 0 } named ? named.Given<int>()
-                : result.GetValue(demo) ? DemoStores
-                : DefaultStores;
+            var byDefault = result.GetValue(demo) ? DemoStores : DefaultStores;
+            var most = result.GetResult(stores) is { Tokens.Count: > 0 } named ? named.Given<int>() : byDefault;
             if (given < 1 || given > most)
                 result.AddError("--pds must be from 1 to the number of stores");
         });

@@ -284,10 +284,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
 
     private Command Merge()
     {
-        var (id, into) = (
-            Id(),
-            new Argument<ulong>("INTO") { Description = "Id of the adjacent region that takes over the keys" }
-        );
+        var id = Id();
+        var into = new Argument<ulong>("INTO") { Description = "Id of the adjacent region that takes over the keys" };
         var command = new Command(
             "merge",
             "Merge a region into an adjacent one\n\nPD merges small regions by itself.\n\n"
@@ -315,13 +313,11 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
 
     private Command TransferLeader()
     {
-        var (id, store) = (
-            Id(),
-            new Argument<ulong>("STORE")
-            {
-                Description = "Id of the store that shall lead the region; it has a replica",
-            }
-        );
+        var id = Id();
+        var store = new Argument<ulong>("STORE")
+        {
+            Description = "Id of the store that shall lead the region; it has a replica",
+        };
         var command = new Command(
             "transfer-leader",
             "Let another store lead a region\n\nExample: ./tkv ctl region transfer-leader 4 2"

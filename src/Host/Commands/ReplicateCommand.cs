@@ -54,13 +54,16 @@ internal static class ReplicateCommand
         CancellationToken cancellation
     )
     {
-        var (told, progress) = ("", new StallWatch(patience, TimeProvider.System));
+        var told = "";
+        var progress = new StallWatch(patience, TimeProvider.System);
         while (true)
         {
             var now = await admin.GetReplicationAsync(cancellation);
-            if (Describe(now) is var text && text != told)
+            var text = Describe(now);
+            if (text != told)
             {
-                output.Message(told = text);
+                told = text;
+                output.Message(text);
                 output.Flush();
             }
 

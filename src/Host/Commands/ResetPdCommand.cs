@@ -65,7 +65,8 @@ internal static class ResetPdCommand
         command.SetAction(
             async (parsed, cancellation) =>
             {
-                var (directory, output) = (parsed.GetRequiredValue(data).FullName, common.Output(parsed));
+                var directory = parsed.GetRequiredValue(data).FullName;
+                var output = common.Output(parsed);
                 if (!StoreEngines.Exist(directory))
                     throw new CommandException(
                         ExitCode.BadUsage,

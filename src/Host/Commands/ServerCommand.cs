@@ -215,8 +215,12 @@ internal static class ServerCommand
     private static string[] Split(string? list) =>
         list?.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries) ?? [];
 
-    private static int? PortOf(string? text) =>
-        text is null ? null
-        : int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var port) ? port
-        : throw new CommandException(ExitCode.BadUsage, $"TKV_PORT = {text}: not a port number");
+    private static int? PortOf(string? text)
+    {
+        if (text is null)
+            return null;
+        if (int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out var port))
+            return port;
+        throw new CommandException(ExitCode.BadUsage, $"TKV_PORT = {text}: not a port number");
+    }
 }

@@ -118,7 +118,8 @@ internal static class StoreCommand
 
     private static Command Weight(CommonOptions common)
     {
-        var (leaders, regions) = (Share("LEADERS", "leaders"), Share("REGIONS", "regions"));
+        var leaders = Share("LEADERS", "leaders");
+        var regions = Share("REGIONS", "regions");
         return Change(
             common,
             "weight",
@@ -306,12 +307,12 @@ internal static class StoreCommand
         });
 
     private static string State(StoreStatus store) =>
-        Name(store.Condition)
-        + (
-            store.Store.PhysicallyDestroyed ? " (destroyed)"
-            : store.Damage.Length > 0 ? " (damaged)"
-            : ""
-        );
+        store switch
+        {
+            { Store.PhysicallyDestroyed: true } => $"{Name(store.Condition)} (destroyed)",
+            { Damage.Length: > 0 } => $"{Name(store.Condition)} (damaged)",
+            _ => Name(store.Condition),
+        };
 
     private static string Name(StoreCondition condition) => condition.ToString().ToLowerInvariant();
 

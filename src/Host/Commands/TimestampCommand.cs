@@ -61,7 +61,8 @@ internal static class TimestampCommand
 
     private static void Print(Output output, long timestamp, ClusterClock? clock)
     {
-        var (physical, logical) = (TimestampLayout.Physical(timestamp), TimestampLayout.Logical(timestamp));
+        var physical = TimestampLayout.Physical(timestamp);
+        var logical = TimestampLayout.Logical(timestamp);
         var time = Time(clock?.TimeOf((ulong)timestamp) ?? DateTimeOffset.FromUnixTimeMilliseconds(physical));
         if (output.Json)
         {

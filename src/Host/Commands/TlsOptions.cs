@@ -27,7 +27,9 @@ internal sealed class TlsOptions
     /// <returns>Null if none of the options is given, and none of their environment variables.</returns>
     public TikvTlsOptions? Read(ParseResult parsed)
     {
-        var (authority, certificate, key) = (PathOf(parsed, _cacert), PathOf(parsed, _cert), PathOf(parsed, _key));
+        var authority = PathOf(parsed, _cacert);
+        var certificate = PathOf(parsed, _cert);
+        var key = PathOf(parsed, _key);
         return authority is null && certificate is null && key is null
             ? null
             : new TikvTlsOptions

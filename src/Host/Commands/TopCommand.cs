@@ -136,8 +136,11 @@ internal static class TopCommand
                     .Cropping(VerticalOverflowCropping.Bottom);
                 await display.StartAsync(async live =>
                 {
-                    do live.UpdateTarget(TopScreen.Draw(next.Current, width, format, "Press q to quit."));
-                    while ((hasMore = await next.MoveNextAsync()) && width == screen.Profile.Width);
+                    do
+                    {
+                        live.UpdateTarget(TopScreen.Draw(next.Current, width, format, "Press q to quit."));
+                        hasMore = await next.MoveNextAsync();
+                    } while (hasMore && width == screen.Profile.Width);
                 });
                 // A display pads its lines to their greatest width so far, so a terminal of another width needs a new one.
                 if (hasMore)

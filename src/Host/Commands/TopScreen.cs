@@ -91,10 +91,12 @@ internal static class TopScreen
             "free",
         ];
         // A narrow terminal loses columns on the right, so that the nodes' addresses stay whole.
-        var shown =
-            width >= Wide ? header.Length
-            : width >= Usual ? header.Length - 1
-            : Math.Max(3, (width - 10) / 7);
+        var shown = width switch
+        {
+            >= Wide => header.Length,
+            >= Usual => header.Length - 1,
+            _ => Math.Max(3, (width - 10) / 7),
+        };
         yield return Table(
             header[..shown],
             width,
@@ -112,7 +114,8 @@ internal static class TopScreen
 
     private static string[] Cells(TopSnapshot snapshot, NodeReport node)
     {
-        var (load, resources) = (NodeLoad.Of(node, snapshot.Interval), node.Resources);
+        var load = NodeLoad.Of(node, snapshot.Interval);
+        var resources = node.Resources;
         return
         [
             node.Address,

@@ -70,11 +70,9 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
         };
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
                 {
-                    var (path, first, isAuto) = (
-                        parsed.GetRequiredValue(file),
-                        parsed.GetValue(fromLine),
-                        parsed.GetValue(mode) == "auto"
-                    );
+                    var path = parsed.GetRequiredValue(file);
+                    var first = parsed.GetValue(fromLine);
+                    var isAuto = parsed.GetValue(mode) == "auto";
                     long? count = null;
                     try
                     {
@@ -152,12 +150,11 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
         {
             for (var number = 1L; await input.NextLineAsync(cancellation) is { } text; number++)
             {
-                if (
-                    number >= firstLine
-                    && text.Length > 0
-                    && TransferLine.Read(text, number, isHex, !isTransactional) is var line
-                )
+                if (number >= firstLine && text.Length > 0)
+                {
+                    var line = TransferLine.Read(text, number, isHex, !isTransactional);
                     yield return new RawKeyValue(line.Key, line.Value, line.Ttl);
+                }
             }
         }
     }
@@ -257,12 +254,14 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
                     var output = new Output(page, TextWriter.Null, common.Output(parsed).Json);
                     long count = 0,
                         bytes = 0;
-                    using var snapshot =
-                        !isTransactional ? null
-                        : parsed.GetValue(at) is not { } time ? await client.Transactions.SnapshotAsync(cancellation)
-                        : client.Transactions.SnapshotAt(
+                    using var snapshot = parsed.GetValue(at) switch
+                    {
+                        _ when !isTransactional => null,
+                        null => await client.Transactions.SnapshotAsync(cancellation),
+                        { } time => client.Transactions.SnapshotAt(
                             await PastTimes.ParseAsync(at.Name, time, client, cancellation)
-                        );
+                        ),
+                    };
                     var pairs = snapshot?.ScanAsync(from, to, null, cancellation)
                         ?? client.Raw.ScanAsync(from, to, null, cancellation);
                     var lines =

@@ -128,7 +128,8 @@ internal static class UnsafeCommand
 
         private async Task<RegionRecovery> UntilAsync(bool isConfirmed, bool fills, Func<RegionRecovery, bool> isDone)
         {
-            var (told, progress) = ("", new StallWatch(patience, TimeProvider.System));
+            var told = "";
+            var progress = new StallWatch(patience, TimeProvider.System);
             while (true)
             {
                 var now = await admin.RecoverRegionsAsync(storeIds, isConfirmed, fills, cancellation);
@@ -136,9 +137,11 @@ internal static class UnsafeCommand
                     _recovered.TryAdd(region.Region.Id, region);
                 if (isDone(now))
                     return now;
-                if (Describe(now, fills) is var text && text != told)
+                var text = Describe(now, fills);
+                if (text != told)
                 {
-                    output.Message(told = text);
+                    told = text;
+                    output.Message(text);
                     output.Flush();
                 }
 

@@ -25,7 +25,9 @@ internal sealed class ValueInput
         Func<CommandResult, SymbolResult?> find
     )
     {
-        (_keys, _name, _typed) = (keys, name, typed);
+        _keys = keys;
+        _name = name;
+        _typed = typed;
         command.Add(_file);
         command.Validators.Add(result =>
         {

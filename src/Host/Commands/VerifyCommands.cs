@@ -117,7 +117,8 @@ internal static class VerifyCommands
         CancellationToken cancellation
     )
     {
-        var (verdicts, toldAt) = (new List<Verdict>(), TimeProvider.System.GetTimestamp());
+        var verdicts = new List<Verdict>();
+        var toldAt = TimeProvider.System.GetTimestamp();
         foreach (var id in regions)
         {
             var result = await VerifyIfExistsAsync(admin, id, cancellation);

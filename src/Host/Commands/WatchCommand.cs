@@ -98,6 +98,11 @@ internal sealed class WatchCommand
     {
         var range = ReadRange(parsed);
         await using var client = await _common.ConnectAsync(parsed, cancellation);
+        WatchCursor? start = null;
+        if (parsed.GetValue(_from) is { } from)
+            start = WatchCursor.TryParse(from, out var given)
+                ? given
+                : WatchCursor.At(await PastTimes.ParseAsync(_from.Name, from, client, cancellation));
         var options = new WatchOptions
         {
             Raw = parsed.GetValue(_raw),
@@ -105,23 +110,22 @@ internal sealed class WatchCommand
             CurrentValues = parsed.GetValue(_current),
             PreviousValues = parsed.GetValue(_previous),
             KeysOnly = parsed.GetValue(_keysOnly),
-            From =
-                parsed.GetValue(_from) is not { } from ? null
-                : WatchCursor.TryParse(from, out var given) ? given
-                : WatchCursor.At(await PastTimes.ParseAsync(_from.Name, from, client, cancellation)),
+            From = start,
         };
         var output = OpenOutput(parsed);
         var clock = await client.GetClockAsync(cancellation);
         var printer = new WatchPrinter(output, clock, options, parsed.GetValue(_progress), bytes =>
             _keys.Format(parsed, bytes.Span)
         );
-        var (cursor, left) = (options.From, parsed.GetValue(_limit));
+        var cursor = options.From;
+        var left = parsed.GetValue(_limit);
         try
         {
             await foreach (var update in client.WatchAsync(range, options, cancellation))
             {
                 printer.Print(update);
-                (cursor, left) = (update.Cursor, left - update.Changes.Count);
+                cursor = update.Cursor;
+                left -= update.Changes.Count;
                 // A script that reads page by page must get ahead.
                 if (
                     left <= 0
@@ -159,7 +163,8 @@ internal sealed class WatchCommand
     /// <summary>Writes to a pipe directly. The console ignores that its reader has gone, so <c>watch | head</c> would never end.</summary>
     private Output OpenOutput(ParseResult parsed)
     {
-        var (io, usual) = (parsed.InvocationConfiguration, _common.Output(parsed));
+        var io = parsed.InvocationConfiguration;
+        var usual = _common.Output(parsed);
         return
             io.Output == Console.Out
             && Console.IsOutputRedirected

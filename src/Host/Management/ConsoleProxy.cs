@@ -28,8 +28,12 @@ internal sealed class ConsoleProxy : IAsyncDisposable
     /// <summary>Null once it has been used. Other users may see it in the browser's command line.</summary>
     private string? _token = NewSecret();
 
-    private ConsoleProxy(WebApplication web, Uri target, HttpMessageInvoker client) =>
-        (_web, _target, _client) = (web, target, client);
+    private ConsoleProxy(WebApplication web, Uri target, HttpMessageInvoker client)
+    {
+        _web = web;
+        _target = target;
+        _client = client;
+    }
 
     /// <summary>The address to open. It works once, and gives the browser a cookie that lasts as long as the proxy.</summary>
     public string Url { get; private set; } = "";
@@ -68,7 +72,8 @@ internal sealed class ConsoleProxy : IAsyncDisposable
     {
         // Browsers share cookies between the ports of a host.
         var cookie = $"tkv-console-{http.Connection.LocalPort}";
-        var (hasSession, token) = (Matches(http.Request.Cookies[cookie], _session), http.Request.Query[TokenParameter]);
+        var hasSession = Matches(http.Request.Cookies[cookie], _session);
+        var token = http.Request.Query[TokenParameter];
         if (
             token.Count > 0
             && (hasSession || (Matches(token, _token) && Interlocked.Exchange(ref _token, null) is not null))

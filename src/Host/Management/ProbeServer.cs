@@ -19,7 +19,11 @@ internal sealed class ProbeServer : IAsyncDisposable
     private readonly Lock _gate = new();
     private Task<NodeReadiness>? _readiness;
 
-    private ProbeServer(TikvHost node, WebApplication web) => (_node, _web) = (node, web);
+    private ProbeServer(TikvHost node, WebApplication web)
+    {
+        _node = node;
+        _web = web;
+    }
 
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
     /// <exception cref="IOException">The port cannot be used.</exception>

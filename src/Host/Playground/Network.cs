@@ -54,7 +54,8 @@ internal sealed class Network(SiteLayout? sites = null)
         lock (_gate)
         {
             _cuts.Remove(cut);
-            (changed, _changed) = (_changed, NewChange());
+            changed = _changed;
+            _changed = NewChange();
         }
 
         changed.SetResult();

@@ -85,7 +85,8 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
     {
         if (_host is not { } host)
             return;
-        (_host, var web) = (null, _web);
+        _host = null;
+        var web = _web;
         _web = null;
         using var traces = _traces;
         if (web is not null)

@@ -25,7 +25,8 @@ internal sealed partial class SiteLayout
             .Select(site => Read(SitePattern(), "--sites", site, "a name and a number of nodes, as in a=2"))
             .Select(parts => (Name: parts[1].Value, Nodes: Number(parts[2])))
             .ToList();
-        (Text, Names) = (sites, [.. sizes.Select(site => site.Name).Distinct()]);
+        Text = sites;
+        Names = [.. sizes.Select(site => site.Name).Distinct()];
         if (Names.Count < sizes.Count || sizes.Sum(site => site.Nodes) > MaxStores)
             throw new CommandException(
                 ExitCode.BadUsage,
@@ -46,7 +47,8 @@ internal sealed partial class SiteLayout
                 delay,
                 "two sites and their round trip of up to 999 ms, as in a-b=30ms"
             );
-            var (one, other) = (parts[1].Value, parts[2].Value);
+            var one = parts[1].Value;
+            var other = parts[2].Value;
             if (one == other || !Names.Contains(one) || !Names.Contains(other))
                 throw new CommandException(
                     ExitCode.BadUsage,

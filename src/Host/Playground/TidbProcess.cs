@@ -87,11 +87,11 @@ internal sealed class TidbProcess(string program, string directory, int portOffs
     public async Task<string> EndedAsync(CancellationToken cancellation)
     {
         await _process!.WaitForExitAsync(cancellation);
-        var reason =
-            (await _output!).Split('\n')[0] is { Length: > 0 } printed ? printed
-            : File.Exists(LogFile)
-                ? File.ReadLines(LogFile).LastOrDefault(line => line.Contains("[FATAL]"))?.Split(" [stack=")[0]
-            : null;
+        string? reason = null;
+        if ((await _output!).Split('\n')[0] is { Length: > 0 } printed)
+            reason = printed;
+        else if (File.Exists(LogFile))
+            reason = File.ReadLines(LogFile).LastOrDefault(line => line.Contains("[FATAL]"))?.Split(" [stack=")[0];
         return $"TiDB has ended with exit code {_process.ExitCode}{(reason is null ? "" : $": {reason}")}";
     }
 

@@ -45,12 +45,14 @@ internal static class Welcome
     public static string Hints(PlaygroundOptions options)
     {
         var endpoint = options.PortOffset == 0 ? "" : $" --endpoint {PlaygroundAddress.GrpcOf(1, options).PdAddress}";
-        var commands =
-            options.IsDemo
-                ? $"Watch regions split and spread: open the console, or run in a second terminal\n  ./tkv ctl top{endpoint}\n"
-            : options.TidbProgram is not null ? "Try it in a second terminal, with the mysql command above.\n"
-            : Endpoints(options).Length > 0 ? $"Try it in a second terminal:\n  ./tkv raw put hello world{endpoint}\n"
-            : "";
+        var commands = "";
+        if (options.IsDemo)
+            commands =
+                $"Watch regions split and spread: open the console, or run in a second terminal\n  ./tkv ctl top{endpoint}\n";
+        else if (options.TidbProgram is not null)
+            commands = "Try it in a second terminal, with the mysql command above.\n";
+        else if (Endpoints(options).Length > 0)
+            commands = $"Try it in a second terminal:\n  ./tkv raw put hello world{endpoint}\n";
         if (options.Sites is { Names: [var site, ..] })
         {
             return $"Look at the sites in a second terminal:\n  ./tkv ctl site show --endpoint {Endpoints(options)}\n"

@@ -37,8 +37,8 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         await using var web = management.Enabled
             ? await ManagementServer.StartAsync(host, management, CommandHints.Apply)
             : null;
-        await using var probes = options.Probes is var (probeHost, probePort)
-            ? await ProbeServer.StartAsync(host, probeHost, probePort + options.PortOffset)
+        await using var probes = options.Probes is { } probe
+            ? await ProbeServer.StartAsync(host, probe.Host, probe.Port + options.PortOffset)
             : null;
         host.Restarting += reason => output.Alert($"the actor system starts again: {reason.Why}");
         try

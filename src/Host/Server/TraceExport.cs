@@ -53,10 +53,14 @@ internal sealed class TraceExport : IDisposable
         }
     }
 
-    private static Uri? ParseEndpoint(string name, string? text) =>
-        string.IsNullOrEmpty(text) ? null
-        : Uri.TryCreate(text, UriKind.Absolute, out var url) && url.Scheme is "http" or "https" ? url
-        : throw new CommandException(ExitCode.BadUsage, $"{name} must be a URL such as http://127.0.0.1:4317");
+    private static Uri? ParseEndpoint(string name, string? text)
+    {
+        if (string.IsNullOrEmpty(text))
+            return null;
+        if (Uri.TryCreate(text, UriKind.Absolute, out var url) && url.Scheme is "http" or "https")
+            return url;
+        throw new CommandException(ExitCode.BadUsage, $"{name} must be a URL such as http://127.0.0.1:4317");
+    }
 
     /// <param name="endpoint">Null if the exporter has to read the environment.</param>
     // Not inlined, so that a process without a collector doesn't load the exporter's assembly.

@@ -11,7 +11,10 @@ internal static class PortInUse
     public static string? Describe(Exception e, string host, int port)
     {
         if (e is PortInUseException other)
-            (host, port) = (other.Host, other.Port);
+        {
+            host = other.Host;
+            port = other.Port;
+        }
         for (Exception? cause = e; cause != null; cause = cause.InnerException)
             if (cause is SocketException { SocketErrorCode: SocketError.AddressAlreadyInUse })
                 return $"port {port.ToString(CultureInfo.InvariantCulture)} on {host} is in use: "

@@ -55,10 +55,8 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
         CancellationToken cancellation
     )
     {
-        var (told, watch) = (
-            "",
-            new StallWatch(patience > _leastPatience ? patience : _leastPatience, TimeProvider.System)
-        );
+        var told = "";
+        var watch = new StallWatch(patience > _leastPatience ? patience : _leastPatience, TimeProvider.System);
         while (
             await ReadAsync(admin, plan.Keyspace is null ? plan.Primary : null, cancellation) is { IsDone: false } now
         )

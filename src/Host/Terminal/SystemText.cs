@@ -44,10 +44,14 @@ internal static class SystemText
 
     /// <param name="original">The original bytes. Null if the system doesn't provide them: then any U+FFFD is refused.</param>
     /// <returns>Null if <paramref name="text"/> is what the user gave.</returns>
-    internal static string? FindEncodingError(string name, string text, byte[]? original) =>
-        !text.Contains(Replacement) || (original is not null && Utf8.IsValid(original)) ? null
-        : original is not null ? $"{name} {KeyText.Brief(original)} is not UTF-8"
-        : $"{name} \"{text}\" is not UTF-8, or contains the character U+FFFD: write that as \\xEF\\xBF\\xBD";
+    internal static string? FindEncodingError(string name, string text, byte[]? original)
+    {
+        if (!text.Contains(Replacement) || (original is not null && Utf8.IsValid(original)))
+            return null;
+        if (original is not null)
+            return $"{name} {KeyText.Brief(original)} is not UTF-8";
+        return $"{name} \"{text}\" is not UTF-8, or contains the character U+FFFD: write that as \\xEF\\xBF\\xBD";
+    }
 
     /// <returns>The strings in a file in which each ends with a zero byte; empty if the file doesn't exist.</returns>
     private static List<byte[]> Read(string file)

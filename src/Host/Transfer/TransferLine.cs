@@ -43,11 +43,11 @@ internal readonly record struct TransferLine(byte[] Key, byte[] Value, TimeSpan?
         try
         {
             var line = Parse(text, hex);
-            return RequestLimits.CheckEntry(line.Key, line.Value.Length) is { } invalid
-                    ? throw new FormatException(invalid)
-                : line.Ttl is not null && !allowsTtl
-                    ? throw new FormatException("transactional keys have no time to live")
-                : line;
+            if (RequestLimits.CheckEntry(line.Key, line.Value.Length) is { } invalid)
+                throw new FormatException(invalid);
+            if (line.Ttl is not null && !allowsTtl)
+                throw new FormatException("transactional keys have no time to live");
+            return line;
         }
         catch (FormatException e)
         {

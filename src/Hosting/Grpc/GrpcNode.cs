@@ -57,13 +57,13 @@ internal sealed class GrpcNode : IAsyncDisposable
     private Task _registration = Task.CompletedTask;
     private Task? _closed;
 
-    private GrpcNode(Func<ActorSystem> system, GrpcNodeSettings settings, NodeAccess access) =>
-        (_system, _settings, _access, _rules) = (
-            system,
-            settings,
-            access,
-            new StoreCallRules(settings.MaxResponseBytes, _redirections)
-        );
+    private GrpcNode(Func<ActorSystem> system, GrpcNodeSettings settings, NodeAccess access)
+    {
+        _system = system;
+        _settings = settings;
+        _access = access;
+        _rules = new StoreCallRules(settings.MaxResponseBytes, _redirections);
+    }
 
     /// <summary>Completes when TiKV's clients are served. It never fails.</summary>
     public Task Serving { get; private set; } = Task.CompletedTask;
@@ -121,10 +121,9 @@ internal sealed class GrpcNode : IAsyncDisposable
     {
         var actors = new NodeActors(_system);
         // A certificate names the host that clients use, which may not be the one on which the port listens.
-        string[] own =
-            !actors.Node.KeepsData ? []
-            : _settings.Common.Tls is null ? [PdAddress]
-            : [Advertised.Pd, PdAddress];
+        string[] own = [];
+        if (actors.Node.KeepsData)
+            own = _settings.Common.Tls is null ? [PdAddress] : [Advertised.Pd, PdAddress];
         var waiting = Stopwatch.StartNew();
         while (true)
         {
@@ -153,7 +152,8 @@ internal sealed class GrpcNode : IAsyncDisposable
     private async Task OpenPortsAsync()
     {
         var actors = new NodeActors(_system) { WhyClosed = WhyClosed };
-        var (hasStore, isServer) = (actors.Node.Settings.StoreEnabled, actors.Node.KeepsData);
+        var hasStore = actors.Node.Settings.StoreEnabled;
+        var isServer = actors.Node.KeepsData;
         if (hasStore)
         {
             _store = await ListenAsync(
@@ -178,7 +178,8 @@ internal sealed class GrpcNode : IAsyncDisposable
             );
         }
 
-        var (members, administration) = (new PdMembers(actors), new AdministrationService(actors));
+        var members = new PdMembers(actors);
+        var administration = new AdministrationService(actors);
         GrpcService[] services =
         [
             new(Administration.Descriptor, binder => Administration.BindService(binder, administration)),
@@ -216,13 +217,12 @@ internal sealed class GrpcNode : IAsyncDisposable
     private static GrpcService[] PdServices(NodeActors actors)
     {
         var members = new PdMembers(actors);
-        var (pd, keyspaces, storage) = (
-            new PdService(actors, members),
-            new KeyspaceService(actors),
-            new MetaStorageService(members)
-        );
+        var pd = new PdService(actors, members);
+        var keyspaces = new KeyspaceService(actors);
+        var storage = new MetaStorageService(members);
         var etcd = new EtcdCalls(actors);
-        var (cluster, kv) = (new EtcdClusterService(members), new EtcdKvService(etcd, new SafePointKey(actors)));
+        var cluster = new EtcdClusterService(members);
+        var kv = new EtcdKvService(etcd, new SafePointKey(actors));
         return
         [
             new(PD.Descriptor, binder => PD.BindService(binder, pd)),

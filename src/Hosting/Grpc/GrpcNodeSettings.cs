@@ -96,10 +96,12 @@ internal sealed record GrpcNodeSettings(
             }
         )
         {
-            AdvertisedHost =
-                config.GetString("advertised-host") is { Length: > 0 } advertised ? advertised
-                : host.Length == 0 || WebServer.IsAnyAddress(host) || Path.IsPathRooted(host) ? publicHost
-                : host,
+            AdvertisedHost = config.GetString("advertised-host") switch
+            {
+                { Length: > 0 } advertised => advertised,
+                _ when host.Length == 0 || WebServer.IsAnyAddress(host) || Path.IsPathRooted(host) => publicHost,
+                _ => host,
+            },
             MaxGrantStaleness = staleness,
             AdvertisedPdPort = Port("advertised-pd-port"),
             AdvertisedStorePort = Port("advertised-port"),
@@ -118,10 +120,15 @@ internal sealed record GrpcNodeSettings(
                 _ => throw NotAllowed(key, "a port, or 0"),
             };
 
-        TimeSpan Time(string key) =>
-            config.ReadTimeSpan(key) is var time && time == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue
-            : time >= _minTime ? time
-            : throw NotAllowed(key, "at least 1s");
+        TimeSpan Time(string key)
+        {
+            var time = config.ReadTimeSpan(key);
+            if (time == Timeout.InfiniteTimeSpan)
+                return TimeSpan.MaxValue;
+            if (time >= _minTime)
+                return time;
+            throw NotAllowed(key, "at least 1s");
+        }
 
         ConfigurationException NotAllowed(string key, string range) =>
             new($"tikv.grpc.{key} = {config.GetString(key)} is not allowed, it must be {range}");

@@ -27,7 +27,11 @@ internal sealed class GrpcServer : IAsyncDisposable
 
     private readonly WebApplication _web;
 
-    private GrpcServer(WebApplication web, int port) => (_web, Port) = (web, port);
+    private GrpcServer(WebApplication web, int port)
+    {
+        _web = web;
+        Port = port;
+    }
 
     /// <summary>The port that was chosen if the settings say 0; 0 for a Unix socket.</summary>
     public int Port { get; }

@@ -95,7 +95,8 @@ internal static class WarmUp
 
     private static async Task CallAllAsync(GrpcChannel channel, APIVersion mode, TimeSpan timeout)
     {
-        var (pd, store) = (new PD.PDClient(channel), new Tikv.TikvClient(channel));
+        var pd = new PD.PDClient(channel);
+        var store = new Tikv.TikvClient(channel);
         var members = await AnswerAsync(o => pd.GetMembersAsync(new GetMembersRequest(), o).ResponseAsync)
             .ConfigureAwait(false);
         var header = new RequestHeader { ClusterId = members?.Header?.ClusterId ?? 0 };

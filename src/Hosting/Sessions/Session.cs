@@ -65,7 +65,11 @@ internal sealed class Session : UntypedActor, IWithTimers
     /// <summary>The reason why the session has ended. Null if it is open, has ended normally, or never began.</summary>
     private TxnSessionError? _failure;
 
-    public Session(SessionHost host, string name) => (_host, _name) = (host, name);
+    public Session(SessionHost host, string name)
+    {
+        _host = host;
+        _name = name;
+    }
 
     public ITimerScheduler Timers { get; set; } = null!;
 

@@ -47,12 +47,15 @@ internal sealed record SessionSettings
             MaxQuestions = (int)Positive("max-questions", txn.ReadInt("max-questions")),
         };
 
-        TimeSpan Time(string key, bool zero) =>
-            txn.ReadTimeSpan(key) is var time && (time > TimeSpan.Zero || zero && time == TimeSpan.Zero)
+        TimeSpan Time(string key, bool zero)
+        {
+            var time = txn.ReadTimeSpan(key);
+            return (time > TimeSpan.Zero || zero && time == TimeSpan.Zero)
                 ? time
                 : throw new ArgumentException(
                     $"tikv.txn.{key} = {txn.GetString(key)} is not allowed, it must be positive{(zero ? " or 0" : "")}"
                 );
+        }
 
         long Positive(string key, long? value) =>
             value > 0

@@ -56,11 +56,8 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
         {
             await ExecuteAsync(request, response).ConfigureAwait(false);
             // Other requests can't be split into smaller ones, and a commit that has succeeded must be reported as such.
-            if (
-                request is TxnGetRequest or TxnScanRequest or TxnLockRequest
-                && response.CalculateSize() is var size
-                && size > maxResponseBytes
-            )
+            var size = request is TxnGetRequest or TxnScanRequest or TxnLockRequest ? response.CalculateSize() : 0;
+            if (size > maxResponseBytes)
             {
                 response = request.NewResponse();
                 response.Error = SessionErrors.Of(
@@ -100,11 +97,9 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
     /// <summary>Sets the fields that all responses have in common. Thread-safe.</summary>
     public ITxnSessionResponse Fill(ITxnSessionResponse response)
     {
-        (response.Session, response.StartTimestamp, response.PrimaryKey) = (
-            name,
-            transaction.StartTimestamp,
-            _primaryKey
-        );
+        response.Session = name;
+        response.StartTimestamp = transaction.StartTimestamp;
+        response.PrimaryKey = _primaryKey;
         return response;
     }
 

@@ -110,7 +110,9 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
             Cursor = $"{update.Cursor}",
             WaitingFor = string.Concat((update.WaitingFor ?? "").EnumerateRunes().Take(300)),
         };
-        (part.Cursor, part.WaitingFor, part.IsPartial) = (rest.Cursor, rest.WaitingFor, update.IsPartial);
+        part.Cursor = rest.Cursor;
+        part.WaitingFor = rest.WaitingFor;
+        part.IsPartial = update.IsPartial;
         _batch.Updates.Add(part);
         _bytes += rest.CalculateSize() + sizeof(long);
     }
@@ -125,7 +127,8 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
             throw new TimeoutException(
                 $"no NextChangesRequest has followed batch {_batch.Number} within {_patience.TotalMinutes} minutes"
             );
-        (_batch, _bytes) = (new ChangeBatch { Id = request.Id, Number = _batch.Number + 1 }, 0);
+        _batch = new ChangeBatch { Id = request.Id, Number = _batch.Number + 1 };
+        _bytes = 0;
     }
 
     private static Change ToMessage(KeyChange change)

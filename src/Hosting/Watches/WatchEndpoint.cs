@@ -68,7 +68,9 @@ internal sealed class WatchEndpoint(Func<string?, TikvClient> createClient, long
 
     private void Subscribe(SubscribeRequest request)
     {
-        var (subscriber, self, id) = (Sender, Self, request.Id);
+        var subscriber = Sender;
+        var self = Self;
+        var id = request.Id;
         if (_bySubscriber.GetValueOrDefault(subscriber)?.ContainsKey(id) == true)
             return;
         try

@@ -123,9 +123,11 @@ internal sealed class AccessTable(
         if (Complete(grant) is { } why)
             return why;
         var held = policy.Grants.Where(g => g.User == grant.User).Select(Describe).ToList();
-        return policy.Grants.Remove(grant) ? null
-            : held.Count == 0 ? $"user {grant.User} has no grants"
-            : $"user {grant.User} does not have the grant {Describe(grant)}, but {string.Join(", ", held)}";
+        if (policy.Grants.Remove(grant))
+            return null;
+        if (held.Count == 0)
+            return $"user {grant.User} has no grants";
+        return $"user {grant.User} does not have the grant {Describe(grant)}, but {string.Join(", ", held)}";
     }
 
     private static string? RemoveUser(AccessPolicy policy, string user)

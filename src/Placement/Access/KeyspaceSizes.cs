@@ -15,8 +15,8 @@ internal sealed class KeyspaceSizes(RegionTable regions)
     /// <returns>Bytes by the id of the keyspace.</returns>
     public Dictionary<uint, ulong> Of(AccessPolicy policy, TimeSpan now)
     {
-        if (_last is var (version, at, known) && version == policy.Version && now - at < _maxAge)
-            return known;
+        if (_last is { } last && last.Version == policy.Version && now - last.At < _maxAge)
+            return last.Sizes;
         var sizes = policy
             .Limits.Select(limit => limit.KeyspaceId)
             .Distinct()
@@ -35,7 +35,8 @@ internal sealed class KeyspaceSizes(RegionTable regions)
 
     private IEnumerable<RegionInfo> Within(KeySpace keys)
     {
-        var (start, end) = (keys.ToRegionKey(keys.ToRequestStart([])), keys.ToRegionKey(keys.ToRequestEnd([])));
+        var start = keys.ToRegionKey(keys.ToRequestStart([]));
+        var end = keys.ToRegionKey(keys.ToRequestEnd([]));
         // A new keyspace still shares a region with the one before it.
         return regions.Scan(start, end, limit: 0).Where(info => KeyRanges.Compare(info.Region.StartKey, start) >= 0);
     }

@@ -93,12 +93,19 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
                 schedule.IsPaused = true;
                 // A backup that is stopped counts as missed.
                 if (schedule.Current is { } stopped)
-                    (stopped.Error, schedule.NextAt) = ("the schedule was paused", call.Wall);
+                {
+                    stopped.Error = "the schedule was paused";
+                    schedule.NextAt = call.Wall;
+                }
                 EndRun(schedule, call.Wall);
                 break;
             case Change.Resume:
                 if (schedule.IsPaused)
-                    (schedule.IsPaused, schedule.ResumedAt, schedule.RetryAt) = (false, call.Wall, 0);
+                {
+                    schedule.IsPaused = false;
+                    schedule.ResumedAt = call.Wall;
+                    schedule.RetryAt = 0;
+                }
                 break;
             case Change.Remove:
                 call.Events.Add(new BackupScheduleChanged { Name = request.Name });
@@ -157,7 +164,10 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
         run.Error = string.Concat(report.Outcome.Error.EnumerateRunes().Take(MaxErrorLength));
         if (run.IsComplete)
         {
-            (schedule.LastGood, schedule.Failures, schedule.LastError, schedule.RetryAt) = (run, 0, "", 0);
+            schedule.LastGood = run;
+            schedule.Failures = 0;
+            schedule.LastError = "";
+            schedule.RetryAt = 0;
         }
         else
         {
@@ -238,7 +248,8 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
     {
         if (schedule.Current is not { } run)
             return;
-        (run.EndedAt, schedule.Current) = (Math.Max(wall, run.StartedAt), null);
+        run.EndedAt = Math.Max(wall, run.StartedAt);
+        schedule.Current = null;
         schedule.History.Insert(0, run);
         if (schedule.History.Count > MaxHistory)
             schedule.History.RemoveAt(MaxHistory);
@@ -267,10 +278,9 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
             { Current: not null } => State.Waiting,
             _ => State.Idle,
         };
-        var nextAt =
-            state == State.Failing ? Math.Max(schedule.RetryAt, wall)
-            : schedule.IsPaused ? 0
-            : schedule.NextAt;
+        var nextAt = schedule.IsPaused ? 0 : schedule.NextAt;
+        if (state == State.Failing)
+            nextAt = Math.Max(schedule.RetryAt, wall);
         return new BackupScheduleStatus
         {
             Record = WithTimesOfDay(schedule),

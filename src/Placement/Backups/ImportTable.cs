@@ -63,7 +63,10 @@ internal sealed class ImportTable
         else
         {
             var begun = import.Clone();
-            (begun.State, begun.CommitTs, begun.DonePieces, begun.DoneBytes) = (ImportState.Closing, 0, 0, 0);
+            begun.State = ImportState.Closing;
+            begun.CommitTs = 0;
+            begun.DonePieces = 0;
+            begun.DoneBytes = 0;
             Record(begun, call);
         }
     }

@@ -33,7 +33,8 @@ internal sealed class LeaderChecker
     /// <returns>Null if the leader stays.</returns>
     public RegionStep? Next(RegionInfo info, RegionGoal? goal, ClusterView view)
     {
-        var (region, better) = (info.Region, FindBetter(info, view));
+        var region = info.Region;
+        var better = FindBetter(info, view);
         if (goal is { Stores.Count: > 0 })
             better.RemoveAll(id => !goal.Stores.Contains(id));
         if (

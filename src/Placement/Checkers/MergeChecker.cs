@@ -50,18 +50,12 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     {
         if (WhyNot(info, view) is { Length: > 0 } why)
             return Proposal.Nothing(why);
-        var (left, right) = (
-            view.Regions.FindPrevious(info.Region.StartKey),
-            info.Region.EndKey.IsEmpty ? null : view.Regions.FindByKey(info.Region.EndKey)
-        );
-        var (notLeft, notRight) = (
-            WhyNotInto(info, left, info.Region.StartKey, view),
-            WhyNotInto(info, right, info.Region.EndKey, view)
-        );
-        var target =
-            notLeft.Length > 0 ? right
-            : notRight.Length > 0 || SizeOf(left!) <= SizeOf(right!) ? left
-            : right;
+        var left = view.Regions.FindPrevious(info.Region.StartKey);
+        var right = info.Region.EndKey.IsEmpty ? null : view.Regions.FindByKey(info.Region.EndKey);
+        var notLeft = WhyNotInto(info, left, info.Region.StartKey, view);
+        var notRight = WhyNotInto(info, right, info.Region.EndKey, view);
+        var prefersLeft = notLeft.Length == 0 && (notRight.Length > 0 || SizeOf(left!) <= SizeOf(right!));
+        var target = prefersLeft ? left : right;
         if (notLeft.Length > 0 && notRight.Length > 0)
             return Proposal.Nothing(
                 $"the region is small, but cannot merge. To the left: {notLeft}. To the right: {notRight}"
@@ -97,34 +91,49 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
             return "PD merges no regions, because merge-schedule-limit is 0";
         if (view.Stores.Uptime(view.Now) < config.SplitMergeInterval)
             return "PD merges no regions until it has run for split-merge-interval, because it does not know earlier splits";
-        return WhyNotReady(info, view) is { Length: > 0 } why ? $"the region does not merge: {why}"
-            : new ReplicaChecker(view).Check(info) is { } repair ? $"the region does not merge: {repair.Reason}"
-            : "";
+        if (WhyNotReady(info, view) is { Length: > 0 } why)
+            return $"the region does not merge: {why}";
+        if (new ReplicaChecker(view).Check(info) is { } repair)
+            return $"the region does not merge: {repair.Reason}";
+        return "";
     }
 
     /// <summary>Returns why the region can't take part in a merge now; empty if it can.</summary>
-    private string WhyNotReady(RegionInfo info, ClusterView view) =>
-        view.WhyNotMovable(info) is { Length: > 0 } why ? why
-        : info.Region.IsImporting ? "an import has closed it"
-        : !info.IsSizeKnown ? "its size is not known yet"
-        : info.IsBusy ? "it is busy"
-        : _postponedAt.TryGetValue(info.Region.Id, out var at) && view.Now - at < view.Config.SplitMergeInterval
-            ? "it was split, or could not merge, less than split-merge-interval ago"
-        : info.Region.Peers.FirstOrDefault(p => !view.IsUp(p.StoreId)) is { } silent
-            ? $"store {silent.StoreId} is not up"
-        : "";
+    private string WhyNotReady(RegionInfo info, ClusterView view)
+    {
+        if (view.WhyNotMovable(info) is { Length: > 0 } why)
+            return why;
+        if (info.Region.IsImporting)
+            return "an import has closed it";
+        if (!info.IsSizeKnown)
+            return "its size is not known yet";
+        if (info.IsBusy)
+            return "it is busy";
+        if (_postponedAt.TryGetValue(info.Region.Id, out var at) && view.Now - at < view.Config.SplitMergeInterval)
+            return "it was split, or could not merge, less than split-merge-interval ago";
+        if (info.Region.Peers.FirstOrDefault(p => !view.IsUp(p.StoreId)) is { } silent)
+            return $"store {silent.StoreId} is not up";
+        return "";
+    }
 
     /// <param name="border">The region key at which the two regions meet.</param>
-    private string WhyNotInto(RegionInfo info, RegionInfo? target, ByteString border, ClusterView view) =>
-        target is null ? "there is no region"
-        : view.IsBorder(border)
-            ? $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule"
-        : SizeOf(info) + SizeOf(target) > MaxPart * splitBytes
-        || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
-            ? $"with region {target.Region.Id} it would soon be split again"
-        : WhyNotReady(target, view) is { Length: > 0 } why ? $"region {target.Region.Id} is not ready: {why}"
-        : view.WhyNoSpace(info.Region, target.Region) is { Length: > 0 } full ? full
-        : new ReplicaChecker(view).Check(target) is { } repair
-            ? $"region {target.Region.Id} is not ready: {repair.Reason}"
-        : "";
+    private string WhyNotInto(RegionInfo info, RegionInfo? target, ByteString border, ClusterView view)
+    {
+        if (target is null)
+            return "there is no region";
+        if (view.IsBorder(border))
+            return $"the keys of region {target.Region.Id} belong to another keyspace, are of another kind, or have another placement rule";
+        if (
+            SizeOf(info) + SizeOf(target) > MaxPart * splitBytes
+            || info.Statistics.ApproximateKeys + target.Statistics.ApproximateKeys > MaxPart * splitRows
+        )
+            return $"with region {target.Region.Id} it would soon be split again";
+        if (WhyNotReady(target, view) is { Length: > 0 } why)
+            return $"region {target.Region.Id} is not ready: {why}";
+        if (view.WhyNoSpace(info.Region, target.Region) is { Length: > 0 } full)
+            return full;
+        if (new ReplicaChecker(view).Check(target) is { } repair)
+            return $"region {target.Region.Id} is not ready: {repair.Reason}";
+        return "";
+    }
 }

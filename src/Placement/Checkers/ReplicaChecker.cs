@@ -44,7 +44,8 @@ internal sealed class ReplicaChecker(ClusterView view)
     /// </summary>
     public bool IsolationNeeds(RegionInfo info, ulong storeId)
     {
-        var (fit, voters) = (view.VoterFit(info.Region), info.Voters.ToList());
+        var fit = view.VoterFit(info.Region);
+        var voters = info.Voters.ToList();
         if (!voters.Contains(storeId))
             return false;
         var needed = fit.Wanted is > 0 and var wanted ? Math.Min(wanted, voters.Count) : voters.Count;
@@ -115,10 +116,14 @@ internal sealed class ReplicaChecker(ClusterView view)
 
     private bool MustEvacuate(ulong storeId) => view.Stores.MustEvacuate(storeId, view.Now);
 
-    private string KindOf(List<ulong> leaving) =>
-        leaving.Exists(view.Stores.IsRemoved) ? ReplaceRemoved
-        : leaving.Exists(MustEvacuate) ? ReplaceDown
-        : ReplaceMisplaced;
+    private string KindOf(List<ulong> leaving)
+    {
+        if (leaving.Exists(view.Stores.IsRemoved))
+            return ReplaceRemoved;
+        if (leaving.Exists(MustEvacuate))
+            return ReplaceDown;
+        return ReplaceMisplaced;
+    }
 
     private static RegionGoal Goal(Region region, string kind, string reason, IReadOnlyList<ulong> stores) =>
         new(region.Id, kind, reason, OperatorLimit.Replica) { Stores = stores, IsRepair = true };
@@ -196,10 +201,14 @@ internal sealed class ReplicaChecker(ClusterView view)
 
     private static string Allowed(RuleFit fit) => fit.HasConstraints ? $"and that suits {fit.Names} " : "";
 
-    private string WhyLeave(ulong storeId, RuleFit fit, List<ulong> staying) =>
-        view.Stores.IsRemoved(storeId) ? $"store {storeId} is being removed"
-        : MustEvacuate(storeId) ? $"store {storeId} is down"
-        : $"it has a replica on store {storeId}, but {fit.WhyNoRoom(storeId, staying)}";
+    private string WhyLeave(ulong storeId, RuleFit fit, List<ulong> staying)
+    {
+        if (view.Stores.IsRemoved(storeId))
+            return $"store {storeId} is being removed";
+        if (MustEvacuate(storeId))
+            return $"store {storeId} is down";
+        return $"it has a replica on store {storeId}, but {fit.WhyNoRoom(storeId, staying)}";
+    }
 
     /// <summary>
     /// Returns the goal with one more learner. If only stores with a voter may have the learner, one voter moves to another store and

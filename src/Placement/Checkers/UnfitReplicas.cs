@@ -50,7 +50,8 @@ internal sealed class UnfitReplicas(ClusterView view)
     /// <summary>Returns why the region must not give up the replica before it has a new one; null if it may.</summary>
     private string? WhyNotInPlace(RegionInfo info, Peer unfit)
     {
-        var (region, storeId) = (info.Region, unfit.StoreId);
+        var region = info.Region;
+        var storeId = unfit.StoreId;
         var fit = view.VoterFit(region);
         var others = region.Peers.Where(p => p.Role == PeerRole.Voter && p.Id != unfit.Id).ToList();
         if (others.TrueForAll(view.Health.IsUnfit))

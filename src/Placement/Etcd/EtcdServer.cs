@@ -86,7 +86,10 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
         foreach (var id in _answers.Select(a => a.Response.Grant?.ID ?? a.Response.KeepAlive?.ID).OfType<long>())
             store.Leases.Renew(id);
         var answers = _answers;
-        (_answers, _answerBytes, _isInRound, _mustFence) = ([], 0, false, false);
+        _answers = [];
+        _answerBytes = 0;
+        _isInRound = false;
+        _mustFence = false;
         return answers;
     }
 

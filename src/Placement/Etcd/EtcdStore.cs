@@ -31,7 +31,8 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
     public EtcdChanged? TakeChanges()
     {
         var taken = _changes;
-        (_changes, ChangedBytes) = (new EtcdChanged(), 0);
+        _changes = new EtcdChanged();
+        ChangedBytes = 0;
         return taken is { Keys.Count: 0, Leases.Count: 0, CompactRevision: 0 } ? null : taken;
     }
 

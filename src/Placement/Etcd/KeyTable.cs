@@ -58,7 +58,8 @@ internal sealed class KeyTable
     /// <param name="pair">The key's new state, in the current or the next revision. Version 0 deletes the key.</param>
     public void Write(KeyValue pair)
     {
-        var (deletes, previous) = (pair.Version == 0, Find(pair.Key));
+        var deletes = pair.Version == 0;
+        var previous = Find(pair.Key);
         // A transaction can put a key and then delete it. No client sees the state in between.
         if (previous?.ModRevision == pair.ModRevision)
             previous = _history[
@@ -148,7 +149,8 @@ internal sealed class KeyTable
     /// <summary>Fills an empty table.</summary>
     public void Restore(EtcdSnapshot snapshot)
     {
-        (Revision, CompactRevision) = (snapshot.Revision, snapshot.CompactRevision);
+        Revision = snapshot.Revision;
+        CompactRevision = snapshot.CompactRevision;
         _gaps.AddRange(snapshot.Gaps);
         foreach (var pair in snapshot.Keys)
             Set(pair.Key, pair);
@@ -163,7 +165,8 @@ internal sealed class KeyTable
 
     private int IndexOf(long revision)
     {
-        var (low, high) = (0, _history.Count);
+        var low = 0;
+        var high = _history.Count;
         while (low < high)
         {
             var middle = (low + high) / 2;

@@ -70,13 +70,17 @@ internal static class RequestRules
     /// </summary>
     private static void CheckOverlaps(IEnumerable<RequestOp> branch)
     {
-        var (put, deleted) = (new HashSet<ByteString>(), new List<KeyInterval>());
+        var put = new HashSet<ByteString>();
+        var deleted = new List<KeyInterval>();
         foreach (
             var operation in branch.OrderBy(o =>
-                o.RequestDeleteRange is not null ? 0
-                : o.RequestTxn is not null ? 1
-                : 2
-            )
+            {
+                if (o.RequestDeleteRange is not null)
+                    return 0;
+                if (o.RequestTxn is not null)
+                    return 1;
+                return 2;
+            })
         )
         {
             var parts = WithNested(operation).ToList();

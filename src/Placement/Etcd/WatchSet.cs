@@ -68,7 +68,9 @@ internal sealed class WatchSet(long streamId)
     /// <param name="age">How long the stream has been open.</param>
     public List<WatchResponse> Deliver(EtcdResponse answer, TimeSpan age)
     {
-        var (found, header, responses) = (answer.Events, answer.Header, new List<WatchResponse>());
+        var found = answer.Events;
+        var header = answer.Header;
+        var responses = new List<WatchResponse>();
         foreach (var id in found.CompactedWatchIds)
         {
             _watches.Remove(id);

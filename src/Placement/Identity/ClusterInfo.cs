@@ -44,16 +44,17 @@ internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, str
     public void GetIdentity(GetClusterIdentityRequest request, PdCall<GetClusterIdentityResponse> call)
     {
         var answer = call.Response;
-        (answer.ApiVersion, answer.Bootstrapped, answer.KeyKind, answer.LeaderUrl) = (
-            ApiVersion,
-            IsBootstrapped,
-            KeyKind,
-            clientUrl
-        );
+        answer.ApiVersion = ApiVersion;
+        answer.Bootstrapped = IsBootstrapped;
+        answer.KeyKind = KeyKind;
+        answer.LeaderUrl = clientUrl;
     }
 
-    public void GetBootstrapped(IsBootstrappedRequest request, PdCall<IsBootstrappedResponse> call) =>
-        (call.Response.Bootstrapped, call.Response.FirstRegion) = (IsBootstrapped, FirstRegion);
+    public void GetBootstrapped(IsBootstrappedRequest request, PdCall<IsBootstrappedResponse> call)
+    {
+        call.Response.Bootstrapped = IsBootstrapped;
+        call.Response.FirstRegion = FirstRegion;
+    }
 
     public void ChooseKeyKind(ChooseKeyKindRequest request, PdCall<ChooseKeyKindResponse> call)
     {

@@ -33,6 +33,7 @@ internal sealed class IdAllocator(uint windowSize)
     {
         var count = Math.Max(request.Count, 1);
         // As in TiKV's PD, the answer contains the highest id of the batch.
-        (call.Response.Id, call.Response.Count) = (Take(count, call.Events) + count - 1, count);
+        call.Response.Id = Take(count, call.Events) + count - 1;
+        call.Response.Count = count;
     }
 }

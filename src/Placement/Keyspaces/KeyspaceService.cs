@@ -77,7 +77,8 @@ internal sealed class KeyspaceService(ClusterInfo cluster, KeyspaceTable keyspac
         else
         {
             var changed = keyspace.Clone();
-            (changed.State, changed.StateChangedAt) = (request.State, call.Wall / 1000);
+            changed.State = request.State;
+            changed.StateChangedAt = call.Wall / 1000;
             call.Response.Keyspace = changed;
             call.Events.Add(new KeyspaceChanged { Keyspace = changed });
         }

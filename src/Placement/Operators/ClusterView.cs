@@ -110,10 +110,14 @@ internal sealed class ClusterView(
         stores.PolicyOf(storeId).RegionWeight
         * (stores.StatsOf(storeId) is { Capacity: > 0 and var capacity } ? capacity / MeanCapacity : 1);
 
-    private static double Score(double amount, double share) =>
-        share > 0 ? Math.Clamp(amount / share, -HighestScore, HighestScore)
-        : amount > 0 ? HighestScore
-        : 0;
+    private static double Score(double amount, double share)
+    {
+        if (share > 0)
+            return Math.Clamp(amount / share, -HighestScore, HighestScore);
+        if (amount > 0)
+            return HighestScore;
+        return 0;
+    }
 
     private double MeanCapacity =>
         _meanCapacity > 0
@@ -130,19 +134,28 @@ internal sealed class ClusterView(
     // ---- Whether a store can get peers and leaders
 
     /// <summary>Returns why the store can't get a new peer in order to balance the cluster; empty if it can.</summary>
-    public string WhyCannotAddPeer(ulong storeId, Region region, ulong size) =>
-        region.Peers.Any(p => p.StoreId == storeId) ? "it has a peer of the region"
-        : WhyTakesNoPeers(storeId) is { Length: > 0 } why ? why
-        : WhyThrottled(storeId, size);
+    public string WhyCannotAddPeer(ulong storeId, Region region, ulong size)
+    {
+        if (region.Peers.Any(p => p.StoreId == storeId))
+            return "it has a peer of the region";
+        if (WhyTakesNoPeers(storeId) is { Length: > 0 } why)
+            return why;
+        return WhyThrottled(storeId, size);
+    }
 
     /// <summary>Returns why the store gets no new peers at all in order to balance the cluster; empty if it does.</summary>
-    public string WhyTakesNoPeers(ulong storeId) =>
-        !IsUp(storeId) ? "it is not up"
-        : stores.StatsOf(storeId) is { Damage.Length: > 0 } ? "it has a damaged file"
-        : stores.PolicyOf(storeId).RegionWeight <= 0 ? "its region weight is 0"
-        : IsFull(storeId) || FreeRatio(storeId) < 1 - config.LowSpaceRatio
-            ? $"only {FreeRatio(storeId):P0} of its disk is available"
-        : "";
+    public string WhyTakesNoPeers(ulong storeId)
+    {
+        if (!IsUp(storeId))
+            return "it is not up";
+        if (stores.StatsOf(storeId) is { Damage.Length: > 0 })
+            return "it has a damaged file";
+        if (stores.PolicyOf(storeId).RegionWeight <= 0)
+            return "its region weight is 0";
+        if (IsFull(storeId) || FreeRatio(storeId) < 1 - config.LowSpaceRatio)
+            return $"only {FreeRatio(storeId):P0} of its disk is available";
+        return "";
+    }
 
     /// <summary>Returns why the store has to wait for its next new peer; empty if it doesn't have to.</summary>
     public string WhyThrottled(ulong storeId, ulong size) =>
@@ -174,7 +187,8 @@ internal sealed class ClusterView(
     /// <summary>Returns why the store can't lead the region; empty if it can.</summary>
     public string WhyCannotLead(ulong storeId, RegionInfo info)
     {
-        var (why, applied) = (WhyUnableToLead(storeId, info), RulesOf(info.Region));
+        var why = WhyUnableToLead(storeId, info);
+        var applied = RulesOf(info.Region);
         if (why.Length > 0 || !applied.PreferLeaders)
             return why;
         var leaderRank = info.Leader is { } leader ? LeaderRank(leader.StoreId, applied) : 0;
@@ -193,15 +207,22 @@ internal sealed class ClusterView(
     /// <inheritdoc cref="RegionRules.LeaderRank"/>
     public int LeaderRank(ulong storeId, RegionRules applied) => applied.LeaderRank(storeId, stores);
 
-    private string WhyUnableToLead(ulong storeId, RegionInfo info) =>
-        !IsUp(storeId) ? "it is not up"
-        : info.Region.Peers.FirstOrDefault(p => p.StoreId == storeId) is not { Role: PeerRole.Voter } peer
-            ? "it has no voter of the region"
-        : info.Pending.Any(p => p.Id == peer.Id) ? "its peer has not caught up"
-        : health.IsUnfit(peer) ? "its replica has to be replaced"
-        : rules.Evicted.TryGetValue(storeId, out var why) ? why
-        : stores.PolicyOf(storeId).LeaderWeight <= 0 ? "its leader weight is 0"
-        : "";
+    private string WhyUnableToLead(ulong storeId, RegionInfo info)
+    {
+        if (!IsUp(storeId))
+            return "it is not up";
+        if (info.Region.Peers.FirstOrDefault(p => p.StoreId == storeId) is not { Role: PeerRole.Voter } peer)
+            return "it has no voter of the region";
+        if (info.Pending.Any(p => p.Id == peer.Id))
+            return "its peer has not caught up";
+        if (health.IsUnfit(peer))
+            return "its replica has to be replaced";
+        if (rules.Evicted.TryGetValue(storeId, out var why))
+            return why;
+        if (stores.PolicyOf(storeId).LeaderWeight <= 0)
+            return "its leader weight is 0";
+        return "";
+    }
 
     // ---- Placement rules
 
@@ -212,30 +233,42 @@ internal sealed class ClusterView(
     /// Returns why no scheduler can transfer the region's leader now; empty if one can. A transfer needs only the old and the new leader,
     /// so the state of the other peers doesn't matter.
     /// </summary>
-    public string WhyLeaderStays(RegionInfo info) =>
-        info.Leader is not { } leader || !Stores.IsAlive(leader.StoreId, Now) ? "its leader has not reported"
-        : Operators.Find(info.Region.Id) is { } running ? $"an operator of {running.Goal.Kind} is running"
+    public string WhyLeaderStays(RegionInfo info)
+    {
+        if (info.Leader is not { } leader || !Stores.IsAlive(leader.StoreId, Now))
+            return "its leader has not reported";
+        if (Operators.Find(info.Region.Id) is { } running)
+            return $"an operator of {running.Goal.Kind} is running";
         // Another leader would show clients other data, and a move of peers could delete the only right replica.
-        : health.FindingOf(info.Region.Id) is { } finding ? ReplicaHealth.Describe(finding)
-        : info.Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter)
-            ? "its peers are changing"
-        : "";
+        if (health.FindingOf(info.Region.Id) is { } finding)
+            return ReplicaHealth.Describe(finding);
+        if (info.Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter))
+            return "its peers are changing";
+        return "";
+    }
 
     /// <summary>Returns whether the region's peers may move or merge now. <see cref="WhyNotMovable"/> has the conditions.</summary>
     public bool IsMovable(RegionInfo info) => WhyNotMovable(info).Length == 0;
 
-    public string WhyNotMovable(RegionInfo info) =>
-        WhyLeaderStays(info) is { Length: > 0 } why ? why
-        : health.UnfitOf(info.Region) is [var unfit, ..] ? $"its replica on store {unfit.StoreId} has to be replaced"
-        : Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Region.Id) is { } merge
-            ? $"region {merge.Goal.RegionId} merges into it"
-        : info.Pending.Count > 0 ? $"its peer on store {info.Pending[0].StoreId} has not caught up"
-        : info.Region.Peers.Count(p => p.Role != PeerRole.Voter) is > 0 and var others
-        && others != WantedLearners(info).Count
-            ? "its peers are changing"
-        : info.Region.Peers.FirstOrDefault(p => Stores.MustEvacuate(p.StoreId, Now)) is { } left
-            ? $"it has to leave store {left.StoreId}"
-        : "";
+    public string WhyNotMovable(RegionInfo info)
+    {
+        if (WhyLeaderStays(info) is { Length: > 0 } why)
+            return why;
+        if (health.UnfitOf(info.Region) is [var unfit, ..])
+            return $"its replica on store {unfit.StoreId} has to be replaced";
+        if (Operators.Merges.FirstOrDefault(o => o.Goal.MergeInto == info.Region.Id) is { } merge)
+            return $"region {merge.Goal.RegionId} merges into it";
+        if (info.Pending.Count > 0)
+            return $"its peer on store {info.Pending[0].StoreId} has not caught up";
+        if (
+            info.Region.Peers.Count(p => p.Role != PeerRole.Voter) is > 0 and var others
+            && others != WantedLearners(info).Count
+        )
+            return "its peers are changing";
+        if (info.Region.Peers.FirstOrDefault(p => Stores.MustEvacuate(p.StoreId, Now)) is { } left)
+            return $"it has to leave store {left.StoreId}";
+        return "";
+    }
 
     public RegionRules RulesOf(Region region) => placement.Of(region);
 

@@ -47,7 +47,11 @@ internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
     public bool IsStuck(TimeSpan now) => Goal.IsRepair && now - Began > _peerTime;
 
     /// <inheritdoc cref="OperatorTable.SkipSuspension"/>
-    public void SkipSuspension(TimeSpan time) => (Began, SeenAt) = (Began + time, SeenAt + time);
+    public void SkipSuspension(TimeSpan time)
+    {
+        Began += time;
+        SeenAt += time;
+    }
 
     public Operator Describe(TimeSpan now) =>
         new()
@@ -106,7 +110,9 @@ internal sealed class OperatorTable
             return null;
         Uncount(ended);
         _merges.Remove(ended);
-        (ended.Status, ended.Detail, ended.EndedAt) = (status, detail, now);
+        ended.Status = status;
+        ended.Detail = detail;
+        ended.EndedAt = now;
         _ended.Enqueue(ended);
         if (_ended.Count > MaxEnded)
             _ended.Dequeue();

@@ -14,8 +14,11 @@ internal sealed class StoreLimits
     private readonly Dictionary<ulong, (double Left, TimeSpan At)> _stores = [];
 
     /// <param name="perMinute">The store's limit.</param>
-    public bool Allows(ulong storeId, double perMinute, ulong regionSize, TimeSpan now) =>
-        CostOf(regionSize) is var cost && (cost == 0 || LeftOf(storeId, perMinute, now) >= Math.Min(cost, perMinute));
+    public bool Allows(ulong storeId, double perMinute, ulong regionSize, TimeSpan now)
+    {
+        var cost = CostOf(regionSize);
+        return (cost == 0 || LeftOf(storeId, perMinute, now) >= Math.Min(cost, perMinute));
+    }
 
     public void Take(ulong storeId, double perMinute, ulong regionSize, TimeSpan now) =>
         _stores[storeId] = (LeftOf(storeId, perMinute, now) - CostOf(regionSize), now);
@@ -26,8 +29,12 @@ internal sealed class StoreLimits
             : perMinute;
 
     /// <summary>Returns how many peers the region counts for.</summary>
-    public static double CostOf(ulong regionSize) =>
-        regionSize <= RegionTable.SmallestSize ? 0
-        : regionSize <= SmallRegion ? 0.2
-        : 1;
+    public static double CostOf(ulong regionSize)
+    {
+        if (regionSize <= RegionTable.SmallestSize)
+            return 0;
+        if (regionSize <= SmallRegion)
+            return 0.2;
+        return 1;
+    }
 }

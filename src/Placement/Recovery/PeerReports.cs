@@ -60,7 +60,8 @@ internal sealed class PeerReports
             return 0;
         if (isNew || store.IsAnswered || store.Arriving.Count > 0 || now - store.AskedAt >= _maxDelay)
         {
-            (store.AskedAt, store.IsAnswered) = (now, false);
+            store.AskedAt = now;
+            store.IsAnswered = false;
             store.Arriving.Clear();
         }
 
@@ -91,7 +92,11 @@ internal sealed class PeerReports
         foreach (var region in part.Regions)
             store.Arriving[region.Id] = region;
         if (store.Arriving.Count == part.Total)
-            (store.Last, store.LastArrivedAt, store.IsAnswered) = ([.. store.Arriving.Values], now, true);
+        {
+            store.Last = [.. store.Arriving.Values];
+            store.LastArrivedAt = now;
+            store.IsAnswered = true;
+        }
     }
 
     private static ulong NumberOf(TimeSpan askedAt) => (ulong)askedAt.Ticks;

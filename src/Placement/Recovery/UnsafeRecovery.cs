@@ -65,7 +65,9 @@ internal sealed class UnsafeRecovery(
 
     public void Recover(RecoverRegionsRequest request, PdCall<RecoverRegionsResponse> call)
     {
-        var (answer, events, now) = (call.Response, call.Events, call.Now);
+        var answer = call.Response;
+        var events = call.Events;
+        var now = call.Now;
         var lost = stores.All.Where(StoreTable.IsGone).Select(s => s.Id).Concat(request.StoreIds).ToHashSet();
         var survivors = stores.All.Where(s => !lost.Contains(s.Id)).ToList();
         if (WhyCannotRecover(request, survivors, now) is { } why)
@@ -170,12 +172,17 @@ internal sealed class UnsafeRecovery(
     }
 
     /// <summary>Returns the leader of a reported region, or of the region into which it has merged since; null if none is known.</summary>
-    private Peer? LeaderOf(Region reported) =>
-        regions.Find(reported.Id) is { } known ? known.Leader
-        : regions.FindByKey(reported.StartKey) is { } other
-        && other.Region.RegionEpoch.Version > reported.RegionEpoch.Version
-            ? other.Leader
-        : null;
+    private Peer? LeaderOf(Region reported)
+    {
+        if (regions.Find(reported.Id) is { } known)
+            return known.Leader;
+        if (
+            regions.FindByKey(reported.StartKey) is { } other
+            && other.Region.RegionEpoch.Version > reported.RegionEpoch.Version
+        )
+            return other.Leader;
+        return null;
+    }
 
     /// <summary>Returns for each lost voter's store the earliest time at which a replica that goes on last heard from it.</summary>
     private Dictionary<ulong, long> FindLastContacts(RecoveryPlan plan, HashSet<ulong> lost)
@@ -224,11 +231,9 @@ internal sealed class UnsafeRecovery(
     private static StoreTableChanged MarkDestroyed(Store store)
     {
         var destroyed = store.Clone();
-        (destroyed.State, destroyed.NodeState, destroyed.PhysicallyDestroyed) = (
-            StoreState.Offline,
-            NodeState.Removing,
-            true
-        );
+        destroyed.State = StoreState.Offline;
+        destroyed.NodeState = NodeState.Removing;
+        destroyed.PhysicallyDestroyed = true;
         return new StoreTableChanged { Store = destroyed };
     }
 

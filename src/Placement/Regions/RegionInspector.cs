@@ -92,7 +92,8 @@ internal sealed class RegionInspector(
 
         void Complete(TimeSpan now)
         {
-            (call.Response.Regions, call.Response.CoversAllKeys) = ((ulong)regions.Count, regions.CoversAllKeys);
+            call.Response.Regions = (ulong)regions.Count;
+            call.Response.CoversAllKeys = regions.CoversAllKeys;
             call.Response.Problems.AddRange(counts.Values);
             call.Response.AwaitsLeaders = stores.Uptime(now) < stores.DisconnectTime;
             call.Response.VoterSets.AddRange(voterSets?.All ?? []);
@@ -136,7 +137,8 @@ internal sealed class RegionInspector(
     {
         var peers = info.Region.Peers;
         var applied = rules.Of(info.Region);
-        var (voters, wantedVoters) = (RegionTable.VotersOf(info.Region), rules.CountOf(applied.Voters));
+        var voters = RegionTable.VotersOf(info.Region);
+        var wantedVoters = rules.CountOf(applied.Voters);
         var learners = peers.Count(p => p.Role == PeerRole.Learner);
         var wantedLearners = rules.CountOf(applied.Learners);
         if (voters < wantedVoters || learners < wantedLearners)

@@ -82,8 +82,11 @@ internal sealed class RegionQueries(RegionTable regions)
         }
     }
 
-    private static void Answer(GetRegionResponse answer, RegionInfo? info) =>
-        (answer.Region, answer.Leader) = (info?.Region, info?.LeaderAmongPeers);
+    private static void Answer(GetRegionResponse answer, RegionInfo? info)
+    {
+        answer.Region = info?.Region;
+        answer.Leader = info?.LeaderAmongPeers;
+    }
 
     private static bool AreInOrder(IEnumerable<KeyRange> ranges)
     {
@@ -104,7 +107,8 @@ internal sealed class RegionQueries(RegionTable regions)
     /// <returns>Whether regions cover the whole range, or its part up to the limit, without gaps.</returns>
     private bool AddRegionsOf(KeyRange range, int limit, BatchScanRegionsResponse answer)
     {
-        var (covered, isWhole) = (range.StartKey, true);
+        var covered = range.StartKey;
+        var isWhole = true;
         foreach (var info in regions.Scan(range.StartKey, range.EndKey, limit: 0))
         {
             isWhole &= KeyRanges.Compare(info.Region.StartKey, covered) <= 0;

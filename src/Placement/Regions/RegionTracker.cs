@@ -68,7 +68,9 @@ internal sealed class RegionTracker(
         }
 
         var answer = call.Response;
-        (answer.RegionId, answer.RegionEpoch, answer.TargetPeer) = (region.Id, region.RegionEpoch, leader);
+        answer.RegionId = region.Id;
+        answer.RegionEpoch = region.RegionEpoch;
+        answer.TargetPeer = leader;
         var (stale, changed, replaced) = regions.CompareReport(region);
         if (stale)
             return;
@@ -118,7 +120,8 @@ internal sealed class RegionTracker(
             return;
         }
 
-        if (MaxSplitIds / (1 + region.Peers.Count) is var most && request.SplitCount > most)
+        var most = MaxSplitIds / (1 + region.Peers.Count);
+        if (request.SplitCount > most)
         {
             call.Fail(
                 ErrorType.InvalidValue,
@@ -151,7 +154,8 @@ internal sealed class RegionTracker(
             return;
         }
 
-        var (change, overlapped) = (new RegionTableChanged(), new List<ulong>());
+        var change = new RegionTableChanged();
+        var overlapped = new List<ulong>();
         foreach (var region in request.Regions)
         {
             var (stale, changed, replaced) = regions.CompareReport(region);
@@ -186,8 +190,10 @@ internal sealed class RegionTracker(
         };
         if (report.Interval is not { } time)
             return statistics;
-        (statistics.WrittenBytes, statistics.WrittenKeys) = (report.BytesWritten, report.KeysWritten);
-        (statistics.ReadBytes, statistics.ReadKeys) = (report.BytesRead, report.KeysRead);
+        statistics.WrittenBytes = report.BytesWritten;
+        statistics.WrittenKeys = report.KeysWritten;
+        statistics.ReadBytes = report.BytesRead;
+        statistics.ReadKeys = report.KeysRead;
         statistics.Millis = 1000 * (time.EndTimestamp - time.StartTimestamp);
         return statistics;
     }

@@ -108,13 +108,16 @@ internal sealed class PlacementRuleService(
     private static bool IsName(string name) =>
         name.Length > 0 && name.All(c => char.IsAsciiLetterOrDigit(c) || c is '-' or '_' or '.');
 
-    private static string? WhyInvalid(PlacementRuleChanged change) =>
-        (change.Rule is null) == (change.Group is null) ? "a change must have either a rule or a group"
-        : change.Rule is { } rule
-            ? change.Removed ? null
-                : WhyInvalid(rule)
-        : IsName(change.Group!.Id) ? null
-        : $"\"{change.Group.Id}\" can't be the id of a group of rules: use letters, digits, and -_.";
+    private static string? WhyInvalid(PlacementRuleChanged change)
+    {
+        if ((change.Rule is null) == (change.Group is null))
+            return "a change must have either a rule or a group";
+        if (change.Rule is { } rule)
+            return change.Removed ? null : WhyInvalid(rule);
+        if (IsName(change.Group!.Id))
+            return null;
+        return $"\"{change.Group.Id}\" can't be the id of a group of rules: use letters, digits, and -_.";
+    }
 
     private static string? WhyInvalid(PlacementRule rule)
     {
@@ -161,12 +164,14 @@ internal sealed class PlacementRuleService(
             + $"that of rule {other.Name}, change rule {other.Name}, or remove it: AdminApi.RemovePlacementRuleAsync(\"{other.Name}\")";
     }
 
-    private static string? WhyNoLeader(RegionRules rules) =>
-        Array.TrueForAll(rules.Voters, r => r.Leadership == RuleLeadership.Follows)
-            ? "some keys would have no rule for a leader or for voters"
-        : Array.FindAll(rules.Voters, r => r.Leadership == RuleLeadership.Leads) is [var first, var second, ..]
-            ? $"placement rules {first.Name} and {second.Name} would both want the leader of the same regions"
-        : null;
+    private static string? WhyNoLeader(RegionRules rules)
+    {
+        if (Array.TrueForAll(rules.Voters, r => r.Leadership == RuleLeadership.Follows))
+            return "some keys would have no rule for a leader or for voters";
+        if (Array.FindAll(rules.Voters, r => r.Leadership == RuleLeadership.Leads) is [var first, var second, ..])
+            return $"placement rules {first.Name} and {second.Name} would both want the leader of the same regions";
+        return null;
+    }
 
     private RuleFit FitOf(PlacementRule[] rules) =>
         new(rules, stores, settings.Current with { MaxReplicas = replicas.Current });
@@ -189,10 +194,8 @@ internal sealed class PlacementRuleService(
             rules.All.Select(rule => WhyTooFewStores(rule, leaving)).FirstOrDefault(why => why is not null) is { } alone
         )
             return alone;
-        var (fit, allowed) = (
-            FitOf([.. rules.All]),
-            rules.All.SelectMany(rule => AllowedStores(rule, leaving)).Distinct().ToList()
-        );
+        var fit = FitOf([.. rules.All]);
+        var allowed = rules.All.SelectMany(rule => AllowedStores(rule, leaving)).Distinct().ToList();
         var found = fit.CountIsolated(allowed);
         return found >= fit.Wanted
             ? null

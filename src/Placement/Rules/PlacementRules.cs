@@ -76,7 +76,10 @@ internal sealed class PlacementRules
 
     public void Apply(PlacementRuleChanged changed)
     {
-        (_ordered, _bounds, _betweenBounds, _general) = (null, null, null, null);
+        _ordered = null;
+        _bounds = null;
+        _betweenBounds = null;
+        _general = null;
         if (changed.Group is { Index: 0, Override: false })
             _groups.Remove(changed.Group.Id);
         else if (changed.Group is { } group)
@@ -86,8 +89,11 @@ internal sealed class PlacementRules
             return;
         foreach (var old in Named(changed.Rule))
             _rules.Remove((old.Group, old.Id));
-        if (!changed.Removed && WithGroup(changed.Rule) is var rule)
+        if (!changed.Removed)
+        {
+            var rule = WithGroup(changed.Rule);
             _rules[(rule.Group, rule.Id)] = rule;
+        }
     }
 
     public void Restore(IEnumerable<PlacementRule> rules, IEnumerable<RuleGroup> groups, bool lacksDefault)
@@ -144,8 +150,11 @@ internal sealed class PlacementRules
     private static bool Contains(PlacementRule rule, ByteString startKey, ByteString endKey) =>
         KeyRanges.Compare(rule.StartKey, startKey) <= 0 && _endOrder.Compare(endKey, rule.EndKey) <= 0;
 
-    private int LastBoundUpTo(ByteString key) =>
-        Array.BinarySearch(Bounds, key, _keyOrder) is var at && at >= 0 ? at : ~at - 1;
+    private int LastBoundUpTo(ByteString key)
+    {
+        var at = Array.BinarySearch(Bounds, key, _keyOrder);
+        return at >= 0 ? at : ~at - 1;
+    }
 
     private RegionRules After(int bound) =>
         (_betweenBounds ??= new RegionRules?[Bounds.Length])[bound] ??= Select(

@@ -75,10 +75,14 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
         );
 
     /// <summary>Returns why <see cref="HasRoom"/> is false; empty if it is true.</summary>
-    public string WhyNoRoom(ulong storeId, IEnumerable<ulong> others) =>
-        HasRoom(storeId, others) ? ""
-        : rules is [var only] ? $"{Names} allows only stores with {Describe(only)}"
-        : $"{Names} want no {(HasRoom(storeId, []) ? "further " : "")}replica on such a store";
+    public string WhyNoRoom(ulong storeId, IEnumerable<ulong> others)
+    {
+        if (HasRoom(storeId, others))
+            return "";
+        if (rules is [var only])
+            return $"{Names} allows only stores with {Describe(only)}";
+        return $"{Names} want no {(HasRoom(storeId, []) ? "further " : "")}replica on such a store";
+    }
 
     /// <summary>
     /// Returns how far a store is from others, by the location labels. A difference in a larger unit counts for more than any number of
@@ -86,10 +90,12 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
     /// </summary>
     public double Distance(ulong storeId, IEnumerable<ulong> others)
     {
-        var (labels, sum) = (Locations, 0.0);
+        var labels = Locations;
+        var sum = 0.0;
         foreach (var other in labels.Count == 0 ? [] : others)
         {
-            if (CommonUnits(storeId, other, labels) is var common && common < labels.Count)
+            var common = CommonUnits(storeId, other, labels);
+            if (common < labels.Count)
                 sum += Math.Pow(100, labels.Count - common - 1);
         }
 
@@ -126,7 +132,8 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
 
     private List<ulong> Match(IEnumerable<ulong> storeIds, bool isolates)
     {
-        var (holders, matched) = (Array.ConvertAll(rules, _ => new List<ulong>()), new List<ulong>());
+        var holders = Array.ConvertAll(rules, _ => new List<ulong>());
+        var matched = new List<ulong>();
         foreach (var id in storeIds)
         {
             if (!matched.Contains(id) && TryAssign(id, holders, isolates, moved: []))
@@ -170,7 +177,8 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
     /// <returns>The position of the store that the rule's isolation level forbids beside this one; -1 if there is none.</returns>
     private int FindNeighbour(ulong storeId, PlacementRule rule, List<ulong> held)
     {
-        var (labels, level) = (LocationsOf(rule), IsolationOf(rule));
+        var labels = LocationsOf(rule);
+        var level = IsolationOf(rule);
         for (var i = 0; level.Length > 0 && i < held.Count; i++)
         {
             if (labels.Take(CommonUnits(storeId, held[i], labels)).Contains(level))

@@ -45,7 +45,8 @@ internal sealed class SafePointService(
         var decision = RefuseFuture(request.Target, call.Wall) ?? points.AdvanceTxn(request.Target, call.Wall);
         if (!Record(decision, call))
             return;
-        (call.Response.OldTxnSafePoint, call.Response.NewTxnSafePoint) = (points.Txn, decision.Txn);
+        call.Response.OldTxnSafePoint = points.Txn;
+        call.Response.NewTxnSafePoint = decision.Txn;
         if (decision.Blocker is { } blocker)
             call.Response.BlockerDescription = Describe(blocker, call.Wall);
     }
@@ -56,7 +57,10 @@ internal sealed class SafePointService(
             return;
         var decision = points.AdvanceGc(request.Target);
         if (Record(decision, call))
-            (call.Response.OldGcSafePoint, call.Response.NewGcSafePoint) = (points.Gc, decision.Gc);
+        {
+            call.Response.OldGcSafePoint = points.Gc;
+            call.Response.NewGcSafePoint = decision.Gc;
+        }
     }
 
     public void SetBarrier(SetGCBarrierRequest request, PdCall<SetGCBarrierResponse> call)
@@ -100,7 +104,9 @@ internal sealed class SafePointService(
     /// </summary>
     public void UpdateService(UpdateServiceGCSafePointRequest request, PdCall<UpdateServiceGCSafePointResponse> call)
     {
-        var (id, target, wall) = (request.ServiceId.ToStringUtf8(), Math.Max(request.SafePoint, points.Txn), call.Wall);
+        var id = request.ServiceId.ToStringUtf8();
+        var target = Math.Max(request.SafePoint, points.Txn);
+        var wall = call.Wall;
         var decision = id switch
         {
             _ when ByteString.CopyFromUtf8(id) != request.ServiceId => points.Refuse("a service's id must be UTF-8"),
@@ -123,7 +129,8 @@ internal sealed class SafePointService(
                 TtlSeconds = long.MaxValue,
             };
         call.Response.ServiceId = ByteString.CopyFromUtf8(lowest.BarrierId);
-        (call.Response.TTL, call.Response.MinSafePoint) = (lowest.TtlSeconds, lowest.BarrierTs);
+        call.Response.TTL = lowest.TtlSeconds;
+        call.Response.MinSafePoint = lowest.BarrierTs;
     }
 
     // ---- Both

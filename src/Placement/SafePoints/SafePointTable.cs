@@ -116,7 +116,8 @@ internal sealed class SafePointTable
 
     public void Apply(SafePointsChanged change)
     {
-        (Txn, Gc) = (change.TxnSafePoint, change.GcSafePoint);
+        Txn = change.TxnSafePoint;
+        Gc = change.GcSafePoint;
         foreach (var id in change.RemovedBarrierIds)
             _barriers.Remove(id);
         foreach (var barrier in change.Barriers)

@@ -34,8 +34,10 @@ internal sealed class BalanceLeader : IScheduler
         {
             // The leaders of the first stores may have to stay there. So in a large cluster, half of the attempts are for random stores.
             var place = stores.Count > MaxStores && i >= MaxStores / 2 ? random.Next(i, stores.Count) : i;
-            var (source, target) = (stores[place], stores[^(place + 1)]);
-            var (givesLeaders, getsLeaders) = (IsWorthIt(view, source, stores[^1]), IsWorthIt(view, stores[0], target));
+            var source = stores[place];
+            var target = stores[^(place + 1)];
+            var givesLeaders = IsWorthIt(view, source, stores[^1]);
+            var getsLeaders = IsWorthIt(view, stores[0], target);
             // A region of the one store may have no peer on a store that lacks leaders, so try both sides.
             var move = (givesLeaders ? MoveLeaderFrom(view, source, random) : null)
                 ?? (getsLeaders ? MoveLeaderTo(view, target, random) : null);

@@ -26,7 +26,8 @@ internal sealed class BalanceRegion : IScheduler
         if (stores.Count < 2)
             return Proposal.Nothing("fewer than two stores are up");
         var tolerance = ToleranceOf(view);
-        var (highest, lowest) = (stores[0], stores[^1]);
+        var highest = stores[0];
+        var lowest = stores[^1];
         var targets = stores.Where(s => view.WhyTakesNoPeers(s.Id).Length == 0).OrderBy(s => s.Score).ToList();
         // Most stores may have reached their limits, which are the same for all regions of the same cost.
         var open = new Dictionary<double, List<(ulong Id, double Score)>>();
@@ -81,13 +82,15 @@ internal sealed class BalanceRegion : IScheduler
                 info.Region.Peers.All(p => p.StoreId != target) && IsWorthIt(view, info, source, target, tolerance)
             )
             .Select(info =>
-                view.WhyNotMovable(info) is { Length: > 0 } stays ? $"Region {info.Region.Id}: {stays}"
-                : WhyCannotMove(view, info, source, target) is { Length: > 0 } why
-                    ? $"Store {target} cannot take region {info.Region.Id}: {why}"
-                : HotRegions.WhyTooBusy(view, info, source, target, areReads: false) is { Length: > 0 } busy
-                    ? $"Store {target} cannot take region {info.Region.Id}: {busy}"
-                : null
-            )
+            {
+                if (view.WhyNotMovable(info) is { Length: > 0 } stays)
+                    return $"Region {info.Region.Id}: {stays}";
+                if (WhyCannotMove(view, info, source, target) is { Length: > 0 } why)
+                    return $"Store {target} cannot take region {info.Region.Id}: {why}";
+                if (HotRegions.WhyTooBusy(view, info, source, target, areReads: false) is { Length: > 0 } busy)
+                    return $"Store {target} cannot take region {info.Region.Id}: {busy}";
+                return null;
+            })
             .FirstOrDefault(obstacle => obstacle is not null);
 
     /// <summary>Returns the stores that can get a peer of this size now.</summary>

@@ -44,7 +44,8 @@ internal sealed class RandomMerge : IScheduler
     /// <summary>Returns the adjacent regions that no border separates from this one.</summary>
     private static IEnumerable<RegionInfo> Neighbours(ClusterView view, RegionInfo info)
     {
-        var (start, end) = (info.Region.StartKey, info.Region.EndKey);
+        var start = info.Region.StartKey;
+        var end = info.Region.EndKey;
         if (!view.IsBorder(start) && view.Regions.FindPrevious(start) is { } left)
             yield return left;
         if (!end.IsEmpty && !view.IsBorder(end) && view.Regions.FindByKey(end) is { } right)

@@ -26,7 +26,9 @@ internal sealed class Scatterer
         }
 
         _lastAt = view.Now;
-        var (before, rules, fit) = (info.Voters.ToList(), view.RulesOf(info.Region), view.VoterFit(info.Region));
+        var before = info.Voters.ToList();
+        var rules = view.RulesOf(info.Region);
+        var fit = view.VoterFit(info.Region);
         var chosen = new List<ulong>();
         while (chosen.Count < before.Count)
         {

@@ -97,7 +97,8 @@ internal sealed class SchedulerTable
         {
             // A scheduler of a newer version doesn't run, but is kept.
             var active = Put(changed.Scheduler);
-            (active.PausedUntil, active.RangeName) = (changed.PausedUntil, changed.RangeName);
+            active.PausedUntil = changed.PausedUntil;
+            active.RangeName = changed.RangeName;
         }
     }
 
@@ -126,17 +127,20 @@ internal sealed class SchedulerTable
         };
 
     /// <returns>Why the scheduler can't be added; null if it can.</returns>
-    public static string? WhyInvalid(Scheduler? scheduler, Func<ulong, bool> isStore) =>
-        scheduler is null || !Names.Contains(scheduler.Name)
-            ? $"there is no scheduler {scheduler?.Name}: use {string.Join(", ", Names)}"
-        : scheduler.Name is EvictLeader.Name or GrantLeader.Name != (scheduler.StoreId != 0)
-            ? $"{scheduler.Name} {(scheduler.StoreId == 0 ? "needs a" : "takes no")} store"
-        : scheduler.StoreId != 0 && !isStore(scheduler.StoreId) ? $"there is no store {scheduler.StoreId}"
-        : scheduler.Name != ScatterRange.Name && !(scheduler.StartKey.IsEmpty && scheduler.EndKey.IsEmpty)
-            ? $"{scheduler.Name} takes no key range"
-        : !scheduler.EndKey.IsEmpty && KeyRanges.Compare(scheduler.StartKey, scheduler.EndKey) >= 0
-            ? "the key range ends before it begins"
-        : null;
+    public static string? WhyInvalid(Scheduler? scheduler, Func<ulong, bool> isStore)
+    {
+        if (scheduler is null || !Names.Contains(scheduler.Name))
+            return $"there is no scheduler {scheduler?.Name}: use {string.Join(", ", Names)}";
+        if (scheduler.Name is EvictLeader.Name or GrantLeader.Name != (scheduler.StoreId != 0))
+            return $"{scheduler.Name} {(scheduler.StoreId == 0 ? "needs a" : "takes no")} store";
+        if (scheduler.StoreId != 0 && !isStore(scheduler.StoreId))
+            return $"there is no store {scheduler.StoreId}";
+        if (scheduler.Name != ScatterRange.Name && !(scheduler.StartKey.IsEmpty && scheduler.EndKey.IsEmpty))
+            return $"{scheduler.Name} takes no key range";
+        if (!scheduler.EndKey.IsEmpty && KeyRanges.Compare(scheduler.StartKey, scheduler.EndKey) >= 0)
+            return "the key range ends before it begins";
+        return null;
+    }
 
     /// <summary>Returns the leaders' rules that follow from the schedulers that are not paused.</summary>
     /// <param name="slow">The store that was slow until now; 0 if there was none.</param>

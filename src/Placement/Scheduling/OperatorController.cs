@@ -37,7 +37,8 @@ internal sealed class OperatorController(
     /// <summary>Begins an operator, and sends its first step.</summary>
     public RegionOperator Begin(RegionGoal goal, List<IMessage> events, TimeSpan now)
     {
-        var (begun, info) = (operators.Begin(goal, now), regions.Find(goal.RegionId)!);
+        var begun = operators.Begin(goal, now);
+        var info = regions.Find(goal.RegionId)!;
         views.Expect(goal, info);
         PushNextStep(info, events, now);
         return begun;
@@ -47,7 +48,9 @@ internal sealed class OperatorController(
     public void WriteNextStep(RegionInfo info, RegionHeartbeatResponse answer, List<IMessage> events, TimeSpan now)
     {
         var step = Advance(info, events, now);
-        (answer.TransferLeader, answer.ChangePeerV2, answer.Merge) = (step.Transfer, step.Change, step.Merge);
+        answer.TransferLeader = step.Transfer;
+        answer.ChangePeerV2 = step.Change;
+        answer.Merge = step.Merge;
         if (!HasStep(answer) && borders.In(info.Region) is { Count: > 0 } keys)
             answer.SplitRegion = new SplitRegion { Policy = CheckPolicy.Usekey, Keys = { keys } };
     }
@@ -160,9 +163,9 @@ internal sealed class OperatorController(
             return RegionStep.None;
         var view = views.Cached(now);
         var repair = new ReplicaChecker(view).Check(info);
-        if (running is not null && WhyMustEnd(running, repair, region, view) is var (status, why))
+        if (running is not null && WhyMustEnd(running, repair, region, view) is { } end)
         {
-            operators.End(region.Id, status, why, now);
+            operators.End(region.Id, end.Status, end.Why, now);
             running = null;
         }
 

@@ -94,7 +94,8 @@ internal sealed class OperatorService(
             }
 
             // A region that is changing already, or whose leader is unknown, stays where it is.
-            if (views.Exact(call.Now) is var view && view.IsMovable(info))
+            var view = views.Exact(call.Now);
+            if (view.IsMovable(info))
                 controller.Begin(
                     _scatterer.Place(view, info, Scatterer.Kind, OperatorLimit.Region),
                     call.Events,
@@ -132,10 +133,13 @@ internal sealed class OperatorService(
             return "say what to do: transfer the leader, move a peer, scatter the region, or merge it";
         if (info.Leader is null)
             return $"no leader of region {info.Region.Id} has reported since PD started";
-        return isTransfer ? WhyCannotTransfer(info, request.LeaderStoreId, view)
-            : isMove ? WhyCannotMove(info, request.FromStoreId, request.ToStoreId, view)
-            : isMerge ? WhyCannotMerge(info, request.MergeIntoRegionId, view)
-            : null;
+        if (isTransfer)
+            return WhyCannotTransfer(info, request.LeaderStoreId, view);
+        if (isMove)
+            return WhyCannotMove(info, request.FromStoreId, request.ToStoreId, view);
+        if (isMerge)
+            return WhyCannotMerge(info, request.MergeIntoRegionId, view);
+        return null;
     }
 
     private static string? WhyCannotTransfer(RegionInfo info, ulong storeId, ClusterView view) =>
@@ -143,16 +147,23 @@ internal sealed class OperatorService(
             ? $"store {storeId} cannot lead region {info.Region.Id}: {why}"
             : null;
 
-    private static string? WhyCannotMove(RegionInfo info, ulong from, ulong to, ClusterView view) =>
-        !info.Voters.Concat(view.WantedLearners(info)).Contains(from)
-            ? $"region {info.Region.Id} has no peer on store {from}, or only a learner that no rule wants"
-        : info.Region.Peers.Any(p => p.StoreId == to) ? $"region {info.Region.Id} already has a peer on store {to}"
-        : !view.IsUp(to) ? $"store {to} is not up"
-        : view.WhyNoSpace(info.Region, [to]) is { Length: > 0 } full ? full
-        : view.RoleOf(info, from) is var (fit, others) && fit.WhyNoRoom(to, others) is { Length: > 0 } forbidden
-            ? forbidden
-        : !fit.Takes(to, others) ? $"store {to} {fit.IsolationConflict}"
-        : null;
+    private static string? WhyCannotMove(RegionInfo info, ulong from, ulong to, ClusterView view)
+    {
+        if (!info.Voters.Concat(view.WantedLearners(info)).Contains(from))
+            return $"region {info.Region.Id} has no peer on store {from}, or only a learner that no rule wants";
+        if (info.Region.Peers.Any(p => p.StoreId == to))
+            return $"region {info.Region.Id} already has a peer on store {to}";
+        if (!view.IsUp(to))
+            return $"store {to} is not up";
+        if (view.WhyNoSpace(info.Region, [to]) is { Length: > 0 } full)
+            return full;
+        var (fit, others) = view.RoleOf(info, from);
+        if (fit.WhyNoRoom(to, others) is { Length: > 0 } forbidden)
+            return forbidden;
+        if (!fit.Takes(to, others))
+            return $"store {to} {fit.IsolationConflict}";
+        return null;
+    }
 
     private string? WhyCannotMerge(RegionInfo info, ulong targetId, ClusterView view)
     {

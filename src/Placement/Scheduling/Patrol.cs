@@ -37,7 +37,8 @@ internal sealed class Patrol(
     /// <summary>Makes the next run begin a new round, because stores or settings have changed.</summary>
     public void Restart()
     {
-        (_nextKey, _roundBegan) = (ByteString.Empty, null);
+        _nextKey = ByteString.Empty;
+        _roundBegan = null;
         views.ForgetWellPlaced();
     }
 
@@ -48,7 +49,8 @@ internal sealed class Patrol(
         {
             if (now - _roundBegan < _interval)
                 return;
-            (_roundBegan, _incompleteInRound) = (now, 0);
+            _roundBegan = now;
+            _incompleteInRound = 0;
             views.ForgetWellPlaced();
             merges.ForgetExpired(view);
         }

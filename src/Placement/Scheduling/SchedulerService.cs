@@ -67,10 +67,14 @@ internal sealed class SchedulerService(SchedulerTable schedulers, StoreTable sto
     }
 
     /// <returns>Null if the request names no range, or may use the name.</returns>
-    private string? WhyInvalidRangeName(ChangeSchedulerRequest request, ActiveScheduler? active) =>
-        request.RangeName.Length == 0 ? null
-        : request.Scheduler.Name != ScatterRange.Name ? $"{request.Scheduler.Name} has no key range to name"
-        : schedulers.All.Any(s => s != active && s.RangeName == request.RangeName)
-            ? $"another range has the name {request.RangeName}"
-        : null;
+    private string? WhyInvalidRangeName(ChangeSchedulerRequest request, ActiveScheduler? active)
+    {
+        if (request.RangeName.Length == 0)
+            return null;
+        if (request.Scheduler.Name != ScatterRange.Name)
+            return $"{request.Scheduler.Name} has no key range to name";
+        if (schedulers.All.Any(s => s != active && s.RangeName == request.RangeName))
+            return $"another range has the name {request.RangeName}";
+        return null;
+    }
 }

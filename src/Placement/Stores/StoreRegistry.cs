@@ -33,7 +33,10 @@ internal sealed class StoreRegistry(
     public void Get(GetStoreRequest request, PdCall<GetStoreResponse> call)
     {
         if (stores.Find(request.StoreId) is { } store)
-            (call.Response.Store, call.Response.Stats) = (Describe(store), stores.StatsOf(store.Id));
+        {
+            call.Response.Store = Describe(store);
+            call.Response.Stats = stores.StatsOf(store.Id);
+        }
         else
             FailUnknown(call, request.StoreId);
     }

@@ -48,7 +48,8 @@ internal sealed class StoreRemoval(
         }
 
         var removed = store.Clone();
-        (removed.State, removed.NodeState) = (StoreState.Offline, NodeState.Removing);
+        removed.State = StoreState.Offline;
+        removed.NodeState = NodeState.Removing;
         removed.PhysicallyDestroyed |= request.PhysicallyDestroyed;
         if (!removed.Equals(store))
             call.Events.Add(new StoreTableChanged { Store = removed });
@@ -73,7 +74,8 @@ internal sealed class StoreRemoval(
         }
 
         var kept = store.Clone();
-        (kept.State, kept.NodeState) = (StoreState.Up, NodeState.Serving);
+        kept.State = StoreState.Up;
+        kept.NodeState = NodeState.Serving;
         if (!kept.Equals(store))
             call.Events.Add(new StoreTableChanged { Store = kept });
     }
@@ -89,7 +91,8 @@ internal sealed class StoreRemoval(
         foreach (var store in empty)
         {
             var tombstone = store.Clone();
-            (tombstone.State, tombstone.NodeState) = (StoreState.Tombstone, NodeState.Removed);
+            tombstone.State = StoreState.Tombstone;
+            tombstone.NodeState = NodeState.Removed;
             yield return new StoreTableChanged { Store = tombstone };
         }
     }

@@ -239,7 +239,9 @@ internal sealed class RegionTable
             Subtract(known);
         else
             AddLoad(known, -1);
-        (known.Leader, known.Term, known.Pending) = (leader, term, pending ?? []);
+        known.Leader = leader;
+        known.Term = term;
+        known.Pending = pending ?? [];
         if (statistics is not null)
         {
             var seconds = Math.Max(1, statistics.Millis / 1000.0);

@@ -7,12 +7,16 @@ namespace TiKvActors.Placement.Tables;
 internal static class RegionValidation
 {
     /// <returns>Null if the region has an id, an epoch, and a range with keys.</returns>
-    public static string? WhyInvalidRange(Region region) =>
-        region.Id == 0 ? "a region needs an id other than 0"
-        : region.RegionEpoch is null ? $"region {region.Id} has no epoch"
-        : !region.EndKey.IsEmpty && KeyRanges.Compare(region.StartKey, region.EndKey) >= 0
-            ? $"region {region.Id} has no keys: its range is {KeyRanges.Describe(region)}"
-        : null;
+    public static string? WhyInvalidRange(Region region)
+    {
+        if (region.Id == 0)
+            return "a region needs an id other than 0";
+        if (region.RegionEpoch is null)
+            return $"region {region.Id} has no epoch";
+        if (!region.EndKey.IsEmpty && KeyRanges.Compare(region.StartKey, region.EndKey) >= 0)
+            return $"region {region.Id} has no keys: its range is {KeyRanges.Describe(region)}";
+        return null;
+    }
 
     /// <returns>Null if <see cref="WhyInvalidRange"/> is null, and the region's peers can be a Raft group.</returns>
     public static string? WhyInvalid(Region region)

@@ -68,10 +68,11 @@ internal sealed class SortedRegions
     public (RegionInfo? Left, RegionInfo? Right) Remove(RegionInfo info)
     {
         var (chunk, end) = EndOf(info.Region.StartKey, isInclusive: true);
-        var left =
-            end > 1 ? _chunks[chunk][end - 2]
-            : chunk > 0 ? _chunks[chunk - 1][^1]
-            : null;
+        RegionInfo? left = null;
+        if (end > 1)
+            left = _chunks[chunk][end - 2];
+        else if (chunk > 0)
+            left = _chunks[chunk - 1][^1];
         var right = At(chunk, end);
         _chunks[chunk].RemoveAt(end - 1);
         if (_chunks[chunk].Count == 0 && _chunks.Count > 1)
@@ -80,10 +81,14 @@ internal sealed class SortedRegions
         return (left, right);
     }
 
-    private RegionInfo? At(int chunk, int index) =>
-        index < _chunks[chunk].Count ? _chunks[chunk][index]
-        : chunk + 1 < _chunks.Count ? _chunks[chunk + 1][0]
-        : null;
+    private RegionInfo? At(int chunk, int index)
+    {
+        if (index < _chunks[chunk].Count)
+            return _chunks[chunk][index];
+        if (chunk + 1 < _chunks.Count)
+            return _chunks[chunk + 1][0];
+        return null;
+    }
 
     /// <summary>
     /// Returns the position after the last region that starts before the key. The index is 0 only if there is no such region.
@@ -105,7 +110,8 @@ internal sealed class SortedRegions
         if (low == 0)
             return (0, 0);
         var regions = _chunks[low - 1];
-        var (from, to) = (1, regions.Count);
+        var from = 1;
+        var to = regions.Count;
         while (from < to)
         {
             var middle = (from + to) >>> 1;
@@ -118,6 +124,9 @@ internal sealed class SortedRegions
         return (low - 1, from);
     }
 
-    private static bool IsBefore(RegionInfo info, ByteString key, bool isInclusive) =>
-        KeyRanges.Compare(info.Region.StartKey, key) is var order && (order < 0 || (isInclusive && order == 0));
+    private static bool IsBefore(RegionInfo info, ByteString key, bool isInclusive)
+    {
+        var order = KeyRanges.Compare(info.Region.StartKey, key);
+        return (order < 0 || (isInclusive && order == 0));
+    }
 }

@@ -122,9 +122,9 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
         {
             StoreState.Offline => StoreCondition.Removing,
             StoreState.Tombstone => StoreCondition.Tombstone,
-            _ => SilenceOf(store.Id, now) is var silence && silence >= MaxStoreDownTime ? StoreCondition.Down
-            : silence >= disconnectTime ? StoreCondition.Disconnected
-            : StoreCondition.Up,
+            _ when SilenceOf(store.Id, now) >= MaxStoreDownTime => StoreCondition.Down,
+            _ when SilenceOf(store.Id, now) >= disconnectTime => StoreCondition.Disconnected,
+            _ => StoreCondition.Up,
         };
 
     /// <summary>Returns whether the store may get new peers and leaders.</summary>

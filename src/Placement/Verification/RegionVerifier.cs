@@ -100,7 +100,8 @@ internal sealed class RegionVerifier(
         // The leader may have proposed the entry again. Only hashes of the same entry can be compared.
         if (request.Index > result.Index)
         {
-            (result.Index, result.Region) = (request.Index, request.Region);
+            result.Index = request.Index;
+            result.Region = request.Region;
             result.Replicas.Clear();
         }
 
@@ -139,7 +140,8 @@ internal sealed class RegionVerifier(
             || stores.Find(leader.StoreId) is not { } store
         )
             return;
-        (running.AskAt, running.Pause) = (now + running.Pause, 2 * running.Pause);
+        running.AskAt = now + running.Pause;
+        running.Pause = 2 * running.Pause;
         var wanted = new RegionToVerify
         {
             RegionId = result.Region.Id,
@@ -188,18 +190,28 @@ internal sealed class RegionVerifier(
         bool IsAwaited(Peer peer) =>
             stores.IsAlive(peer.StoreId, now) && !(health.IsDamaged(peer) && info.Pending.Any(p => p.Id == peer.Id));
 
-        string WhyMissing(Peer peer) =>
-            !stores.IsAlive(peer.StoreId, now) ? "its store is not up"
-            : health.IsDamaged(peer) ? "it is damaged"
-            : result.Index == 0 ? "no replica has applied the entry: the region may have no leader"
-            : "it has not reported in time: it may be behind";
+        string WhyMissing(Peer peer)
+        {
+            if (!stores.IsAlive(peer.StoreId, now))
+                return "its store is not up";
+            if (health.IsDamaged(peer))
+                return "it is damaged";
+            if (result.Index == 0)
+                return "no replica has applied the entry: the region may have no leader";
+            return "it has not reported in time: it may be behind";
+        }
     }
 
-    private static Verdict VerdictOf(List<ReplicaHash> replicas) =>
-        replicas.Where(r => r.Problem.Length == 0).DistinctBy(r => r.Hash).Count() > 1 ? Verdict.Different
-        : replicas.Exists(r => r.IsUnreadable) ? Verdict.Unreadable
-        : replicas.Exists(r => r.Problem.Length > 0) ? Verdict.Incomplete
-        : Verdict.Equal;
+    private static Verdict VerdictOf(List<ReplicaHash> replicas)
+    {
+        if (replicas.Where(r => r.Problem.Length == 0).DistinctBy(r => r.Hash).Count() > 1)
+            return Verdict.Different;
+        if (replicas.Exists(r => r.IsUnreadable))
+            return Verdict.Unreadable;
+        if (replicas.Exists(r => r.Problem.Length > 0))
+            return Verdict.Incomplete;
+        return Verdict.Equal;
+    }
 
     private void Record(RegionVerification result, RegionInfo info, List<IMessage> events, TimeSpan now)
     {

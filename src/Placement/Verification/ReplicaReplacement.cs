@@ -99,7 +99,8 @@ internal sealed class ReplicaReplacement(
 
     private IEnumerable<string> WarningsOf(RegionInfo info, TimeSpan now)
     {
-        var (id, unfit) = (info.Region.Id, health.UnfitOf(info.Region));
+        var id = info.Region.Id;
+        var unfit = health.UnfitOf(info.Region);
         if (health.FindingOf(id) is { } finding && (finding.Verdict == Verdict.Different || unfit.Count == 0))
             yield return $"region {id}: {ReplicaHealth.Describe(finding)}{(unfit.Count == 0 ? $". {Remedy(id, finding)}" : "")}";
         foreach (var peer in unfit)

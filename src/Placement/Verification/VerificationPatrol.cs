@@ -82,7 +82,8 @@ internal sealed class VerificationPatrol(ClusterViews views, RegionVerifier veri
 
     private RegionInfo? NextInTurn(ClusterView view, long wall)
     {
-        var (interval, regions) = (view.Config.VerifyInterval, view.Regions);
+        var interval = view.Config.VerifyInterval;
+        var regions = view.Regions;
         if (interval == TimeSpan.Zero || view.Now - _lastTurn < interval || regions.Count == 0)
             return null;
         _lastTurn = view.Now;

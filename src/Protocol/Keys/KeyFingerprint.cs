@@ -37,27 +37,34 @@ public static class KeyFingerprint
     private static ulong Short(ReadOnlySpan<byte> key)
     {
         var multiplier = Multiplier(key);
-        var (first, last) = (Word(key) + K2, Word(key[^8..]));
+        var first = Word(key) + K2;
+        var last = Word(key[^8..]);
         return Mix(Rotate(last, 37) * multiplier + first, (Rotate(first, 25) + last) * multiplier, multiplier);
     }
 
     private static ulong Medium(ReadOnlySpan<byte> key)
     {
         var multiplier = Multiplier(key);
-        var (a, b) = (Word(key) * K1, Word(key[8..]));
-        var (c, d) = (Word(key[^8..]) * multiplier, Word(key[^16..]) * K2);
+        var a = Word(key) * K1;
+        var b = Word(key[8..]);
+        var c = Word(key[^8..]) * multiplier;
+        var d = Word(key[^16..]) * K2;
         return Mix(Rotate(a + b, 43) + Rotate(c, 30) + d, a + Rotate(b + K2, 18) + c, multiplier);
     }
 
     private static ulong OneBlock(ReadOnlySpan<byte> key)
     {
         var multiplier = Multiplier(key);
-        var (a, b) = (Word(key) * K2, Word(key[8..]));
-        var (c, d) = (Word(key[^8..]) * multiplier, Word(key[^16..]) * K2);
+        var a = Word(key) * K2;
+        var b = Word(key[8..]);
+        var c = Word(key[^8..]) * multiplier;
+        var d = Word(key[^16..]) * K2;
         var y = Rotate(a + b, 43) + Rotate(c, 30) + d;
         var z = Mix(y, a + Rotate(b + K2, 18) + c, multiplier);
-        var (e, f) = (Word(key[16..]) * multiplier, Word(key[24..]));
-        var (g, h) = ((y + Word(key[^32..])) * multiplier, (z + Word(key[^24..])) * multiplier);
+        var e = Word(key[16..]) * multiplier;
+        var f = Word(key[24..]);
+        var g = (y + Word(key[^32..])) * multiplier;
+        var h = (z + Word(key[^24..])) * multiplier;
         return Mix(Rotate(e + f, 43) + Rotate(g, 30) + h, e + Rotate(f + a, 18) + g, multiplier);
     }
 

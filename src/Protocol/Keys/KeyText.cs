@@ -42,12 +42,12 @@ public static class KeyText
     public static byte[] Parse(ReadOnlySpan<char> text)
     {
         // Most lines of a large import are plain.
-        if (
-            !text.Contains('\\')
-            && new byte[text.Length] is var ascii
-            && Ascii.FromUtf16(text, ascii, out _) == OperationStatus.Done
-        )
+        if (!text.Contains('\\') && Ascii.IsValid(text))
+        {
+            var ascii = new byte[text.Length];
+            Encoding.ASCII.GetBytes(text, ascii);
             return ascii;
+        }
         var bytes = new ArrayBufferWriter<byte>(Math.Max(1, text.Length));
         var rest = text;
         while (!rest.IsEmpty)

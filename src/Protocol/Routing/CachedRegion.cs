@@ -16,7 +16,9 @@ internal sealed class CachedRegion
 
     private CachedRegion(Region region, ByteString start, ByteString end, Peer target)
     {
-        (Region, Start, End) = (region, start, end);
+        Region = region;
+        Start = start;
+        End = end;
         _target = target;
     }
 

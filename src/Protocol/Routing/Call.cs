@@ -22,7 +22,11 @@ internal sealed class Call
     )
         : this(new Shared(operation, timeout, environment.Time.GetTimestamp(), environment, cancellation), kind) { }
 
-    private Call(Shared shared, CallKind kind) => (_shared, _kind) = (shared, kind);
+    private Call(Shared shared, CallKind kind)
+    {
+        _shared = shared;
+        _kind = kind;
+    }
 
     public CancellationToken Cancellation => _shared.Cancellation;
 
@@ -92,7 +96,13 @@ internal sealed class Call
     }
 
     /// <summary>Returns true once per call: the first retry after a correction of the region cache needs no pause.</summary>
-    public bool TakeFreeRetry() => !_hadFreeRetry && (_hadFreeRetry = true);
+    public bool TakeFreeRetry()
+    {
+        if (_hadFreeRetry)
+            return false;
+        _hadFreeRetry = true;
+        return true;
+    }
 
     /// <summary>Remembers why the last attempt failed; the final exception quotes it.</summary>
     public void Failed(Problem problem, string text, Protocol.Errorpb.Error? error = null)

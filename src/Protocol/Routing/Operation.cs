@@ -6,8 +6,12 @@ namespace TiKvActors.Protocol.Routing;
 /// <param name="Count">The number of keys, for calls on several keys.</param>
 internal readonly record struct Operation(string What, ReadOnlyMemory<byte>? Key = null, int? Count = null)
 {
-    public override string ToString() =>
-        Key is { } key ? $"{What} {KeyText.Brief(key.Span)}"
-        : Count is { } count ? $"{What} {count} key{(count == 1 ? "" : "s")}"
-        : What;
+    public override string ToString()
+    {
+        if (Key is { } key)
+            return $"{What} {KeyText.Brief(key.Span)}";
+        if (Count is { } count)
+            return $"{What} {count} key{(count == 1 ? "" : "s")}";
+        return What;
+    }
 }

@@ -111,7 +111,8 @@ internal sealed class RegionCache
     /// </summary>
     private static bool IsNewer(CachedRegion known, CachedRegion other)
     {
-        var (a, b) = (known.Region.RegionEpoch, other.Region.RegionEpoch);
+        var a = known.Region.RegionEpoch;
+        var b = other.Region.RegionEpoch;
         return a.Version > b.Version
             || (known.Region.Id == other.Region.Id && a.Version == b.Version && a.ConfVer > b.ConfVer);
     }

@@ -121,7 +121,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
         using var attempt = call.StartStoreAttempt(timeout);
         FillContext(context, call, region, peer, attempt.Timeout);
         environment.OnSending(context, address);
-        var (delivery, sentAt) = (new Delivery(), environment.Time.GetTimestamp());
+        var delivery = new Delivery();
+        var sentAt = environment.Time.GetTimestamp();
         IRegionResponse response;
         try
         {

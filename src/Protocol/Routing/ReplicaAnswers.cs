@@ -64,10 +64,13 @@ internal sealed class ReplicaAnswers
                 return "no replica was asked";
             var replicas = Voters()
                 .Select(store =>
-                    !_answers.TryGetValue(store, out var heard) ? $"store {store} was not asked"
-                    : heard.Answered ? $"store {store} answered: {heard.What}"
-                    : $"store {store} did not answer: {heard.What}"
-                );
+                {
+                    if (!_answers.TryGetValue(store, out var heard))
+                        return $"store {store} was not asked";
+                    if (heard.Answered)
+                        return $"store {store} answered: {heard.What}";
+                    return $"store {store} did not answer: {heard.What}";
+                });
             return $"of its {Voters().Count} voters, {string.Join("; ", replicas)}";
         }
     }

@@ -17,7 +17,9 @@ internal sealed class ScanCursor
     /// <param name="end">The exclusive end of the range; empty for the end of all keys.</param>
     public ScanCursor(ByteString start, ByteString end, bool reverse)
     {
-        (_start, _end, _reverse) = (start, end, reverse);
+        _start = start;
+        _end = end;
+        _reverse = reverse;
         IsDone = IsEmptyRange;
     }
 

@@ -66,7 +66,10 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
             )
             .ConfigureAwait(false);
         foreach (var store in response.Stores)
-            (_sites[store.Id], _addresses[store.Id]) = (Protocol.Sites.Of(store.Labels), store.Address);
+        {
+            _sites[store.Id] = Protocol.Sites.Of(store.Labels);
+            _addresses[store.Id] = store.Address;
+        }
         return _addresses.GetValueOrDefault(storeId);
     }
 

@@ -218,7 +218,10 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     private async Task<TxnStatus?> CheckSecondariesAsync(ILockRequests requests, LockInfo primary)
     {
         var gate = new Lock();
-        var (isRolledBack, isTwoPhase, committedAt, minCommitTs) = (false, false, 0ul, primary.MinCommitTs);
+        var isRolledBack = false;
+        var isTwoPhase = false;
+        var committedAt = 0ul;
+        var minCommitTs = primary.MinCommitTs;
         await requests
             .SendAllAsync(
                 primary.Secondaries,
@@ -238,10 +241,13 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
             .ConfigureAwait(false);
         if (isTwoPhase && committedAt == 0 && !isRolledBack)
             return null;
-        var status =
-            committedAt > 0 ? TxnStatus.Committed(committedAt)
-            : isRolledBack ? TxnStatus.RolledBack
-            : TxnStatus.Committed(minCommitTs);
+        TxnStatus status;
+        if (committedAt > 0)
+            status = TxnStatus.Committed(committedAt);
+        else if (isRolledBack)
+            status = TxnStatus.RolledBack;
+        else
+            status = TxnStatus.Committed(minCommitTs);
         _decided.Add(primary.LockVersion, primary.PrimaryLock, status);
         resolveLater?.Invoke(
             [

@@ -17,7 +17,8 @@ public readonly ref struct PackedRow
     public PackedRow(ReadOnlySpan<byte> rows)
     {
         var at = 0;
-        var (keyBytes, valueBytes) = (ReadVarint(rows, ref at), ReadVarint(rows, ref at));
+        var keyBytes = ReadVarint(rows, ref at);
+        var valueBytes = ReadVarint(rows, ref at);
         LivesUntil = ReadVarint(rows, ref at);
         if (keyBytes > rows.Length - at || valueBytes > rows.Length - at - keyBytes)
             throw new InvalidDataException("a packed row is cut short");

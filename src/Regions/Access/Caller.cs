@@ -29,8 +29,12 @@ internal sealed record Caller(CallerKind Kind, string Name, IPAddress? Address =
             _ => "a client without a certificate",
         };
 
-    public override string ToString() =>
-        Address is null ? Title
-        : Kind == CallerKind.Anonymous ? $"{Address}"
-        : $"{Title} at {Address}";
+    public override string ToString()
+    {
+        if (Address is null)
+            return Title;
+        if (Kind == CallerKind.Anonymous)
+            return $"{Address}";
+        return $"{Title} at {Address}";
+    }
 }

@@ -11,10 +11,17 @@ internal sealed class KeyspaceFinder(bool hasKeyspaces)
     private bool _isOutside;
 
     /// <summary>Null if there are no keys, if they are in several keyspaces, or if one of them is in none.</summary>
-    public uint? Keyspace =>
-        !hasKeyspaces ? KeyspaceId.Default.Value
-        : _isOutside ? null
-        : _first;
+    public uint? Keyspace
+    {
+        get
+        {
+            if (!hasKeyspaces)
+                return KeyspaceId.Default.Value;
+            if (_isOutside)
+                return null;
+            return _first;
+        }
+    }
 
     public bool HasNoKeys => _first is null && !_isOutside;
 
@@ -25,7 +32,8 @@ internal sealed class KeyspaceFinder(bool hasKeyspaces)
             return KeyspaceId.Default.Value;
         try
         {
-            var (first, last) = (RegionKeys.ToTxnKey(start), RegionKeys.ToTxnKey(end));
+            var first = RegionKeys.ToTxnKey(start);
+            var last = RegionKeys.ToTxnKey(end);
             // A store takes a bound with further bytes behind its encoding for no bound.
             return RegionKeys.FromTxnKey(first) == start && RegionKeys.FromTxnKey(last) == end
                 ? new KeyspaceFinder(hasKeyspaces).Range(first, last).Keyspace
@@ -40,7 +48,9 @@ internal sealed class KeyspaceFinder(bool hasKeyspaces)
     public KeyspaceFinder Key(ByteString key)
     {
         var id = KeyspaceId.Of(key.Span)?.Value;
-        _isOutside |= id is null || id != (_first ??= id);
+        _first ??= id;
+        if (id is null || id != _first)
+            _isOutside = true;
         return this;
     }
 

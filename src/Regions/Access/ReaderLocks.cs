@@ -70,19 +70,24 @@ internal sealed class ReaderLocks(IGuardedStore store)
         // The flag claims that an async commit has fallen back to two phases. If that is false, the transaction may be committed.
         if (request.ForceSyncCommit)
             ResolveKeys(request, request.PrimaryKey, request.PrimaryKey, [request.LockTs]);
-        (request.ForceSyncCommit, request.VerifyIsPrimary) = (false, true);
+        request.ForceSyncCommit = false;
+        request.VerifyIsPrimary = true;
         request.CurrentTs = Math.Min(request.CurrentTs, (ulong)TimestampLayout.Compose(store.PdTime ?? 0, 0));
         return default;
     }
 
     /// <summary>Refuses a timestamp in the future, with which a reader could keep writers from committing.</summary>
-    private Verdict CheckTime(IRegionRequest request, ulong timestamp) =>
-        store.PdTime is not { } time ? Verdict.Busy(request, "the store has not learned PD's time yet")
-        : timestamp <= (ulong)TimestampLayout.Compose(time + MaxMillisecondsAhead, 0) ? default
-        : Verdict.Deny(
+    private Verdict CheckTime(IRegionRequest request, ulong timestamp)
+    {
+        if (store.PdTime is not { } time)
+            return Verdict.Busy(request, "the store has not learned PD's time yet");
+        if (timestamp <= (ulong)TimestampLayout.Compose(time + MaxMillisecondsAhead, 0))
+            return default;
+        return Verdict.Deny(
             request,
             PermissionDenied.Text($"timestamp {timestamp} is in the future, and the user may only read")
         );
+    }
 
     private void ResolveKeys(IRegionRequest request, ByteString first, ByteString last, HashSet<ulong> transactions) =>
         ResolveIn(

@@ -28,10 +28,8 @@ internal static class UserBarriers
                     $"{caller.Title} may read no keyspace, and so may not hold garbage collection back"
                 );
             case SetGCBarrierRequest set:
-                (set.BarrierId, set.TtlSeconds) = (
-                    OwnId(caller, set.BarrierId),
-                    Math.Min(set.TtlSeconds, MaxTtlSeconds)
-                );
+                set.BarrierId = OwnId(caller, set.BarrierId);
+                set.TtlSeconds = Math.Min(set.TtlSeconds, MaxTtlSeconds);
                 return CheckAge(caller, set.BarrierTs, now);
             case UpdateServiceGCSafePointRequest update:
                 update.ServiceId = ByteString.CopyFromUtf8(OwnId(caller, update.ServiceId.ToStringUtf8()));

@@ -63,7 +63,8 @@ internal sealed class LockTable
     {
         if (!_startTs.Remove(key, out var startTs) || startTs == 0)
             return;
-        if (--_keys[startTs] == 0)
+        _keys[startTs]--;
+        if (_keys[startTs] == 0)
             _keys.Remove(startTs);
     }
 

@@ -195,7 +195,8 @@ internal sealed partial class RegionApplier(
             NoteRemovedVersions(index, RegionState.WithSafePoint(Region, command.GcSafePoint), batch, effects);
 
         Unpublished?.Add(command);
-        var (bytes, deleted) = (0L, 0);
+        var bytes = 0L;
+        var deleted = 0;
         var stored = new RangeSize();
         foreach (var request in command.Requests)
         {

@@ -39,7 +39,8 @@ internal sealed class CatchUpScan(
     private bool ReadVersions(RowReader reader, Func<Row, int> emit)
     {
         using var cursor = snapshot.OpenCursor(ColumnFamily.Write, _start, _end, fillCache: false);
-        var (records, bytes) = (0, 0);
+        var records = 0;
+        var bytes = 0;
         for (cursor.SeekToLast(); cursor.Valid; cursor.Prev())
         {
             var commitTs = MvccKeys.TimestampOf(cursor.Key);
@@ -49,7 +50,8 @@ internal sealed class CatchUpScan(
                 && !(region.IsImporting && record.StartTs == region.ImportId)
             )
                 bytes += emit(reader.Committed(MvccKeys.RegionKeyOf(cursor.Key), commitTs, record, subscription.Shape));
-            if (++records < settings.SliceRecords && bytes < settings.BatchBytes)
+            records++;
+            if (records < settings.SliceRecords && bytes < settings.BatchBytes)
                 continue;
             _end = cursor.Key.ToArray();
             return true;
@@ -61,14 +63,16 @@ internal sealed class CatchUpScan(
     private bool ReadValues(RowReader reader, Func<Row, int> emit, long unixMilliseconds)
     {
         using var cursor = snapshot.OpenCursor(ColumnFamily.Default, _start, _end, fillCache: false);
-        var (records, bytes) = (0, 0);
+        var records = 0;
+        var bytes = 0;
         for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
         {
-            if (records++ == settings.SliceRecords || bytes >= settings.BatchBytes)
+            if (records == settings.SliceRecords || bytes >= settings.BatchBytes)
             {
                 _start = cursor.Key.ToArray();
                 return true;
             }
+            records++;
 
             var value = reader.DecodeRaw(cursor.Key, cursor.Value);
             if (!value.IsExpiredAt(unixMilliseconds))

@@ -81,7 +81,9 @@ internal sealed class ChangeTap(IDataEngine engine, long maxBytes) : IChangeSink
         lock (_gate)
         {
             var all = _queue;
-            (_queue, _bytes, _isAnnounced) = ([], 0, false);
+            _queue = [];
+            _bytes = 0;
+            _isAnnounced = false;
             return all;
         }
     }

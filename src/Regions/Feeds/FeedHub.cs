@@ -144,7 +144,8 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
 
     private Error? Register(Window window, ChangeDataRequest request)
     {
-        var (regionId, version) = (request.RegionId, request.RegionEpoch?.Version);
+        var regionId = request.RegionId;
+        var version = request.RegionEpoch?.Version;
         PublishApplied();
         if (_feeds.TryGetValue(regionId, out var feed) && !Leads(feed))
             End(feed, FeedErrors.NotLeader(regionId));
@@ -240,11 +241,11 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
                 && subscription.Feed.AppliedIndex >= subscription.Options.MinAppliedIndex;
             if (canGoOn)
                 window.ScannedAt = now;
-            var error =
-                canGoOn ? Reading(() => CatchUp(subscription))
-                : subscription.HasBegun && now - window.ScannedAt > settings.MaxScanPause
-                    ? FeedErrors.Congested(subscription.Id.RegionId)
-                : null;
+            Error? error = null;
+            if (canGoOn)
+                error = Reading(() => CatchUp(subscription));
+            else if (subscription.HasBegun && now - window.ScannedAt > settings.MaxScanPause)
+                error = FeedErrors.Congested(subscription.Id.RegionId);
             if (error is not null)
                 subscription.Stop(error);
             if (window.Starting is not null)

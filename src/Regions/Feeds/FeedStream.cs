@@ -51,10 +51,14 @@ internal sealed class FeedStream(IFeedClient client, StreamTotals totals, FeedSe
     public Window OpenWindow(ulong id) => FindWindow(id) ?? (_windows[id] = new Window(id, this, settings));
 
     /// <param name="regionId">0 for all regions.</param>
-    public List<Subscription> Find(ulong regionId, ulong requestId) =>
-        regionId == 0 ? [.. _subscriptions.Values.Where(s => s.Id.RequestId == requestId)]
-        : _subscriptions.TryGetValue((regionId, requestId), out var found) ? [found]
-        : [];
+    public List<Subscription> Find(ulong regionId, ulong requestId)
+    {
+        if (regionId == 0)
+            return [.. _subscriptions.Values.Where(s => s.Id.RequestId == requestId)];
+        if (_subscriptions.TryGetValue((regionId, requestId), out var found))
+            return [found];
+        return [];
+    }
 
     public void Add(Subscription subscription)
     {
@@ -93,7 +97,8 @@ internal sealed class FeedStream(IFeedClient client, StreamTotals totals, FeedSe
     {
         if (_sendingBytes is not null)
             return;
-        var (message, bytes) = (new ChangeDataEvent(), 0L);
+        var message = new ChangeDataEvent();
+        var bytes = 0L;
         while (bytes < settings.BatchBytes && _turns.TryDequeue(out var window))
         {
             _inTurn.Remove(window);

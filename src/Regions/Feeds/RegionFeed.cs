@@ -66,7 +66,8 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
         if (batch.After != AppliedIndex)
             return FeedErrors.NotLeader(Region.Id);
 
-        (Region, AppliedIndex) = (batch.Region, batch.AppliedIndex);
+        Region = batch.Region;
+        AppliedIndex = batch.AppliedIndex;
         foreach (var write in batch.Writes)
         {
             if (write.DeleteRange is { } range)
@@ -163,10 +164,8 @@ internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress
     {
         foreach (var subscription in (isRaw ? _raw : _transactional).All)
         {
-            var (start, end) = (
-                KeyRanges.MaxStart(range.StartKey, subscription.Start),
-                KeyRanges.MinEnd(range.EndKey, subscription.End)
-            );
+            var start = KeyRanges.MaxStart(range.StartKey, subscription.Start);
+            var end = KeyRanges.MinEnd(range.EndKey, subscription.End);
             if (
                 subscription.Lacks(batch)
                 && subscription.TakesRanges

@@ -38,14 +38,16 @@ internal sealed class RowReader(IDataSnapshot? snapshot, APIVersion mode) : IDis
             key,
             isRaw: false
         );
-        (row.StartTs, row.CommitTs, row.TxnSource) = (record.StartTs, commitTs, record.TxnSource);
+        row.StartTs = record.StartTs;
+        row.CommitTs = commitTs;
+        row.TxnSource = record.TxnSource;
         if (shape.HasValue && record.Kind == WriteKind.Put)
             row.Value = Versions.ReadValue(key, record);
         if (shape.HasOldValue && Versions.FindPut(key, commitTs - 1, commitTs - 1) is { } old)
-            (row.HadValue, row.OldValue) = (
-                true,
-                shape.HasValue ? Versions.ReadValue(key, old.Write) : ByteString.Empty
-            );
+        {
+            row.HadValue = true;
+            row.OldValue = shape.HasValue ? Versions.ReadValue(key, old.Write) : ByteString.Empty;
+        }
         return row;
     }
 
@@ -65,7 +67,9 @@ internal sealed class RowReader(IDataSnapshot? snapshot, APIVersion mode) : IDis
     public Row RangeDeleted(ByteString start, ByteString end, ulong timestamp)
     {
         var row = NewRow(Row.Types.OpType.DeleteRange, start.Span, isRaw: timestamp == 0);
-        (row.EndKey, row.StartTs, row.CommitTs) = (RequestKeyOf(end.Span, isRaw: timestamp == 0), timestamp, timestamp);
+        row.EndKey = RequestKeyOf(end.Span, isRaw: timestamp == 0);
+        row.StartTs = timestamp;
+        row.CommitTs = timestamp;
         return row;
     }
 

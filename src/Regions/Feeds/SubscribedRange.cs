@@ -28,12 +28,19 @@ internal static class SubscribedRange
     public static (ByteString Start, ByteString End)? Clip(ChangeDataRequest request, Region region, APIVersion mode)
     {
         var isRaw = request.KvApi == ChangeDataRequest.Types.KvAPI.RawKv;
-        var (start, end) = (region.StartKey, region.EndKey);
+        var start = region.StartKey;
+        var end = region.EndKey;
         // A subscription whose bounds can't be decoded covers the whole region, as in TiKV.
         if ((isRaw && mode != APIVersion.V2) || (IsEncoded(request.StartKey) && IsEncoded(request.EndKey)))
-            (start, end) = (KeyRanges.MaxStart(start, request.StartKey), KeyRanges.MinEnd(end, request.EndKey));
+        {
+            start = KeyRanges.MaxStart(start, request.StartKey);
+            end = KeyRanges.MinEnd(end, request.EndKey);
+        }
         if (isRaw && mode == APIVersion.V2)
-            (start, end) = (KeyRanges.MaxStart(start, _rawStart), KeyRanges.MinEnd(end, _rawEnd));
+        {
+            start = KeyRanges.MaxStart(start, _rawStart);
+            end = KeyRanges.MinEnd(end, _rawEnd);
+        }
         return end.IsEmpty || KeyRanges.Compare(start, end) < 0 ? (start, end) : null;
     }
 

@@ -66,7 +66,9 @@ internal sealed class Subscription(
     /// <param name="scan">Null if there is nothing to catch up on.</param>
     public void Begin(ulong appliedIndex, CatchUpScan? scan)
     {
-        (_begunAt, _scan, _resolvedAtScan) = (appliedIndex, scan, feed.ResolvedTs);
+        _begunAt = appliedIndex;
+        _scan = scan;
+        _resolvedAtScan = feed.ResolvedTs;
         if (scan is null)
             GoLive();
     }
@@ -150,7 +152,8 @@ internal sealed class Subscription(
     {
         var held = _held;
         window.Count(-_heldBytes);
-        (_held, _heldBytes) = (null, 0);
+        _held = null;
+        _heldBytes = 0;
         return held;
     }
 }

@@ -119,7 +119,8 @@ internal sealed class Window(ulong id, FeedStream stream, FeedSettings settings)
             subscription.Stop(null);
         _events.Clear();
         Count(-_queuedBytes);
-        (_last, _queuedBytes) = (null, 0);
+        _last = null;
+        _queuedBytes = 0;
         stream.Review(this);
     }
 

@@ -46,7 +46,8 @@ internal static class MetaStateMachine
 
     private static MetaResult Append(Command.AppendEvents append, IMetaRows rows)
     {
-        var (id, events) = (append.PersistenceId, append.Events);
+        var id = append.PersistenceId;
+        var events = append.Events;
         if (WhyInvalid(events) is { } why)
             return Invalid(why);
         var head = HeadOf(id, rows);
@@ -113,7 +114,8 @@ internal static class MetaStateMachine
 
     private static MetaResult Save(Command.SaveSnapshot save, IMetaRows rows)
     {
-        var (id, snapshot) = (save.PersistenceId, save.Snapshot);
+        var id = save.PersistenceId;
+        var snapshot = save.Snapshot;
         if (snapshot is null || snapshot.SequenceNr < 0)
             return Invalid("the request has no snapshot, or a snapshot with a negative sequence number");
         var table = TableOf(id, rows);

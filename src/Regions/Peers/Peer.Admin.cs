@@ -150,7 +150,8 @@ internal sealed partial class Peer
     {
         if (IsLeader)
             Hibernation.NoteActivity(now);
-        (_handsOver, _handOverTerm) = (true, Term);
+        _handsOver = true;
+        _handOverTerm = Term;
         ContinueHandOver();
     }
 
@@ -187,11 +188,14 @@ internal sealed partial class Peer
     /// <summary>
     /// Keeps the leadership in its site, or else near it. If it has come here during the hand-over, the whole site may be stopping.
     /// </summary>
-    private TimeSpan HandOverRank(ulong peerId) =>
-        RegionState.FindPeer(Region, peerId) is { StoreId: var id } && _config.Topology.IsRemote(id)
-            ? _config.Topology.RoundTripTo(id)
-        : Term == _handOverTerm ? TimeSpan.MinValue
-        : TimeSpan.MaxValue;
+    private TimeSpan HandOverRank(ulong peerId)
+    {
+        if (RegionState.FindPeer(Region, peerId) is { StoreId: var id } && _config.Topology.IsRemote(id))
+            return _config.Topology.RoundTripTo(id);
+        if (Term == _handOverTerm)
+            return TimeSpan.MinValue;
+        return TimeSpan.MaxValue;
+    }
 
     /// <summary>
     /// Tries once to transfer the leadership, because this replica cannot read some rows. Without another voter that responds it goes on
@@ -245,7 +249,8 @@ internal sealed partial class Peer
         )
             return;
         Hibernation.Wake(now, wakeLeader: false);
-        (_lostStores, _minVersion) = (storeIds, minVersion);
+        _lostStores = storeIds;
+        _minVersion = minVersion;
         // A remaining learner may have entries that were committed by the lost voters alone, and so contradict the next leader's log.
         var ignored = Region.Peers.Where(p =>
             p.Id != Self.Id && (isHeir || storeIds.Contains(p.StoreId) || p.Role == PeerRole.Learner)

@@ -44,14 +44,16 @@ internal sealed partial class Peer
     private void TickCompaction()
     {
         const ulong busyFactor = 16;
-        if (++_ticksSinceIdleCompaction < _config.IdleCompactionTicks)
+        _ticksSinceIdleCompaction++;
+        if (_ticksSinceIdleCompaction < _config.IdleCompactionTicks)
         {
             ProposeCompaction(null);
             return;
         }
 
         ProposeCompaction(_config.IdleLogEntries * (LastIndex == _lastIndexAtIdleCompaction ? 1 : busyFactor));
-        (_ticksSinceIdleCompaction, _lastIndexAtIdleCompaction) = (0, LastIndex);
+        _ticksSinceIdleCompaction = 0;
+        _lastIndexAtIdleCompaction = LastIndex;
     }
 
     /// <summary>

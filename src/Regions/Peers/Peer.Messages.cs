@@ -93,10 +93,10 @@ internal sealed partial class Peer
     /// </summary>
     private void CheckLeaderSilence()
     {
-        if (
-            (IsInitialized && Self.Role != PeerRole.Learner)
-            || ++_ticksWithoutLeader < 4 * _config.Raft.ElectionTimeoutTicks
-        )
+        if (IsInitialized && Self.Role != PeerRole.Learner)
+            return;
+        _ticksWithoutLeader++;
+        if (_ticksWithoutLeader < 4 * _config.Raft.ElectionTimeoutTicks)
             return;
         _ticksWithoutLeader = 0;
         if (IsInitialized)

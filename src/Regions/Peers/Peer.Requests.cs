@@ -180,7 +180,8 @@ internal sealed partial class Peer
             return RegionErrors.ProposalInMergingMode(Region.Id);
         if (request.CheckKeys(Region) is { } keys)
             return keys;
-        if (BytesOf(request) is var bytes && bytes > _config.MaxEntryBytes)
+        var bytes = BytesOf(request);
+        if (bytes > _config.MaxEntryBytes)
             return RegionErrors.RaftEntryTooLarge(Region.Id, (ulong)bytes, (ulong)_config.MaxEntryBytes);
         return DiskFull is { } why && AddsData(request) ? RegionErrors.DiskFull(_config.StoreId, why) : null;
     }
@@ -297,7 +298,8 @@ internal sealed partial class Peer
     private List<RegionRequest> TakeHeld()
     {
         var held = _held ?? [];
-        (_held, _heldBytes) = (null, 0);
+        _held = null;
+        _heldBytes = 0;
         return held;
     }
 
@@ -319,7 +321,10 @@ internal sealed partial class Peer
     {
         if (_openBatch.Count == 0)
             return;
-        var (batch, command, bytes, term) = (_openBatch.ToArray(), _openCommand, _openBatchBytes, _openBatchTerm);
+        var batch = _openBatch.ToArray();
+        var command = _openCommand;
+        var bytes = _openBatchBytes;
+        var term = _openBatchTerm;
         ClearBatch();
         Propose(batch, command, bytes, term, announceCommit: false);
     }
@@ -445,12 +450,13 @@ internal sealed partial class Peer
             var proposal = node.Value;
             if (!proposal.EndsEarly || proposal.Term != Term)
                 continue;
-            var (early, late) = (proposal.Requests, Array.Empty<RegionRequest>());
+            var early = proposal.Requests;
+            var late = Array.Empty<RegionRequest>();
             if (!Array.TrueForAll(early, Scheduler.MayEndEarly))
-                (early, late) = (
-                    Array.FindAll(early, Scheduler.MayEndEarly),
-                    Array.FindAll(early, r => !Scheduler.MayEndEarly(r))
-                );
+            {
+                late = Array.FindAll(early, r => !Scheduler.MayEndEarly(r));
+                early = Array.FindAll(early, Scheduler.MayEndEarly);
+            }
             node.Value = proposal with
             {
                 Requests = late,
@@ -590,7 +596,8 @@ internal sealed partial class Peer
             return;
         }
 
-        if (++_ticksSinceStepDown >= _config.UndeterminedAfterTicks)
+        _ticksSinceStepDown++;
+        if (_ticksSinceStepDown >= _config.UndeterminedAfterTicks)
             FailProposals($"peer {Self.Id} of {RegionName} lost its leadership before it could confirm the write");
     }
 

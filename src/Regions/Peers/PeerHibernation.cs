@@ -105,7 +105,8 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
         {
             // The leader may hibernate although this peer does not, because messages get lost. Wake it in the last tick before this peer
             // could campaign.
-            if (++_ticksWithoutHeartbeat == TicksBeforeWakingLeader)
+            _ticksWithoutHeartbeat++;
+            if (_ticksWithoutHeartbeat == TicksBeforeWakingLeader)
                 WakeLeader();
             return;
         }

@@ -71,7 +71,10 @@ internal sealed class PeerMerge
     /// <param name="prepared">The merge that the region had prepared when the peer started; null if there is none.</param>
     public PeerMerge(IPeerForMerge peer, RaftNode raft, PeerConfig config, MergeState? prepared)
     {
-        (_peer, _raft, _config, _prepared) = (peer, raft, config, prepared);
+        _peer = peer;
+        _raft = raft;
+        _config = config;
+        _prepared = prepared;
         // A store that opens, and one that restarts a failed peer, have synced everything that they read.
         _storedIndex = UnsettledIndex;
     }

@@ -425,8 +425,8 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
             peer.Reply(read, RegionErrors.DeadlineExceeded());
         else if (peer.Check(read) is { } error)
             peer.Reply(read, error);
-        else if (Progress.SafeTs is var safeTs && read.ReadTs > safeTs)
-            peer.Reply(read, RegionErrors.DataIsNotReady(peer.Region.Id, peer.Self.Id, safeTs));
+        else if (read.ReadTs > Progress.SafeTs)
+            peer.Reply(read, RegionErrors.DataIsNotReady(peer.Region.Id, peer.Self.Id, Progress.SafeTs));
         else
         {
             read.Timeline?.Enter(RequestStage.ReaderWait);

@@ -179,7 +179,8 @@ internal sealed partial class PeerShell
                     );
                 break;
             case RaftMessage raft when IsForSuccessor(raft):
-                var (data, seen) = (_host.Engine, _start.State?.Region ?? new Region { Id = _start.RegionId });
+                var data = _host.Engine;
+                var seen = _start.State?.Region ?? new Region { Id = _start.RegionId };
                 DestroyData(() => RegionState.TombstoneOf(data, seen, _start.Self), isDurable: false);
                 break;
         }
@@ -219,7 +220,8 @@ internal sealed partial class PeerShell
 
     private void InstallInterrupted()
     {
-        var (engine, regionId) = (_host.Engine, _start.RegionId);
+        var engine = _host.Engine;
+        var regionId = _start.RegionId;
         var at = _start.Applying!.Snapshot;
         _host.RunSlow("finishing the installation of a snapshot", () =>
         {
@@ -275,7 +277,9 @@ internal sealed partial class PeerShell
         {
             case PeerMessage.ApplierReleased:
                 _failPoints.Hit(RegionFailPoints.DestroySettled);
-                var (data, seen, self) = (_host.Engine, _peer.Region, _peer.Self);
+                var data = _host.Engine;
+                var seen = _peer.Region;
+                var self = _peer.Self;
                 DestroyData(() => RegionState.TombstoneOf(data, seen, self), isDurable: false);
                 return true;
             case DataDestroyed destroyed:
@@ -366,7 +370,8 @@ internal sealed partial class PeerShell
     /// </summary>
     public void JournalPurged()
     {
-        var (engine, region) = (_host.Engine, _tombstone!.Region);
+        var engine = _host.Engine;
+        var region = _tombstone!.Region;
         _host.RunSlow("forgetting the applied index of a removed peer", () =>
         {
             engine.FailPoints.Hit(RegionFailPoints.DestroyPurged);

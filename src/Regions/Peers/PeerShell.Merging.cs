@@ -18,7 +18,8 @@ internal sealed partial class PeerShell
     private void ReadMergeTarget(MergeRequest request)
     {
         _mergesWanted.Add(request);
-        var (engine, targetId) = (_host.Engine, request.Target.Id);
+        var engine = _host.Engine;
+        var targetId = request.Target.Id;
         _host.RunSlow("reading the target of a merge", () =>
             new MergeTargetRead(request, engine.ReadRegionState(targetId))
         );
@@ -58,7 +59,8 @@ internal sealed partial class PeerShell
         if (_isComparingMerge)
             return;
         _isComparingMerge = true;
-        var (engine, regionId) = (_host.Engine, _start.RegionId);
+        var engine = _host.Engine;
+        var regionId = _start.RegionId;
         _host.RunSlow("comparing the regions of a merge", () =>
         {
             using var snapshot = engine.NewSnapshot();

@@ -73,10 +73,13 @@ internal sealed partial class PeerShell
         };
 
     /// <summary>Returns whether a peer that was last reported as pending has caught up. PD may be waiting for that.</summary>
-    private bool HasCaughtUp() =>
-        _reportedPending.Count > 0
-        && _peer.PendingPeers is var pending
-        && _reportedPending.Any(p => pending.All(q => q.Id != p.Id));
+    private bool HasCaughtUp()
+    {
+        if (_reportedPending.Count == 0)
+            return false;
+        var pending = _peer.PendingPeers;
+        return _reportedPending.Any(p => pending.All(q => q.Id != p.Id));
+    }
 
     /// <summary>Carries out a step that PD wants. A step that is refused or lost is not repeated here: PD decides again.</summary>
     private void RunPdStep(RegionHeartbeatResponse response)
@@ -131,7 +134,8 @@ internal sealed partial class PeerShell
             _peer.Term,
             isFirst: _peer.Term <= RegionState.InitialLogTerm + 1
         );
-        (_reportedLoad, _loadReportedAt) = (_load.Totals, _host.Now);
+        _reportedLoad = _load.Totals;
+        _loadReportedAt = _host.Now;
         _size.Reset();
         MeasureIfDue();
     }

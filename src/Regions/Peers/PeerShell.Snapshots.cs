@@ -97,7 +97,8 @@ internal sealed partial class PeerShell
 
     private void DeleteUnused(SnapshotMetadata at)
     {
-        var (engine, regionId) = (_host.Engine, _start.RegionId);
+        var engine = _host.Engine;
+        var regionId = _start.RegionId;
         _host.RunSlow("deleting a snapshot that is not needed", () =>
         {
             using var staged = engine.FindStaged(regionId, at.Index, at.Term);

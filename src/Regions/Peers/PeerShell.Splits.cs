@@ -151,7 +151,8 @@ internal sealed partial class PeerShell
         statistics.WriteRequests = (ulong)load.WriteRequests;
         statistics.ReadRequests = (ulong)load.ReadRequests;
         statistics.Millis = (ulong)(now - _loadReportedAt).TotalMilliseconds;
-        (_reportedLoad, _loadReportedAt) = (totals, now);
+        _reportedLoad = totals;
+        _loadReportedAt = now;
         return statistics;
     }
 

@@ -372,7 +372,10 @@ internal sealed partial class PeerShell
         {
             _failPoints.Hit(RegionFailPoints.BeforeRead);
             foreach (var read in output.Reads)
-                (read.Request.Cleared, read.Request.Load) = (_cleared, _load);
+            {
+                read.Request.Cleared = _cleared;
+                read.Request.Load = _load;
+            }
             _host.Read(output.Reads, output.Decisions);
         }
 

@@ -28,7 +28,8 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
         if (!reads.Any(task => task.Request.IsQuick) || (HasMissed && Interlocked.Decrement(ref _callsToSkip) >= 0))
             return reads;
         var left = new List<ReadTask>();
-        var (answered, bytes) = (0, 0);
+        var answered = 0;
+        var bytes = 0;
         using var snapshot = memorySnapshot();
         foreach (var task in reads)
         {
@@ -39,7 +40,10 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
                 && !HasMissed
                 && TryAnswer(task, snapshot)
             )
-                (answered, bytes) = (answered + 1, bytes + task.Request.Sent.Bytes);
+            {
+                answered++;
+                bytes += task.Request.Sent.Bytes;
+            }
             else
                 left.Add(task);
         }

@@ -67,7 +67,8 @@ internal sealed class SnapshotDelegates(
     {
         for (var i = _requests.Count - 1; i >= 0; i--)
         {
-            var (to, request) = (_requests.Keys[i], _requests.Values[i]);
+            var to = _requests.Keys[i];
+            var request = _requests.Values[i];
             if (
                 request.Question.Term != raft.Term
                 || !raft.Followers.Any(f => f.Id == to && f.State != ReplicationState.Replicate)
@@ -75,13 +76,17 @@ internal sealed class SnapshotDelegates(
                 _requests.RemoveAt(i);
             else if (request.HasEnded)
                 continue;
-            else if (
-                ++request.WaitedTicks
-                > PatienceTimeouts * config.Raft.ElectionTimeoutTicks + config.Topology.ExtraTicks
-            )
-                End(request, delivered: false);
             else
-                Send(request.Delegate, request.Question);
+            {
+                request.WaitedTicks++;
+                if (
+                    request.WaitedTicks
+                    > PatienceTimeouts * config.Raft.ElectionTimeoutTicks + config.Topology.ExtraTicks
+                )
+                    End(request, delivered: false);
+                else
+                    Send(request.Delegate, request.Question);
+            }
         }
     }
 

@@ -81,15 +81,21 @@ internal sealed class Latches<T>
             queue.Remove(holder);
             if (queue.Count == 0)
                 _queues.Remove(key);
-            else if (wasHead && --queue.First!.Value.Waiting == 0)
-                ready.Add(queue.First.Value.Owner);
+            else if (wasHead)
+            {
+                var head = queue.First!.Value;
+                head.Waiting--;
+                if (head.Waiting == 0)
+                    ready.Add(head.Owner);
+            }
         }
 
         if (holder.Ranges.Count > 0)
             _rangeHolders.Remove(holder);
         foreach (var later in holder.Followers)
         {
-            if (--later.Waiting == 0)
+            later.Waiting--;
+            if (later.Waiting == 0)
                 ready.Add(later.Owner);
         }
 

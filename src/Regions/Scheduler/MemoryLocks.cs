@@ -103,14 +103,20 @@ internal sealed class MemoryLocks(PeerConfig config)
     public void Clear(ulong term)
     {
         config.LockMemory.Release(_bytes);
-        (_locks, _atLastCheck, _bytes, _term) = (_noLocks, _noLocks, 0, term);
+        _locks = _noLocks;
+        _atLastCheck = _noLocks;
+        _bytes = 0;
+        _term = term;
     }
 
     /// <summary>Counts a tick.</summary>
     /// <returns>True if <see cref="TakeLongLived"/> is to be called.</returns>
     public bool Tick()
     {
-        if (_locks.IsEmpty || ++_ticksSinceCheck < config.LastingLockTicks)
+        if (_locks.IsEmpty)
+            return false;
+        _ticksSinceCheck++;
+        if (_ticksSinceCheck < config.LastingLockTicks)
             return false;
         _ticksSinceCheck = 0;
         return true;

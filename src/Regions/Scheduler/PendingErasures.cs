@@ -36,8 +36,13 @@ internal sealed class PendingErasures
     }
 
     /// <summary>Returns the deletions that wait for a timestamp, if PD has been silent for too long. They stay pending.</summary>
-    public IReadOnlyList<EraseRequest> TakeExpired(TimeSpan now) =>
-        HasUnstamped && now - (_waitingSince ??= now) >= _timestampTimeout ? TakeUnstamped() : [];
+    public IReadOnlyList<EraseRequest> TakeExpired(TimeSpan now)
+    {
+        if (!HasUnstamped)
+            return [];
+        _waitingSince ??= now;
+        return now - _waitingSince >= _timestampTimeout ? TakeUnstamped() : [];
+    }
 
     public void Clear()
     {

@@ -27,7 +27,8 @@ internal sealed class TimestampWaits(TimeSpan limit)
     public IReadOnlyList<LatchedRequest> TakeAll()
     {
         var all = _waiting;
-        (_waiting, _isPdSilent) = ([], false);
+        _waiting = [];
+        _isPdSilent = false;
         return all;
     }
 

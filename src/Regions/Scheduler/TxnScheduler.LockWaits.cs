@@ -107,7 +107,8 @@ internal sealed partial class TxnScheduler
                 WakeNext(key);
         }
 
-        if (++_ticksSinceWaitsReported < config.LockWaitReportTicks)
+        _ticksSinceWaitsReported++;
+        if (_ticksSinceWaitsReported < config.LockWaitReportTicks)
             return;
         _ticksSinceWaitsReported = 0;
         Out.LockWaits.AddRange(_lockWaits.All);

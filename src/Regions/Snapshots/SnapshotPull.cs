@@ -29,7 +29,9 @@ internal sealed class SnapshotPull : IDisposable
 
     public SnapshotPull(IDataEngine engine, ulong clusterId, ulong storeId, RaftMessage announcement)
     {
-        (_clusterId, _storeId, _announcement) = (clusterId, storeId, announcement);
+        _clusterId = clusterId;
+        _storeId = storeId;
+        _announcement = announcement;
         var metadata = announcement.Message.Snapshot.Metadata;
         _key = new SnapshotKey
         {
@@ -85,7 +87,8 @@ internal sealed class SnapshotPull : IDisposable
     public string? CountTimeout()
     {
         _requested = 0;
-        return ++_timeouts >= MaxTimeouts ? $"store {FromStoreId} does not respond" : null;
+        _timeouts++;
+        return _timeouts >= MaxTimeouts ? $"store {FromStoreId} does not respond" : null;
     }
 
     /// <param name="isNew">False for a duplicate answer to a repeated request. The caller then sends no new request.</param>

@@ -24,10 +24,8 @@ internal sealed class SnapshotRate(SnapshotSettings settings)
         lock (_lock)
         {
             var start = _freeAt > now - _maxCredit ? _freeAt : now - _maxCredit;
-            var (end, latest) = (
-                start + TimeSpan.FromSeconds((double)bytes / settings.MaxRate),
-                now + settings.ChunkTimeout / 4
-            );
+            var end = start + TimeSpan.FromSeconds((double)bytes / settings.MaxRate);
+            var latest = now + settings.ChunkTimeout / 4;
             _freeAt = end < latest ? end : latest;
             return _freeAt > now ? _freeAt - now : TimeSpan.Zero;
         }

@@ -80,9 +80,11 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
     public List<ReclaimStep> CompactEverything()
     {
         Update();
-        var (data, journal) = (engines.Data.Files, engines.Journal.Files);
+        var data = engines.Data.Files;
+        var journal = engines.Journal.Files;
         List<Action> steps = [() => Rewrite(journal, engines.Journal.Compact), () => Rewrite(data, Space.CompactLocal)];
-        var (start, bytes) = (ByteString.Empty, 0L);
+        var start = ByteString.Empty;
+        var bytes = 0L;
         foreach (var section in _plan.Sections)
         {
             section.SurveyAgain();
@@ -91,7 +93,8 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
                 continue;
             var from = start;
             steps.Add(() => Rewrite(data, mustStop => Space.Compact(from, section.End, mustStop)));
-            (start, bytes) = (section.End, 0);
+            start = section.End;
+            bytes = 0;
         }
 
         return steps.ConvertAll(step => new ReclaimStep(PauseRatio: 0, step));
@@ -109,7 +112,8 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
 
     private void FlushIfDue(EngineFiles files, bool isDiskFull)
     {
-        var (before, bytes) = (_logBytes.GetValueOrDefault(files), files.LogBytes);
+        var before = _logBytes.GetValueOrDefault(files);
+        var bytes = files.LogBytes;
         _logBytes[files] = bytes;
         // The logs are smaller than before if there was a flush in the meantime.
         if (bytes < MinLogBytes || !(isDiskFull || Section.HasCalmed(bytes >= before ? bytes - before : bytes, bytes)))
@@ -122,8 +126,10 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
     private void CompactJournalIfDue(bool isDiskFull)
     {
         var journal = engines.Journal;
-        var (tableBytes, written) = (journal.Files.TableBytes, journal.Statistics.Bytes);
-        (var recent, _journalWritten) = (written - _journalWritten, written);
+        var tableBytes = journal.Files.TableBytes;
+        var written = journal.Statistics.Bytes;
+        var recent = written - _journalWritten;
+        _journalWritten = written;
         if (!SpacePlan.IsWorthCompacting(tableBytes, tableBytes, tableBytes, isDiskFull))
             return;
         if (tableBytes != _journal.TableBytes || _round % RoundsBetweenJournalEstimates == 0)
@@ -157,7 +163,9 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
 
     private void Compact(List<Section> piece)
     {
-        var (files, start, end) = (engines.Data.Files, piece[0].Start, piece[^1].End);
+        var files = engines.Data.Files;
+        var start = piece[0].Start;
+        var end = piece[^1].End;
         var before = SizeOf(files);
         // This has an effect only if the compaction fails.
         piece.ForEach(section => section.RetryRound = _round + RoundsBeforeRetry);

@@ -92,10 +92,13 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
         var isCalm = HasCalmed(_recentBytes, _changes.Stored.Bytes);
         if (Survey is not { } last)
         {
-            return _hasDeletedRange || (isDiskFull && HasDeletions) ? Urgency.Removed
-                : !isCalm ? Urgency.None
-                : isNew || _changes != default ? Urgency.Written
-                : Urgency.Unknown;
+            if (_hasDeletedRange || (isDiskFull && HasDeletions))
+                return Urgency.Removed;
+            if (!isCalm)
+                return Urgency.None;
+            if (isNew || _changes != default)
+                return Urgency.Written;
+            return Urgency.Unknown;
         }
 
         if (
@@ -104,7 +107,8 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
             || (_hasDeletedRange && _deletedBytes * RangeSurvey.Parts >= last.FileBytes)
         )
             return Urgency.Removed;
-        var (stored, rows) = (_changes.Stored, _changes.Stored.Rows + _changes.DeletedRows);
+        var stored = _changes.Stored;
+        var rows = _changes.Stored.Rows + _changes.DeletedRows;
         var hasChanged =
             stored.Rows > 0 && (rows >= last.RowsOfPart || stored.Bytes * RangeSurvey.Parts >= last.Live.Bytes);
         return _mustSurvey || (hasChanged && isCalm) ? Urgency.Written : Urgency.None;
@@ -117,7 +121,11 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
         if (!_hasNewerGarbage)
             Sequence = survey.Sequence;
         Survey = survey;
-        (_changes, _deletedBytes, _hasDeletedRange, _mustSurvey, RetryRound) = (default, 0, false, false, 0);
+        _changes = default;
+        _deletedBytes = 0;
+        _hasDeletedRange = false;
+        _mustSurvey = false;
+        RetryRound = 0;
     }
 
     public void Compacted()

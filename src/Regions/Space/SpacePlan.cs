@@ -78,7 +78,8 @@ internal sealed class SpacePlan
                 && (next > first || survey.GarbageBytes > 0)
             )
             {
-                (garbage, files) = (garbage + survey.GarbageBytes, files + survey.FileBytes);
+                garbage += survey.GarbageBytes;
+                files += survey.FileBytes;
                 next++;
             }
 

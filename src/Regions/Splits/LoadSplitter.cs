@@ -40,8 +40,12 @@ internal sealed class LoadSplitter(SplitSettings settings)
         _seen++;
         if (_current.Count < SamplesPerSecond)
             _current.Add(key);
-        else if (random.Next(_seen) is var place and < SamplesPerSecond)
-            _current[place] = key;
+        else
+        {
+            var place = random.Next(_seen);
+            if (place < SamplesPerSecond)
+                _current[place] = key;
+        }
     }
 
     /// <summary>Called several times a second.</summary>
@@ -53,7 +57,9 @@ internal sealed class LoadSplitter(SplitSettings settings)
         if (time < _second)
             return null;
         var load = totals - _before;
-        (_before, _began, LastSecond) = (totals, now, load);
+        _before = totals;
+        _began = now;
+        LastSecond = load;
         // After a pause nothing is known about the single seconds.
         if (time >= 2 * _second || !IsHigh(load, time.TotalSeconds))
         {
@@ -61,7 +67,8 @@ internal sealed class LoadSplitter(SplitSettings settings)
             return null;
         }
 
-        if (_highSeconds++ > 0)
+        _highSeconds++;
+        if (_highSeconds > 1)
             _samples.Add([.. _current]);
         _current.Clear();
         _seen = 0;

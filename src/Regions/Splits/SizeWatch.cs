@@ -86,7 +86,8 @@ internal sealed class SizeWatch(SplitSettings settings)
     public bool LowerTo(RangeSize size)
     {
         var before = (_size, _isKnown);
-        (_size, _isKnown) = (_isKnown ? Min(_size, size) : size, true);
+        _size = _isKnown ? Min(_size, size) : size;
+        _isKnown = true;
         return (_size, _isKnown) != before;
     }
 
@@ -98,11 +99,14 @@ internal sealed class SizeWatch(SplitSettings settings)
     {
         if (_running != Measurement.None)
             return Measurement.None;
-        _running =
-            !_isKnown ? Measurement.Estimate
-            : IsSplitDue && now >= _searchAgainAt ? Measurement.Search
-            : _hasChanged && now - _measuredAt >= _estimateInterval ? Measurement.Estimate
-            : Measurement.None;
+        if (!_isKnown)
+            _running = Measurement.Estimate;
+        else if (IsSplitDue && now >= _searchAgainAt)
+            _running = Measurement.Search;
+        else if (_hasChanged && now - _measuredAt >= _estimateInterval)
+            _running = Measurement.Estimate;
+        else
+            _running = Measurement.None;
         if (_running != Measurement.None)
         {
             _hasChanged = false;

@@ -31,7 +31,8 @@ internal static class SplitKeySearch
         var partWeight = Math.Max(1, settings.Bytes / 2);
         var candidates = new List<(ByteString Key, long Weight)>();
         var size = new RangeSize();
-        var (weight, nextAt) = (0L, 0L);
+        var weight = 0L;
+        var nextAt = 0L;
         ByteString? passing = null;
         using var rows = new RowsInOrder(snapshot, region);
         while (rows.MoveNext() && weight < MaxParts * partWeight)

@@ -104,7 +104,8 @@ internal sealed class HibernatedPeers<TPeer>(
         {
             var neighbour = NeighbourOf(storeId);
             // Start the timeout now: until now, the other store had no reason to send signs of life.
-            if (neighbour.Sleepers++ == 0)
+            neighbour.Sleepers++;
+            if (neighbour.Sleepers == 1)
                 neighbour.HeardAt = now;
         }
     }
@@ -128,7 +129,8 @@ internal sealed class HibernatedPeers<TPeer>(
         var neighbour = NeighbourOf(storeId);
         neighbour.HeardAt = now;
         var isAnother = neighbour.Incarnation != 0 && incarnation != neighbour.Incarnation;
-        (neighbour.Incarnation, neighbour.IsLost) = (incarnation, false);
+        neighbour.Incarnation = incarnation;
+        neighbour.IsLost = false;
         if (isAnother)
             WakeDependents(storeId, WakeReason.NewIncarnation);
     }
@@ -187,7 +189,8 @@ internal sealed class HibernatedPeers<TPeer>(
 
     private void Check(TimeSpan now)
     {
-        (_checkedAt, _nextCheck) = (now, TimeSpan.MaxValue);
+        _checkedAt = now;
+        _nextCheck = TimeSpan.MaxValue;
         foreach (var sleeper in _sleepers.Values)
         {
             if (now < sleeper.CheckAt)

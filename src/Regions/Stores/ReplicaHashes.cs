@@ -91,7 +91,8 @@ internal sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, Monoton
             var snapshot = engine.NewSnapshot();
             var rows = new PinnedRows(snapshot);
             _pinned.Add(rows);
-            var (start, end) = (wanted.Region.StartKey, wanted.Region.EndKey);
+            var start = wanted.Region.StartKey;
+            var end = wanted.Region.EndKey;
             foreach (var family in ColumnFamilies.OfData)
                 rows.Families.Add((family, snapshot.OpenCursor(family, start.Span, end.Span, fillCache: false)));
             return rows;
@@ -107,7 +108,8 @@ internal sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, Monoton
 
     private ReplicaHash Hash(ApplyEffect.HashWanted wanted, PinnedRows rows)
     {
-        var (hash, result) = (new XxHash3(), new ReplicaHash());
+        var hash = new XxHash3();
+        var result = new ReplicaHash();
         var expiry = new ExpiryRule(mode, Before: (long)wanted.Command.ExpiredAt * 1000);
         Append(hash, wanted.Region.StartKey.Span);
         Append(hash, wanted.Region.EndKey.Span);

@@ -386,7 +386,8 @@ internal sealed class StorePeers<TPeer>(
 
     private TimeSpan NextBackoff(PeerStart start)
     {
-        var (now, max) = (host.Now, settings.PeerRestartBackoffMax);
+        var now = host.Now;
+        var max = settings.PeerRestartBackoffMax;
         // A peer that ran for a while has recovered from its earlier failures, so its back-off starts over.
         var backoff =
             _backoffs.TryGetValue(start.RegionId, out var last) && now - last.At < 2 * max

@@ -217,9 +217,10 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
         Of(
             KeyKind.Transactional,
             (message, mode) =>
-                new TxnKeys(message.Context, mode) is var keys && keys.CheckMode() is { } refusal
-                    ? refusal
-                    : check(message, keys),
+            {
+                var keys = new TxnKeys(message.Context, mode);
+                return keys.CheckMode() ?? check(message, keys);
+            },
             create
         );
 

@@ -58,7 +58,8 @@ public sealed class DataBatch : IDataBatch
     /// <exception cref="ArgumentException">The range is inverted.</exception>
     public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {
-        var (from, to) = (Keys.Data(family, start), Keys.DataRangeEnd(family, end));
+        var from = Keys.Data(family, start);
+        var to = Keys.DataRangeEnd(family, end);
         var order = from.AsSpan().SequenceCompareTo(to);
         if (order > 0)
             throw new ArgumentException(

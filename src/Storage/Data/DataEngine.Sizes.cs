@@ -50,7 +50,9 @@ public sealed partial class DataEngine
                 return sample;
         }
 
-        var (handle, from, to) = (Handle(family), Keys.Data(family, start), Keys.DataRangeEnd(family, end));
+        var handle = Handle(family);
+        var from = Keys.Data(family, start);
+        var to = Keys.DataRangeEnd(family, end);
         var bytes =
             _db.ApproximateSize(handle, from, to, SizeApproximationFlags.IncludeFiles) * ExpansionOf(family)
             + _db.ApproximateSize(handle, from, to, SizeApproximationFlags.IncludeMemtable);
@@ -78,7 +80,8 @@ public sealed partial class DataEngine
 
         var properties = GetProperty("rocksdb.aggregated-table-properties", family) ?? "";
         var raw = Read("raw key size") + Read("raw value size");
-        var factor = raw > 0 && Read("data block size") is var stored and > 0 ? raw / stored : 1;
+        var stored = Read("data block size");
+        var factor = raw > 0 && stored > 0 ? raw / stored : 1;
         lock (_expansionGate)
             _expansions[family] = (fileBytes, factor);
         return factor;

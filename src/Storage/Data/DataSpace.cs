@@ -27,7 +27,11 @@ public sealed class DataSpace
     private readonly Lock _deletedGate = new();
     private List<DeletedRange> _deleted = [];
 
-    internal DataSpace(DataEngine engine, ExpiryFilter filter) => (_engine, _filter) = (engine, filter);
+    internal DataSpace(DataEngine engine, ExpiryFilter filter)
+    {
+        _engine = engine;
+        _filter = filter;
+    }
 
     /// <summary>The expired values that compactions drop, and that surveys count as garbage. At first there are none.</summary>
     public ExpiryRule Expiry
@@ -41,7 +45,8 @@ public sealed class DataSpace
     {
         lock (_deletedGate)
         {
-            (var taken, _deleted) = (_deleted, []);
+            var taken = _deleted;
+            _deleted = [];
             return taken;
         }
     }
@@ -64,21 +69,24 @@ public sealed class DataSpace
         CancellationToken cancellationToken
     )
     {
-        var (live, rule) = (new LiveRows(), Expiry);
+        var live = new LiveRows();
+        var rule = Expiry;
         long fileBytes = 0,
             garbage = 0;
         using var snapshot = _engine.NewSnapshot();
         var sequence = _engine.Db.GetLatestSequenceNumber();
         foreach (var family in ColumnFamilies.OfData)
         {
-            var (stored, before) = (SizeOf(family, start, end, SizeApproximationFlags.IncludeFiles), live.Size);
+            var stored = SizeOf(family, start, end, SizeApproximationFlags.IncludeFiles);
+            var before = live.Size;
             long expired = 0;
             using var cursor = snapshot.OpenCursor(family, start.Span, end.Span, fillCache: false);
             for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
             {
                 cancellationToken.ThrowIfCancellationRequested();
                 var value = cursor.Value;
-                var (bytes, livesUntil) = (cursor.Key.Length + value.Length, rule.LivesUntil(cursor.Key, value));
+                var bytes = cursor.Key.Length + value.Length;
+                var livesUntil = rule.LivesUntil(cursor.Key, value);
                 if (livesUntil < rule.Before)
                     expired += bytes;
                 else

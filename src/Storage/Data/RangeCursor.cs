@@ -35,7 +35,8 @@ public sealed unsafe class RangeCursor : IRangeCursor
         _engine = snapshot.Engine;
         _family = family;
         _prefixBytes = Keys.DataPrefix(family).Length;
-        var (from, to) = (Keys.Data(family, start), Keys.DataRangeEnd(family, end));
+        var from = Keys.Data(family, start);
+        var to = Keys.DataRangeEnd(family, end);
         // RocksDB doesn't accept inverted bounds. An inverted range is empty.
         if (to.AsSpan().SequenceCompareTo(from) < 0)
             to = from;

@@ -74,7 +74,8 @@ internal sealed class LiveRows
         {
             if (size.Bytes >= bytes)
                 return rows + (long)Math.Ceiling((double)bytes * size.Rows / size.Bytes);
-            (rows, bytes) = (rows + size.Rows, bytes - size.Bytes);
+            rows += size.Rows;
+            bytes -= size.Bytes;
         }
 
         return rows;
@@ -85,7 +86,8 @@ internal sealed class LiveRows
         var last = long.MaxValue;
         foreach (var (expiry, expiring) in _bytesByExpiry.OrderBy(e => e.Key))
         {
-            (last, bytes) = (expiry, bytes - expiring);
+            last = expiry;
+            bytes -= expiring;
             if (bytes <= 0)
                 break;
         }

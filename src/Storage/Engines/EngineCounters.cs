@@ -17,7 +17,13 @@ public sealed class EngineCounters
         UseGate gate,
         DbOptions options,
         IReadOnlyList<(string, ColumnFamilyHandle)> families
-    ) => (_db, _gate, _options, _families) = (db, gate, options, families);
+    )
+    {
+        _db = db;
+        _gate = gate;
+        _options = options;
+        _families = families;
+    }
 
     /// <summary>Returns a numeric property, such as <c>rocksdb.estimate-num-keys</c>, of each column family.</summary>
     /// <returns>Empty if the engine is closing or closed.</returns>

@@ -19,8 +19,13 @@ public sealed class EngineFiles
     private readonly string _path;
     private readonly IReadOnlyList<ColumnFamilyHandle> _families;
 
-    internal EngineFiles(RocksDb db, UseGate gate, string path, IReadOnlyList<ColumnFamilyHandle> families) =>
-        (_db, _gate, _path, _families) = (db, gate, path, families);
+    internal EngineFiles(RocksDb db, UseGate gate, string path, IReadOnlyList<ColumnFamilyHandle> families)
+    {
+        _db = db;
+        _gate = gate;
+        _path = path;
+        _families = families;
+    }
 
     /// <summary>The size of the table files, in bytes.</summary>
     public long TableBytes => _families.Sum(TableBytesOf);

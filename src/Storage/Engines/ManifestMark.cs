@@ -41,7 +41,8 @@ internal static class ManifestMark
         if (!File.Exists(Path.Combine(path, "CURRENT")))
             return;
         var manifest = new FileInfo(Path.Combine(path, CurrentName(path)));
-        if (DurableLength(path, manifest.Name) is var durable && manifest.Length < durable)
+        var durable = DurableLength(path, manifest.Name);
+        if (manifest.Length < durable)
         {
             throw new CorruptionException(
                 path,

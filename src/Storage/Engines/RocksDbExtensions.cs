@@ -59,7 +59,8 @@ internal static class RocksDbExtensions
     )
     {
         ulong size = 0;
-        var (startLength, endLength) = ((nuint)start.Length, (nuint)end.Length);
+        var startLength = (nuint)start.Length;
+        var endLength = (nuint)end.Length;
         fixed (
             byte* pinnedStart = start,
                 pinnedEnd = end

@@ -45,10 +45,13 @@ public static class RocksDbLibrary
     {
         if (Path.GetRelativePath(AppContext.BaseDirectory, working) == ".")
             return;
-        var system =
-            OperatingSystem.IsWindows() ? "win"
-            : OperatingSystem.IsMacOS() ? "osx"
-            : "linux";
+        string system;
+        if (OperatingSystem.IsWindows())
+            system = "win";
+        else if (OperatingSystem.IsMacOS())
+            system = "osx";
+        else
+            system = "linux";
         var processor = RuntimeInformation.ProcessArchitecture.ToString().ToLowerInvariant();
         var alias = NativeImport.Importers.GetArchName(RuntimeInformation.ProcessArchitecture);
         string[] searched = [$"runtimes/{system}-{processor}/native", $"native/{alias}", "native", alias, ""];

@@ -45,7 +45,8 @@ internal sealed class Watermark : IDisposable
             new RocksDbSharp.ColumnFamilies(familyOptions),
             errIfLogFileExists: false
         );
-        if (ReadRow(db, path) is var found && found < durable)
+        var found = ReadRow(db, path);
+        if (found < durable)
         {
             throw new CorruptionException(
                 path,

@@ -211,7 +211,8 @@ internal static class WriteAheadLog
     /// <returns>A description of what is wrong with the fragment; null if it is intact.</returns>
     private static string? Read(byte[] bytes, long at, out Fragment type, out int length)
     {
-        (type, length) = (Fragment.None, 0);
+        type = Fragment.None;
+        length = 0;
         if (bytes.Length - at < HeaderBytes)
             return "the file ends within a header";
         var header = bytes.AsSpan((int)at, HeaderBytes);
@@ -284,7 +285,8 @@ internal static class WriteAheadLog
             return true;
         // A wrong bit changes the checksum independently of all other bits. One position further from the end, the change is shifted by one
         // more step of the CRC.
-        var (difference, effect) = (crc ^ BitOperations.RotateLeft(stored - Mask, 15), 1u);
+        var difference = crc ^ BitOperations.RotateLeft(stored - Mask, 15);
+        var effect = 1u;
         for (var bit = 0; bit < covered.Length * 8; bit++)
         {
             effect = effect >> 1 ^ ((effect & 1) != 0 ? Polynomial : 0);

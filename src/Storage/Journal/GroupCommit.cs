@@ -215,7 +215,8 @@ internal sealed class GroupCommit : IDisposable
             if (_failure is not null)
                 return;
             _failure = failure;
-            (committing, filling) = (_committing, _filling);
+            committing = _committing;
+            filling = _filling;
             Monitor.Pulse(_gate);
         }
         committing?.Done.SetException(failure);
@@ -247,7 +248,10 @@ internal sealed class GroupCommit : IDisposable
             }
             Writes.Clear();
             Done = NewDone();
-            (Requests, Events, Bytes, StartedAt) = (0, 0, 0, 0);
+            Requests = 0;
+            Events = 0;
+            Bytes = 0;
+            StartedAt = 0;
             return this;
         }
 

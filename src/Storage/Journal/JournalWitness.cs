@@ -21,8 +21,11 @@ public sealed class JournalWitness
     /// <summary>The position that each other node has last seen of this journal, and that the journal contains.</summary>
     private readonly Dictionary<string, JournalPosition> _confirmed = [];
 
-    internal JournalWitness(JournalHistory history, WitnessedPositions saved) =>
-        (_history, _seen) = (history, new(saved.Positions));
+    internal JournalWitness(JournalHistory history, WitnessedPositions saved)
+    {
+        _history = history;
+        _seen = new(saved.Positions);
+    }
 
     /// <summary>Returns the report for a batch to another node. Call it after the batch's messages were made.</summary>
     /// <param name="node">A name of the other node that never changes, such as "store 5".</param>

@@ -53,6 +53,7 @@ public sealed class SlowScore
 
         _score = Math.Max(Best, _score - (rounds * Recovery));
         _roundBegan += rounds * _round;
-        (_writes, _slowWrites) = (0, 0);
+        _writes = 0;
+        _slowWrites = 0;
     }
 }

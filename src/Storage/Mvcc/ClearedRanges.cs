@@ -196,8 +196,10 @@ public sealed class ClearedRanges(int minKeys = 64)
     /// </summary>
     private void Merge(int at)
     {
-        for (; at > 0 && _ranges[at - 1] is var left && _ranges[at] is var right; at--)
+        for (; at > 0; at--)
         {
+            var left = _ranges[at - 1];
+            var right = _ranges[at];
             if (left.Keys > right.Keys || !left.End.AsSpan().SequenceEqual(right.Start))
                 return;
             _ranges[at - 1] = new Range(
@@ -229,7 +231,8 @@ public sealed class ClearedRanges(int minKeys = 64)
     /// <returns>The position of the range that contains the key, or -1.</returns>
     private int Find(ReadOnlySpan<byte> key)
     {
-        var (low, high) = (0, _ranges.Count - 1);
+        var low = 0;
+        var high = _ranges.Count - 1;
         while (low <= high)
         {
             var middle = (low + high) / 2;

@@ -10,7 +10,8 @@ public sealed class KnownLocks(IReadOnlyList<ByteString> keys, IReadOnlyList<Loc
     /// <returns>False if it is unknown whether the key has a lock.</returns>
     internal bool TryFind(ReadOnlySpan<byte> key, out LockRecord? found)
     {
-        var (from, to) = (0, keys.Count - 1);
+        var from = 0;
+        var to = keys.Count - 1;
         while (from <= to)
         {
             var middle = (from + to) / 2;

@@ -41,7 +41,7 @@ public sealed partial class MvccReader
         var newerChangeTs = 0ul;
         for (
             var found = SeekWrite(key, ulong.MaxValue);
-            found is var (commitTs, write) && commitTs >= startTs;
+            found is { CommitTs: var commitTs, Write: var write } && commitTs >= startTs;
             found = NextWrite(key)
         )
         {
@@ -77,8 +77,9 @@ public sealed partial class MvccReader
     public LastChange LastChangeAfter(ReadOnlySpan<byte> key, CommittedWrite newest)
     {
         CommittedWrite? found = newest;
-        for (var versions = 1ul; found is var (commitTs, write); versions++)
+        for (var versions = 1ul; found is not null; versions++)
         {
+            var (commitTs, write) = found.Value;
             if (write.ChangesData)
                 return new LastChange(commitTs, versions);
             if (write.LastChange is { IsKnown: true } last)
@@ -137,8 +138,11 @@ public sealed partial class MvccReader
     {
         return FindKeys(start, end, CountBetween, limit, maxLooks);
 
-        int CountBetween(IRangeCursor cursor, byte[] key) =>
-            MvccKeys.TimestampOf(cursor.Key) is var newest && newest > sinceTs && newest < untilTs ? 1 : 0;
+        int CountBetween(IRangeCursor cursor, byte[] key)
+        {
+            var newest = MvccKeys.TimestampOf(cursor.Key);
+            return newest > sinceTs && newest < untilTs ? 1 : 0;
+        }
     }
 
     /// <param name="count">

@@ -96,8 +96,8 @@ public sealed partial class MvccReader(
         var writes = Seek(key, refusesNewer ? ulong.MaxValue : view.Timestamp);
         if (!VersionSearch.IsAt(writes, key))
             return SnapshotRow.Nothing;
-        if (refusesNewer && MvccKeys.TimestampOf(writes.Key) is var newest && newest > view.Timestamp)
-            return SnapshotRow.Failed(view.NewerVersionError(key, newest));
+        if (refusesNewer && MvccKeys.TimestampOf(writes.Key) > view.Timestamp)
+            return SnapshotRow.Failed(view.NewerVersionError(key, MvccKeys.TimestampOf(writes.Key)));
         return VersionSearch.MoveToPut(writes, key, view.Timestamp, out var put)
             ? new SnapshotRow(ReadValue(snapshot, key, put), MvccKeys.TimestampOf(writes.Key))
             : SnapshotRow.Nothing;
@@ -127,8 +127,12 @@ public sealed partial class MvccReader(
 
     private IRangeCursor Seek(ReadOnlySpan<byte> key, ulong timestamp)
     {
-        _writes ??= Bounds is var (first, last)
-            ? snapshot.OpenCursor(ColumnFamily.Write, first.Span, [.. MvccKeys.Versioned(last.Span, 0), 0])
+        _writes ??= Bounds is { } bounds
+            ? snapshot.OpenCursor(
+                ColumnFamily.Write,
+                bounds.First.Span,
+                [.. MvccKeys.Versioned(bounds.Last.Span, 0), 0]
+            )
             : snapshot.OpenCursor(ColumnFamily.Write, [], []);
         _writes.Seek(MvccKeys.Versioned(key, timestamp));
         return _writes;

@@ -109,20 +109,17 @@ public sealed class SnapshotScanner : IDisposable
     public long KeysPassed { get; private set; }
 
     /// <param name="maxKeys">The maximum number of keys to look at.</param>
-    /// <returns>
-    /// True at a row; null if <paramref name="maxKeys"/> keys were looked at without finding one; false after the last key.
-    /// </returns>
-    public bool? MoveNext(int maxKeys = int.MaxValue)
+    public ScanStep MoveNext(int maxKeys = int.MaxValue)
     {
         for (; maxKeys > 0; maxKeys--)
         {
             if (!PassKey())
-                return false;
+                return ScanStep.End;
             KeysPassed++;
             if (Row.Value is not null || Row.Error is not null)
-                return true;
+                return ScanStep.Row;
         }
-        return null;
+        return ScanStep.Paused;
     }
 
     public void Dispose()
@@ -226,7 +223,10 @@ public sealed class SnapshotScanner : IDisposable
     {
         if (_search is not null)
             _cleared!.End(_search, end, _runNewest, _runKeys);
-        (_search, _runStart, _runKeys, _runNewest) = (null, null, 0, 0);
+        _search = null;
+        _runStart = null;
+        _runKeys = 0;
+        _runNewest = 0;
     }
 
     private void SeekLocks()
@@ -234,10 +234,9 @@ public sealed class SnapshotScanner : IDisposable
         _locks?.Dispose();
         // The border between two windows: the first key of the next window in a forward scan, the last key of this window in a reverse
         // scan.
-        var border =
-            _isLastWindow ? null
-            : _isReverse ? Key.ToArray()
-            : MvccKeys.RegionKeyOf(_writes.Key).ToArray();
+        byte[]? border = null;
+        if (!_isLastWindow)
+            border = _isReverse ? Key.ToArray() : MvccKeys.RegionKeyOf(_writes.Key).ToArray();
         _locks = _isReverse
             ? _snapshot.OpenCursor(ColumnFamily.Lock, border ?? _start, _end, _fillCache)
             : _snapshot.OpenCursor(ColumnFamily.Lock, _start, border ?? _end, _fillCache);
@@ -322,28 +321,33 @@ public sealed class SnapshotScanner : IDisposable
     private SnapshotRow ReadWritesFromNewest()
     {
         _writes.Seek(Key);
-        var row =
-            NewerThanAllowed() is { } conflict ? SnapshotRow.Failed(conflict)
-            : VersionSearch.MoveTo(_writes, Key, _view.Timestamp) ? ReadFromHere()
-            : SnapshotRow.Nothing;
+        SnapshotRow row;
+        if (NewerThanAllowed() is { } conflict)
+            row = SnapshotRow.Failed(conflict);
+        else if (VersionSearch.MoveTo(_writes, Key, _view.Timestamp))
+            row = ReadFromHere();
+        else
+            row = SnapshotRow.Nothing;
         // The cursor may be on another key now, or at the end: put it back on the key's newest record.
         _writes.Seek(Key);
         return row;
     }
 
-    private KeyError? NewerThanAllowed() =>
-        _view.Isolation == IsolationLevel.RccheckTs
-        && MvccKeys.TimestampOf(_writes.Key) is var newest
-        && newest > _view.Timestamp
-            ? _view.NewerVersionError(Key, newest)
-            : null;
+    private KeyError? NewerThanAllowed()
+    {
+        if (_view.Isolation != IsolationLevel.RccheckTs)
+            return null;
+        var newest = MvccKeys.TimestampOf(_writes.Key);
+        return newest > _view.Timestamp ? _view.NewerVersionError(Key, newest) : null;
+    }
 
     private void SetKey(ReadOnlySpan<byte> key, int at)
     {
         if (_keys.Length < at + key.Length)
             Array.Resize(ref _keys, (at + key.Length) * 2);
         key.CopyTo(_keys.AsSpan(at));
-        (_keyStart, _keyEnd) = (at, at + key.Length);
+        _keyStart = at;
+        _keyEnd = at + key.Length;
     }
 
     private void ToStart(IRangeCursor cursor)

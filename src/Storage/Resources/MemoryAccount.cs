@@ -43,7 +43,8 @@ public sealed class MemoryAccount(MemoryQuota quota) : IDisposable
         {
             if (_bytes > 0)
                 quota.Release(_bytes);
-            (_bytes, _isDisposed) = (0, true);
+            _bytes = 0;
+            _isDisposed = true;
         }
     }
 }

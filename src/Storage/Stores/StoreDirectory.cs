@@ -157,13 +157,15 @@ internal sealed class StoreDirectory : IDisposable
     public void Dispose() => _lock.Dispose();
 
     /// <summary>The codes are EWOULDBLOCK on Linux and on macOS, and Windows's sharing violation.</summary>
-    private static bool IsLockedByAnother(IOException e) =>
-        e.HResult
-        == (
-            OperatingSystem.IsWindows() ? unchecked((int)0x80070020)
-            : OperatingSystem.IsLinux() ? 11
-            : 35
-        );
+    private static bool IsLockedByAnother(IOException e)
+    {
+        const int SharingViolation = unchecked((int)0x80070020);
+        const int WouldBlockOnLinux = 11;
+        const int WouldBlockOnMacOs = 35;
+        if (OperatingSystem.IsWindows())
+            return e.HResult == SharingViolation;
+        return e.HResult == (OperatingSystem.IsLinux() ? WouldBlockOnLinux : WouldBlockOnMacOs);
+    }
 
     private static string PidFile(string root) => Path.Combine(root, "pid");
 

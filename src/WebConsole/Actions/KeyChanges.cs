@@ -9,7 +9,8 @@ internal static class KeyChanges
 {
     public static Task<Change> PutAsync(Visit visit)
     {
-        var (key, value) = (Find(visit), visit.Query.Bytes("value") ?? []);
+        var key = Find(visit);
+        var value = visit.Query.Bytes("value") ?? [];
         if (!visit.Query.Has("value"))
             throw Query.Missing("value");
         var client = visit.Client(key.Keyspace);
@@ -60,7 +61,9 @@ internal static class KeyChanges
     public static UserKey Find(Visit visit)
     {
         var query = visit.Query;
-        var (keyspace, kind, key) = (query.Text("keyspace"), query.Choice<KeyKind>("kind"), query.Bytes("key"));
+        var keyspace = query.Text("keyspace");
+        var kind = query.Choice<KeyKind>("kind");
+        var key = query.Bytes("key");
         if (RequestLimits.CheckKey(key ?? throw Query.Missing("key")) is { } complaint)
             throw new RefusalException(Format.Sentence(complaint));
         visit.RequirePd("This action");

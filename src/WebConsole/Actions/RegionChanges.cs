@@ -116,7 +116,8 @@ internal static class RegionChanges
     {
         var query = visit.Query;
         var wanted = new Scheduler { Name = query.Text("scheduler") ?? throw Query.Missing("scheduler") };
-        (wanted.StoreId, (wanted.StartKey, wanted.EndKey)) = (query.Number("store") ?? 0, query.RegionRange());
+        wanted.StoreId = query.Number("store") ?? 0;
+        (wanted.StartKey, wanted.EndKey) = query.RegionRange();
         visit.RequirePd("This action");
         var running = await visit.Admin.ListSchedulersAsync(visit.Cancellation);
         return running.Schedulers.FirstOrDefault(status => status.Scheduler.Equals(wanted))

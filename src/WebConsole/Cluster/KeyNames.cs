@@ -90,7 +90,8 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
     /// <returns>The place of the range, and its bounds. The place is empty if the range is not inside one keyspace.</returns>
     public (string Place, string Start, string End) Describe(ByteString start, ByteString end)
     {
-        var (first, after) = (OfRegionKey(start), OfRegionKey(end));
+        var first = OfRegionKey(start);
+        var after = OfRegionKey(end);
         if (first.Keyspace is not null && (after.Place == first.Place || IsEndOfKeyspace(start, end, after)))
             return (first.Place, Bound(first, "(first)"), Bound(after, "(last)"));
         return ("", start.IsEmpty ? "(first)" : Label(start), end.IsEmpty ? "(last)" : Label(end));

@@ -18,8 +18,14 @@ public sealed class Visit : IAsyncDisposable
     private readonly TimeSpan _timeout;
 
     /// <param name="timeout">The time limit of each call.</param>
-    internal Visit(HttpContext http, Query query, ConsoleOptions options, ClusterCache cache, TimeSpan timeout) =>
-        (Http, Query, Options, _cache, _timeout) = (http, query, options, cache, timeout);
+    internal Visit(HttpContext http, Query query, ConsoleOptions options, ClusterCache cache, TimeSpan timeout)
+    {
+        Http = http;
+        Query = query;
+        Options = options;
+        _cache = cache;
+        _timeout = timeout;
+    }
 
     internal HttpContext Http { get; }
 

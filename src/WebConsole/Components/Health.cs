@@ -30,10 +30,14 @@ internal static class Health
             _ => Tone.Neutral,
         };
 
-    public static (Tone Tone, string Text) Of(NodeReport node) =>
-        node.Error.Length > 0 ? (Tone.Bad, "No answer")
-        : node.Problems.Count > 0 ? (Tone.Warning, "Has problems")
-        : (Tone.Good, "Up");
+    public static (Tone Tone, string Text) Of(NodeReport node)
+    {
+        if (node.Error.Length > 0)
+            return (Tone.Bad, "No answer");
+        if (node.Problems.Count > 0)
+            return (Tone.Warning, "Has problems");
+        return (Tone.Good, "Up");
+    }
 
     /// <summary>Names the state of a store. Its node's silence counts at once, although PD waits for some heartbeats.</summary>
     public static (Tone Tone, string Text) Of(StoreStatus store, NodeReport? node) =>

@@ -28,7 +28,8 @@ internal static class EmbeddedFiles
             ".js" => "text/javascript; charset=utf-8",
             _ => "image/png",
         };
-        (response.Headers.CacheControl, response.Headers.Vary) = ("max-age=31536000, immutable", "Accept-Encoding");
+        response.Headers.CacheControl = "max-age=31536000, immutable";
+        response.Headers.Vary = "Accept-Encoding";
         if (!http.Request.GetTypedHeaders().AcceptEncoding.Any(encoding => encoding.Value == "gzip"))
         {
             await content.CopyToAsync(response.Body, http.RequestAborted);

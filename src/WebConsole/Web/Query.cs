@@ -112,7 +112,8 @@ internal sealed class Query
     /// <summary>Reads the region keys <c>start</c> and <c>end</c>.</summary>
     public (ByteString Start, ByteString End) RegionRange()
     {
-        var (start, end) = (RegionKey("start"), RegionKey("end"));
+        var start = RegionKey("start");
+        var end = RegionKey("end");
         return end.IsEmpty || KeyRanges.Compare(start, end) < 0 ? (start, end) : throw Malformed("end", "after start");
     }
 

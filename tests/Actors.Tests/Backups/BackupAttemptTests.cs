@@ -15,10 +15,8 @@ public sealed class BackupAttemptTests
     {
         var spec = new BackupScheduleSpec { Name = "daily", KeepCount = 1 };
         var series = new BackupSeries(42, spec);
-        (_good, _order) = (
-            new StoredBackup(series.NameAt(1000), IsComplete: true),
-            new StartBackup(series.NameAt(3000), spec, series)
-        );
+        _good = new StoredBackup(series.NameAt(1000), IsComplete: true);
+        _order = new StartBackup(series.NameAt(3000), spec, series);
         _location.Backups.AddRange([_good, new StoredBackup(series.NameAt(2000), IsComplete: false)]);
     }
 

@@ -66,7 +66,8 @@ public sealed class BankTests
 
         async Task ProgressAsync()
         {
-            var (before, audited) = (transfers, audits);
+            var before = transfers;
+            var audited = audits;
             await Eventually.TrueAsync(
                 () =>
                     Task.FromResult(
@@ -90,7 +91,8 @@ public sealed class BankTests
 
     private static async Task<bool> TryTransferAsync(ITransactionClient client, Random random, bool isPessimistic)
     {
-        var (from, to) = (random.Next(Accounts), random.Next(Accounts));
+        var from = random.Next(Accounts);
+        var to = random.Next(Accounts);
         if (from == to)
             return false;
         try
@@ -100,10 +102,8 @@ public sealed class BankTests
                 {
                     if (isPessimistic)
                         await transfer.LockAsync([Account(from), Account(to)]);
-                    var (source, target) = (
-                        Parse(await transfer.GetAsync(Account(from))),
-                        Parse(await transfer.GetAsync(Account(to)))
-                    );
+                    var source = Parse(await transfer.GetAsync(Account(from)));
+                    var target = Parse(await transfer.GetAsync(Account(to)));
                     await transfer.PutAsync(Account(from), Balance(source - 1));
                     await transfer.PutAsync(Account(to), Balance(target + 1));
                 },
@@ -127,12 +127,12 @@ public sealed class BankTests
     /// <summary>Opens a stale snapshot, or a current one that is read from leaders or other replicas.</summary>
     private static async Task<ISnapshot> SnapshotAsync(ITransactionClient client, Random random, ulong opened)
     {
-        if (
-            random.Next(3) == 0
-            && await client.StaleSnapshotAsync(TimeSpan.FromSeconds(random.Next(1, 4))) is var stale
-            && stale.Timestamp > opened
-        )
-            return stale;
+        if (random.Next(3) == 0)
+        {
+            var stale = await client.StaleSnapshotAsync(TimeSpan.FromSeconds(random.Next(1, 4)));
+            if (stale.Timestamp > opened)
+                return stale;
+        }
         return await client.SnapshotAsync(new SnapshotOptions { ReplicaRead = (ReplicaRead)random.Next(3) });
     }
 

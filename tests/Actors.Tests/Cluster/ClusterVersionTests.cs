@@ -15,7 +15,8 @@ public sealed class ClusterVersionTests
         await using var cluster = await TestCluster.StartAsync(1);
         var peer = (await cluster.LeaderOfAsync("a")).Status;
         var node = cluster.Node(1);
-        var (services, gate) = (node.Tikv.Node!.Services!, ClusterVersionGate.Get(node.System));
+        var services = node.Tikv.Node!.Services!;
+        var gate = ClusterVersionGate.Get(node.System);
         var store = cluster.Client.Selection(node, "store");
 
         // The peer takes the term of a heartbeat, and then elects itself again. The store processes the batches in order.

@@ -177,7 +177,8 @@ public sealed class CrashCluster : IAsyncLifetime
         await EveryReplicaIsEqualAsync();
         await load.EveryAcknowledgedWriteIsThereAsync();
         // Delete all rows, so that the snapshots in the next test contain only that test's rows.
-        var (start, end) = (TestClient.Key(Letters[..1]), TestClient.Key("z"));
+        var start = TestClient.Key(Letters[..1]);
+        var end = TestClient.Key("z");
         await _cluster.Client.SendAsync<RawDeleteRangeResponse>(() =>
             new RawDeleteRangeRequest { StartKey = start, EndKey = end }
         );
@@ -235,10 +236,8 @@ public sealed class CrashCluster : IAsyncLifetime
             foreach (var state in engines.Data.ReadRegionStates().Where(s => s.Region.Id != MetaRegion.Id))
             {
                 using var snapshot = engines.Data.NewSnapshot();
-                var (region, apply) = (
-                    snapshot.ReadRegionState(state.Region.Id)!.Region,
-                    snapshot.ReadApplyState(state.Region.Id)
-                );
+                var region = snapshot.ReadRegionState(state.Region.Id)!.Region;
+                var apply = snapshot.ReadApplyState(state.Region.Id);
                 if (state.State == PeerState.Tombstone && apply is null)
                     continue;
                 if (state.State != PeerState.Normal)
@@ -251,7 +250,8 @@ public sealed class CrashCluster : IAsyncLifetime
             }
 
             using var whole = engines.Data.NewSnapshot();
-            if (RangeChecksum.OfRegion(whole, [], []).TotalKvs is var found && found != rows)
+            var found = RangeChecksum.OfRegion(whole, [], []).TotalKvs;
+            if (found != rows)
                 return $"node {node.Number} has {found} rows, its regions have {rows}";
         }
 

@@ -147,8 +147,10 @@ public sealed class DamageTests
         failing = await cluster.LeaderOfAsync("a");
         Assert.NotEqual(store.Number, failing.Node.Number);
         Assert.NotEqual(failing.Status.Region.Id, other.Status.Region.Id);
-        var (engines, router) = (store.Tikv.Engines, store.Tikv.Node!.Services!.Router);
-        var (failingPeer, otherPeer) = (router.Find(failing.Status.Region.Id), router.Find(other.Status.Region.Id)!);
+        var engines = store.Tikv.Engines;
+        var router = store.Tikv.Node!.Services!.Router;
+        var failingPeer = router.Find(failing.Status.Region.Id);
+        var otherPeer = router.Find(other.Status.Region.Id)!;
 
         // Clients write only to the region that is to fail, so the first write that fails is one of its own.
         await using var load = new WriteLoad(cluster.Client, letters: "abcdefgh");
@@ -211,11 +213,9 @@ public sealed class DamageTests
         for (var i = 0; i < journals.Count; i++)
         {
             var now = journals[i].Statistics;
-            var (batches, syncs, events) = (
-                now.Batches - before[i].Batches,
-                now.Syncs - before[i].Syncs,
-                now.Events - before[i].Events
-            );
+            var batches = now.Batches - before[i].Batches;
+            var syncs = now.Syncs - before[i].Syncs;
+            var events = now.Events - before[i].Events;
             var figures = $"node {i + 1}: {load.Acknowledged} puts, {events} events, {batches} batches, {syncs} syncs";
             // When the statistics were read first, one batch may have been synced, but not counted yet.
             Assert.True(batches > 1 && syncs >= batches - 1, figures);

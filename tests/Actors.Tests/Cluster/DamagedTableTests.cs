@@ -24,7 +24,8 @@ public sealed class DamagedTableTests
         await FillAndDamageAsync(cluster);
         var leader = await cluster.LeaderOfAsync("a");
 
-        var (raw, txn) = (TestClient.Key(Name(Rows / 2)), TxnKey(Rows / 2));
+        var raw = TestClient.Key(Name(Rows / 2));
+        var txn = TxnKey(Rows / 2);
         var range = new KeyRange { StartKey = TestClient.Key(Name(0)), EndKey = TestClient.Key(Name(Rows)) };
         IRegionRequest[] requests =
         [

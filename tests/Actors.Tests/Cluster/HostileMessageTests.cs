@@ -50,7 +50,11 @@ public sealed class HostileMessageTests(OneNode shared)
         {
             get => _text;
             // Only a JSON deserializer calls the setter.
-            set => (_text, _created) = (value, _created + 1);
+            set
+            {
+                _text = value;
+                _created++;
+            }
         }
     }
 

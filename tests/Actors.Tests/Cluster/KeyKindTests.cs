@@ -24,7 +24,8 @@ public sealed class KeyKindTests
         var others = cluster.Nodes.Where(n => n != leader).ToList();
         var raw = AskPeerAsync<RawPutResponse>(cluster, others[0], new RawPutRequest { Key = _key, Value = _key });
         var txn = AskPeerAsync<PrewriteResponse>(cluster, others[1], Prewrite());
-        var (rawAnswer, txnAnswer) = (await raw, await txn);
+        var rawAnswer = await raw;
+        var txnAnswer = await txn;
 
         var isRaw = rawAnswer.RegionError is not null;
         Assert.Equal(isRaw, txnAnswer.RegionError is null);

@@ -119,7 +119,11 @@ public sealed class LostMajorityTests
     {
         RegionRecovery? last = null;
         return await Eventually.NotNullAsync(
-            async () => isReached(last = await admin.RecoverRegionsAsync(lost, isConfirmed, fills)) ? last : null,
+            async () =>
+            {
+                last = await admin.RecoverRegionsAsync(lost, isConfirmed, fills);
+                return isReached(last) ? last : null;
+            },
             () => $"the recovery is done; last, {last}"
         );
     }

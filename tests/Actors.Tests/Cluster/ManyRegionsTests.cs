@@ -114,17 +114,16 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
         );
         var node = cluster.Node(1);
         var ticks = node.Tikv.Node!.Services!.Ticks;
-        var (isOccupied, isFree) = (
-            new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously),
-            new TaskCompletionSource()
-        );
+        var isOccupied = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        var isFree = new TaskCompletionSource();
         node.System.ActorOf(
             Props.Create(() => new Occupier(isOccupied, isFree.Task)).WithDispatcher("tikv.dispatchers.region")
         );
         try
         {
             await isOccupied.Task;
-            var (before, began) = (ticks.Count, await PdTimeAsync());
+            var before = ticks.Count;
+            var began = await PdTimeAsync();
             // PD has to renew its lease in the meta group to serve for this long.
             await Eventually.TrueAsync(
                 async () => await PdTimeAsync() > began + 4_000,
@@ -182,7 +181,8 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
     private static async Task<double> CoresInUseAsync()
     {
         using var process = Process.GetCurrentProcess();
-        var (watch, before) = (Stopwatch.StartNew(), process.TotalProcessorTime);
+        var watch = Stopwatch.StartNew();
+        var before = process.TotalProcessorTime;
         // Measures an interval in which nothing happens.
         await Task.Delay(TimeSpan.FromSeconds(2));
         process.Refresh();

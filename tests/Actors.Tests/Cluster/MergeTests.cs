@@ -35,7 +35,8 @@ public sealed class MergeTests
         await Eventually.TrueAsync(
             async () =>
             {
-                var (left, right) = (await cluster.LeaderOfAsync("a"), await cluster.LeaderOfAsync("z"));
+                var left = await cluster.LeaderOfAsync("a");
+                var right = await cluster.LeaderOfAsync("z");
                 if (left.Status.Region.Id == right.Status.Region.Id)
                     return true;
                 AskToMerge(left, right.Status.Region);

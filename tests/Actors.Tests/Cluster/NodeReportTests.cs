@@ -18,7 +18,8 @@ public sealed class NodeReportTests(ThreeNodes shared)
     [Fact]
     public async Task Node_describes_itself_and_leaves_out_the_large_parts()
     {
-        var (node, before) = (_cluster.Node(1), DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+        var node = _cluster.Node(1);
+        var before = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
         var report = await _cluster.ReportAsync(node, new NodeReportRequest());
         Assert.Equal(
             (node.Tikv.Address, "", node.StoreId, "warning"),
@@ -41,7 +42,8 @@ public sealed class NodeReportTests(ThreeNodes shared)
     [Fact]
     public async Task Requests_appear_in_the_history_of_their_node()
     {
-        var (leader, before) = (await _cluster.LeaderOfAsync(_prefix), DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+        var leader = await _cluster.LeaderOfAsync(_prefix);
+        var before = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
         // A request counts on the node that receives it, whatever its result.
         await _cluster.Client.AskLeaderAsync(leader, new RawPutRequest { Key = TestClient.Key(_prefix) });
         var sample = await Eventually.NotNullAsync(
@@ -162,7 +164,8 @@ public sealed class NodeReportTests(ThreeNodes shared)
     public async Task Node_with_closed_engines_reports_its_store_and_the_reason()
     {
         await using var cluster = await TestCluster.StartAsync(config: "tikv.store.engine-restart-backoff = 1h");
-        var (node, store) = (cluster.Node(2), 0ul);
+        var node = cluster.Node(2);
+        var store = 0ul;
         await Eventually.TrueAsync(
             async () => (store = (await cluster.ReportAsync(node, new())).StoreId) != 0,
             "the store serves"

@@ -168,7 +168,10 @@ public sealed class OverloadTests
         const long Slack = 4 << 20;
         await using var cluster = await TestCluster.StartAsync(3, Config);
         await cluster.Client.PutAsync("warm", "1");
-        var (answered, busy, stored, stop) = (0, 0, 0, false);
+        var answered = 0;
+        var busy = 0;
+        var stored = 0;
+        var stop = false;
         var callers = Enumerable
             .Range(0, Callers)
             .Select(caller =>
@@ -208,7 +211,8 @@ public sealed class OverloadTests
         await Task.WhenAll(callers);
         Assert.True(busy > AnswersARound && stored > 0, $"{busy} of {answered} requests were refused, {stored} stored");
         // The first rounds fill caches of fixed size. A leak of 300 bytes a request would be seen.
-        var (early, late) = (heap.Skip(1).Take(3).Max(), heap.TakeLast(3).Min());
+        var early = heap.Skip(1).Take(3).Max();
+        var late = heap.TakeLast(3).Min();
         var sizes = string.Join(", ", heap.Select(h => $"{h >> 10} KiB"));
         Assert.True(late < early + Slack, $"the heap grows: {sizes} after rounds of {AnswersARound} answers");
 

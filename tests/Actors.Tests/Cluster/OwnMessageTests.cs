@@ -39,7 +39,8 @@ public sealed class OwnMessageTests
     [Fact]
     public async Task Messages_with_a_serializer_that_names_no_types_arrive()
     {
-        var (one, other) = (ActorSystem.Create("one", _remote), ActorSystem.Create("other", _remote));
+        var one = ActorSystem.Create("one", _remote);
+        var other = ActorSystem.Create("other", _remote);
         try
         {
             other.ActorOf(Props.Create<Echo>(), "echo");

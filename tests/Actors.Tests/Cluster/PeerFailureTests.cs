@@ -21,14 +21,13 @@ public sealed partial class PeerFailureTests
     public async Task Rejected_write_stops_only_its_peer(bool leads)
     {
         await using var cluster = await StartAsync();
-        var (store, other) = (cluster.Node(2), await PrepareAsync(cluster, leads));
+        var store = cluster.Node(2);
+        var other = await PrepareAsync(cluster, leads);
         var router = store.Tikv.Node!.Services!.Router;
         var regionId = (await cluster.LeaderOfAsync("a")).Status.Region.Id;
-        var (engines, otherPeer, failingPeer) = (
-            store.Tikv.Engines,
-            router.Find(other.Status.Region.Id),
-            router.Find(regionId)
-        );
+        var engines = store.Tikv.Engines;
+        var otherPeer = router.Find(other.Status.Region.Id);
+        var failingPeer = router.Find(regionId);
 
         await using var load = new WriteLoad(cluster.Client, letters: "nopqrstuvwxyz");
         await load.ProgressAsync(50);
@@ -62,14 +61,13 @@ public sealed partial class PeerFailureTests
     public async Task Exception_in_a_handler_stops_only_its_peer()
     {
         await using var cluster = await StartAsync();
-        var (store, other) = (cluster.Node(2), await PrepareAsync(cluster, leads: true));
+        var store = cluster.Node(2);
+        var other = await PrepareAsync(cluster, leads: true);
         var router = store.Tikv.Node!.Services!.Router;
         var regionId = (await cluster.LeaderOfAsync("a")).Status.Region.Id;
-        var (engines, otherPeer, failingPeer) = (
-            store.Tikv.Engines,
-            router.Find(other.Status.Region.Id),
-            router.Find(regionId)
-        );
+        var engines = store.Tikv.Engines;
+        var otherPeer = router.Find(other.Status.Region.Id);
+        var failingPeer = router.Find(regionId);
 
         // The other region gets no compare-and-swap, so it never reaches the fail point.
         await using var load = new WriteLoad(cluster.Client, letters: "nopqrstuvwxyz");

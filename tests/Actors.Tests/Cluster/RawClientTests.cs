@@ -65,7 +65,8 @@ public sealed class RawClientTests
                 {
                     for (var i = 0; !stop.IsCancellationRequested; i++)
                     {
-                        var (key, value) = ($"{(char)('a' + (i % 26))}-{w}-{i}", $"{w}.{i}");
+                        var key = $"{(char)('a' + (i % 26))}-{w}-{i}";
+                        var value = $"{w}.{i}";
                         try
                         {
                             await client.PutAsync(Encoding.UTF8.GetBytes(key), Encoding.UTF8.GetBytes(value));

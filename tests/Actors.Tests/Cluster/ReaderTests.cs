@@ -87,7 +87,8 @@ public sealed class ReaderTests
         await using var cluster = await TestCluster.StartAsync();
         await cluster.Client.PutAsync("a", "1");
         var leader = await cluster.LeaderOfAsync("a");
-        var (engines, router) = (leader.Node.Tikv.Engines, leader.Node.Tikv.Node!.Services!.Router);
+        var engines = leader.Node.Tikv.Engines;
+        var router = leader.Node.Tikv.Node!.Services!.Router;
         var read = new DamagedRead(leader.Status);
         router.Find(leader.Status.Region.Id)!.Tell(new PeerMessage.Submit([read]), ActorRefs.NoSender);
 

@@ -150,7 +150,8 @@ public sealed class RegionSplitTests
         var node = cluster.Node(1);
         await cluster.Client.PutAsync("a", "1");
         await cluster.Client.GetAsync("a");
-        var (written, read) = (0ul, 0ul);
+        var written = 0ul;
+        var read = 0ul;
         var last = await Eventually.NotNullAsync(
             async () =>
             {

@@ -68,7 +68,8 @@ public sealed class SchedulingTests
         for (var i = 0; i < 40; i++)
             await cluster.Client.PutAsync($"{i}", new string('v', 10_000));
         cluster.Node(2).Start();
-        var (watch, times) = (Stopwatch.StartNew(), new ConcurrentQueue<TimeSpan>());
+        var watch = Stopwatch.StartNew();
+        var times = new ConcurrentQueue<TimeSpan>();
         cluster.Node(2).Tikv.FailPoints.Set(FailPoints.StagingBegun, () => times.Enqueue(watch.Elapsed));
         cluster.Node(2).Tikv.FailPoints.Set(FailPoints.SnapshotStaged, () => times.Enqueue(watch.Elapsed));
         await Eventually.TrueAsync(

@@ -24,7 +24,8 @@ public sealed class StoreRemovalTests
         // Don't remove the store of node 1, because PD keeps its journal there.
         var node = cluster.Nodes.First(n => n.Number != 1 && n.Checksums().Count > 0);
         await cluster.MoveLeadershipAsync("a", node);
-        var (storeId, spare) = (node.StoreId, cluster.Nodes.Single(n => n.Checksums().Count == 0).StoreId);
+        var storeId = node.StoreId;
+        var spare = cluster.Nodes.Single(n => n.Checksums().Count == 0).StoreId;
 
         await admin.RemoveStoreAsync(storeId);
         var told = await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60));
@@ -166,7 +167,8 @@ public sealed class StoreRemovalTests
         await load.ProgressAsync(50);
         await client.PutAsync("k"u8.ToArray(), "before"u8.ToArray());
         var node = cluster.Node(2);
-        var (storeId, oldPort) = (node.StoreId, node.Port);
+        var storeId = node.StoreId;
+        var oldPort = node.Port;
         await node.StopAsync();
         node.Port = TestCluster.FreePorts(1)[0];
         Assert.NotEqual(oldPort, node.Port);

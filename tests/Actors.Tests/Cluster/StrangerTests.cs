@@ -10,10 +10,8 @@ public sealed class StrangerTests
     {
         await using var cluster = await TestCluster.StartAsync(1);
         await using var other = await TestCluster.StartAsync(2);
-        var (here, there) = (
-            cluster.Node(1).Tikv.Node!.Services!.ClusterId,
-            other.Node(1).Tikv.Node!.Services!.ClusterId
-        );
+        var here = cluster.Node(1).Tikv.Node!.Services!.ClusterId;
+        var there = other.Node(1).Tikv.Node!.Services!.ClusterId;
         var stray = other.Node(2);
         await stray.StopAsync();
         stray.PdPort = cluster.Node(1).Port;

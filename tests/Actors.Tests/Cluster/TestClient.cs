@@ -127,8 +127,11 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
     /// <summary>Sends a request to a leader once. It names the region, so that the node doesn't route or repeat it.</summary>
     public Task<IRegionResponse> AskLeaderAsync(TestCluster.Leadership leader, IRegionRequest request)
     {
-        var (context, region) = (WithContext(request).Context, leader.Status.Region);
-        (context.RegionId, context.RegionEpoch, context.Peer) = (region.Id, region.RegionEpoch, leader.Status.Self);
+        var context = WithContext(request).Context;
+        var region = leader.Status.Region;
+        context.RegionId = region.Id;
+        context.RegionEpoch = region.RegionEpoch;
+        context.Peer = leader.Status.Self;
         return Selection(leader.Node, "kv").Ask<IRegionResponse>(request, 2 * _attempt);
     }
 

@@ -117,7 +117,8 @@ public sealed class TransactionTests(ThreeNodes shared)
     [Fact]
     public async Task Waiting_transaction_is_woken_when_the_lock_holder_commits()
     {
-        var (first, second) = (await TimestampAsync(), await TimestampAsync());
+        var first = await TimestampAsync();
+        var second = await TimestampAsync();
         Assert.Empty((await LockAsync(first, "k")).Errors);
         var waiting = LockAsync(second, "k");
         await Eventually.TrueAsync(
@@ -133,9 +134,11 @@ public sealed class TransactionTests(ThreeNodes shared)
     [Fact]
     public async Task Report_of_the_node_lists_a_waiting_transaction_until_its_wait_ends()
     {
-        var (first, second) = (await TimestampAsync(), await TimestampAsync());
+        var first = await TimestampAsync();
+        var second = await TimestampAsync();
         Assert.Empty((await LockAsync(first, "k")).Errors);
-        var (waiting, node) = (LockAsync(second, "k"), (await _cluster.LeaderOfAsync(RegionKey)).Node);
+        var waiting = LockAsync(second, "k");
+        var node = (await _cluster.LeaderOfAsync(RegionKey)).Node;
         var wait = await Eventually.NotNullAsync(
             async () =>
                 (
@@ -156,7 +159,8 @@ public sealed class TransactionTests(ThreeNodes shared)
     [Fact]
     public async Task Waiting_transaction_is_told_to_retry_when_the_lock_is_released_without_a_write()
     {
-        var (first, second) = (await TimestampAsync(), await TimestampAsync());
+        var first = await TimestampAsync();
+        var second = await TimestampAsync();
         Assert.Empty((await LockAsync(first, "k")).Errors);
         var waiting = LockAsync(second, "k");
         await Eventually.TrueAsync(
@@ -175,7 +179,8 @@ public sealed class TransactionTests(ThreeNodes shared)
     [Fact]
     public async Task Pessimistic_lock_stays_in_memory_until_the_leadership_moves()
     {
-        var (first, second) = (await TimestampAsync(), await TimestampAsync());
+        var first = await TimestampAsync();
+        var second = await TimestampAsync();
         Assert.Empty((await LockAsync(first, "k")).Errors);
         Assert.Empty((await LockAsync(first, "other")).Errors);
         Assert.False(HasLockRow((await _cluster.LeaderOfAsync(RegionKey)).Node, "k"));
@@ -199,7 +204,8 @@ public sealed class TransactionTests(ThreeNodes shared)
     {
         await using var cluster = await UseOwnClusterAsync();
         var mortal = (await _cluster.MoveLeadershipAsync(RegionKey, _cluster.Node(2))).Node;
-        var (first, second) = (await TimestampAsync(), await TimestampAsync());
+        var first = await TimestampAsync();
+        var second = await TimestampAsync();
         Assert.Empty((await LockAsync(first, "written")).Errors);
         Assert.Empty((await LockAsync(first, "untouched")).Errors);
         await mortal.StopAsync();
@@ -250,7 +256,8 @@ public sealed class TransactionTests(ThreeNodes shared)
     public async Task Flashback_begun_under_one_leader_is_finished_under_another()
     {
         await WriteAsync("a", "old");
-        var (version, start) = (await TimestampAsync(), await TimestampAsync());
+        var version = await TimestampAsync();
+        var start = await TimestampAsync();
         await WriteAsync("a", "new");
         var prepare = new PrepareFlashbackToVersionRequest
         {
@@ -291,7 +298,8 @@ public sealed class TransactionTests(ThreeNodes shared)
         Assert.Empty((await AskAsync<PrepareFlashbackToVersionResponse>(prepare)).Error);
         await WriteAsync("b", "newer");
         Assert.Equal("newer", (await GetAsync("a", await TimestampAsync())).Value.ToStringUtf8());
-        (finish.StartTs, finish.CommitTs) = (await TimestampAsync(), await TimestampAsync());
+        finish.StartTs = await TimestampAsync();
+        finish.CommitTs = await TimestampAsync();
         Assert.NotNull((await TryAsync<FlashbackToVersionResponse>(finish)).RegionError.FlashbackNotPrepared);
         await _cluster.AllReplicasAreEqualAsync();
     }
@@ -306,7 +314,8 @@ public sealed class TransactionTests(ThreeNodes shared)
     [Fact]
     public async Task Deadlock_error_names_the_cycle_of_waiting_transactions()
     {
-        var (first, second) = (await TimestampAsync(), await TimestampAsync());
+        var first = await TimestampAsync();
+        var second = await TimestampAsync();
         Assert.Empty((await LockAsync(first, "a")).Errors);
         Assert.Empty((await LockAsync(second, "b")).Errors);
         var waits = LockAsync(first, "b", waitMs: 20_000);
@@ -325,7 +334,8 @@ public sealed class TransactionTests(ThreeNodes shared)
     [Fact]
     public async Task Transaction_that_stops_waiting_for_a_lock_does_not_get_it_later()
     {
-        var (first, second) = (await TimestampAsync(), await TimestampAsync());
+        var first = await TimestampAsync();
+        var second = await TimestampAsync();
         Assert.Empty((await LockAsync(first, "a")).Errors);
         var waits = LockAsync(second, "a", waitMs: 20_000);
         await Eventually.TrueAsync(

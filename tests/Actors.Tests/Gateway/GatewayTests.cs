@@ -195,7 +195,8 @@ public sealed class GatewayTests(OneNode shared)
 
         var peers = _cluster.Node(1).Tikv.Node!.Services!.Router.Peers.ToHashSet();
         var key = Key("bad");
-        var (start, end) = (Key("a"), Key("z"));
+        var start = Key("a");
+        var end = Key("z");
         Told(await Client.SendAsync<RawGetResponse>(() => new RawGetRequest { Key = key }), r => r.Error);
         Told(await Client.SendAsync<RawGetKeyTTLResponse>(() => new RawGetKeyTTLRequest { Key = key }), r => r.Error);
         Told(

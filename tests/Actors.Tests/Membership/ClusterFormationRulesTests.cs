@@ -245,7 +245,8 @@ public sealed class ClusterFormationRulesTests
     [InlineData("stranger", false)]
     public void Node_restarts_only_when_a_voter_or_a_store_has_quarantined_it(string by, bool restarts)
     {
-        var (store, client) = (Id("store", 5), Id("client", 6));
+        var store = Id("store", 5);
+        var client = Id("client", 6);
         BecomeMember(MemberPhase.Up, Self, store, client);
         _view = _view with { Clients = new HashSet<SystemAddress> { client } };
         _formation.Quarantined(by, _view);

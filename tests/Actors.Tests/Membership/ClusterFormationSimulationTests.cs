@@ -78,7 +78,8 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
     public void Nodes_end_in_one_cluster_after_random_faults()
     {
         var causes = new Dictionary<RestartCause, int>();
-        var (incarnations, restarts) = (0, 0);
+        var incarnations = 0;
+        var restarts = 0;
         for (var seed = 1; seed <= Tier.Count(200, full: 1000); seed++)
         {
             var simulation = new FormationSimulation(seed, voters: seed % 3 == 0 ? 5 : 3, others: seed % 4);

@@ -112,7 +112,10 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     {
         _nodes.Start();
         await AreOneClusterAsync(_nodes);
-        var (one, two, three, four) = (_nodes[0], _nodes[1], _nodes[2], _nodes.Add(4));
+        var one = _nodes[0];
+        var two = _nodes[1];
+        var three = _nodes[2];
+        var four = _nodes.Add(4);
         four.Start();
         await AreOneClusterAsync(_nodes);
         await ChangeAsync(one, MemberChanges.Replace(1, 4, four.Tikv.Address), m => m is { Id: 1, Role: Role.Removed });
@@ -154,7 +157,8 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     {
         _nodes.Start();
         await AreOneClusterAsync(_nodes);
-        var (one, downed) = (_nodes[0], _nodes[2]);
+        var one = _nodes[0];
+        var downed = _nodes[2];
         AkkaCluster.Get(one.System).Down(AkkaCluster.Get(downed.System).SelfAddress);
         await StartAgainAsync(downed, RestartCause.Downed);
         await AreOneClusterAsync(_nodes);
@@ -168,7 +172,8 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     {
         _nodes.Start();
         await AreOneClusterAsync(_nodes);
-        var (one, quarantined) = (_nodes[0], _nodes[2]);
+        var one = _nodes[0];
+        var quarantined = _nodes[2];
         var id = AkkaCluster.Get(quarantined.System).SelfUniqueAddress;
         ((IRemoteActorRefProvider)((ExtendedActorSystem)one.System).Provider).Quarantine(id.Address, id.Uid);
         await StartAgainAsync(quarantined, RestartCause.Quarantined);

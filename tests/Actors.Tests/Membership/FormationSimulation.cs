@@ -136,11 +136,13 @@ internal sealed class FormationSimulation
     /// </summary>
     public void Trouble(TimeSpan time)
     {
-        (_loss, _delay) = (_random.NextDouble() * 0.3, _random.Next(3) == 0 ? 1.5 : 0.1);
+        _loss = _random.NextDouble() * 0.3;
+        _delay = _random.Next(3) == 0 ? 1.5 : 0.1;
         var end = _now + time;
         Fault(end);
         Run(time);
-        (_loss, _delay) = (0, 0.02);
+        _loss = 0;
+        _delay = 0.02;
         Heal();
         foreach (var node in _nodes)
             Resume(node);
@@ -157,7 +159,8 @@ internal sealed class FormationSimulation
     {
         for (var cuts = 1 + _random.Next(2 * _nodes.Count); cuts > 0; cuts--)
         {
-            var (from, to) = (1 + _random.Next(_nodes.Count), 1 + _random.Next(_nodes.Count));
+            var from = 1 + _random.Next(_nodes.Count);
+            var to = 1 + _random.Next(_nodes.Count);
             if (from == to)
                 continue;
             Cut(from, to);
@@ -265,7 +268,10 @@ internal sealed class FormationSimulation
         node.Core = new ClusterFormation(Settings, node.Id, [.. Voters.Select(v => v.Address)], () =>
             (ulong)_random.NextInt64()
         );
-        (node.Phase, node.Cluster, node.Joining, node.AskedForRestart) = (MemberPhase.Outside, null, null, false);
+        node.Phase = MemberPhase.Outside;
+        node.Cluster = null;
+        node.Joining = null;
+        node.AskedForRestart = false;
         node.Members.Clear();
         node.Quarantined.Clear();
         node.HeardAt.Clear();
@@ -582,7 +588,8 @@ internal sealed class FormationSimulation
         foreach (var old in contact.Members.Where(m => m.Address == joiner.Address && !m.Equals(joiner)).ToList())
             contact.Cluster.Removed.Add(old);
         contact.Members.Add(joiner);
-        var (cluster, members) = (contact.Cluster, contact.Members.ToList());
+        var cluster = contact.Cluster;
+        var members = contact.Members.ToList();
         Send(contact, joiner.Address, to =>
         {
             if (to.Id.Equals(joiner) && to.Phase == MemberPhase.Outside && to.Joining == contact.Address)
@@ -592,7 +599,9 @@ internal sealed class FormationSimulation
 
     private void BecomeMember(Node node, Cluster cluster, IEnumerable<SystemAddress> members)
     {
-        (node.Phase, node.Cluster, node.Joining) = (MemberPhase.Joining, cluster, null);
+        node.Phase = MemberPhase.Joining;
+        node.Cluster = cluster;
+        node.Joining = null;
         node.Members.UnionWith(members);
         _clusters.Add(node.Id, cluster);
     }
@@ -608,12 +617,10 @@ internal sealed class FormationSimulation
                 continue;
             node.Members.RemoveWhere(m => m != node.Id && node.Cluster!.Removed.Contains(m));
             var to = node.Members.ElementAt(_random.Next(node.Members.Count));
-            var (from, isUp, cluster, members) = (
-                node.Id,
-                node.Phase == MemberPhase.Up,
-                node.Cluster!,
-                node.Members.ToList()
-            );
+            var from = node.Id;
+            var isUp = node.Phase == MemberPhase.Up;
+            var cluster = node.Cluster!;
+            var members = node.Members.ToList();
             var downed = node.Quarantined.ToList();
             Send(node, to.Address, receiver =>
             {

@@ -188,7 +188,9 @@ public sealed class MemberChangeTests : IAsyncLifetime
     {
         _nodes.Start();
         await WriteAsync(_nodes[0], 3);
-        var (four, five, user) = (_nodes.Add(4), _nodes.Add(5), _nodes.Add(6, isMember: false));
+        var four = _nodes.Add(4);
+        var five = _nodes.Add(5);
+        var user = _nodes.Add(6, isMember: false);
         foreach (var node in new[] { four, five, user })
         {
             node.Start();
@@ -264,7 +266,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     {
         _nodes.Start();
         await WriteAsync(_nodes[0], 3);
-        var (four, five) = (_nodes.Add(4), _nodes.Add(5));
+        var four = _nodes.Add(4);
+        var five = _nodes.Add(5);
         four.Start();
         // Node 5 is added before it starts.
         var added = await Task.WhenAll(

@@ -32,7 +32,9 @@ public sealed class MetaGroupTests : IAsyncLifetime
     [Fact]
     public async Task Meta_group_serves_with_any_majority_after_all_members_have_met_once()
     {
-        var (one, two, three) = (_nodes[0], _nodes[1], _nodes[2]);
+        var one = _nodes[0];
+        var two = _nodes[1];
+        var three = _nodes[2];
         one.Start();
         two.Start();
         await Eventually.TrueAsync(() => Recorded(one) == 1 && Recorded(two) == 1, "two members have met");
@@ -114,7 +116,9 @@ public sealed class MetaGroupTests : IAsyncLifetime
     [Trait("Tier", "Full")]
     public async Task Member_of_an_earlier_group_takes_no_part_in_a_new_group_at_the_same_addresses()
     {
-        var (one, two, three) = (_nodes[0], _nodes[1], _nodes[2]);
+        var one = _nodes[0];
+        var two = _nodes[1];
+        var three = _nodes[2];
         _nodes.Start();
         for (var n = 1; n <= 5; n++)
             await DoAsync(Append(n, "old"));

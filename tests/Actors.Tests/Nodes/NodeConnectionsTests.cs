@@ -88,7 +88,8 @@ public sealed class NodeConnectionsTests : IAsyncLifetime
             }
         )
         {
-            var (loss, other) = (connections.LossOf("127.0.0.1:2")!.Value, connections.LossOf("127.0.0.1:3")!.Value);
+            var loss = connections.LossOf("127.0.0.1:2")!.Value;
+            var other = connections.LossOf("127.0.0.1:3")!.Value;
             Assert.False(loss.IsCancellationRequested);
             Publish(end);
             await Eventually.TrueAsync(() => loss.IsCancellationRequested, "the loss is told");

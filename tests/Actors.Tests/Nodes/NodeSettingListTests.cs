@@ -56,7 +56,8 @@ public sealed class NodeSettingListTests
 
     private static Dictionary<string, NodeSetting> List(string computed = "", string flags = "", string file = "")
     {
-        var (given, read) = (ConfigurationFactory.ParseString(flags), ConfigurationFactory.ParseString(file));
+        var given = ConfigurationFactory.ParseString(flags);
+        var read = ConfigurationFactory.ParseString(file);
         var config = ConfigurationFactory
             .ParseString(computed)
             .WithFallback(given)

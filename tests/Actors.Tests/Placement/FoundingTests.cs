@@ -11,7 +11,9 @@ public sealed class FoundingTests
         await using var cluster = await TestCluster.StartAsync(2);
         var store = cluster.Node(2);
         await store.StopAsync();
-        (store.Config, store.RunsPd, store.PdPort) = (TestCluster.MembersAt([store.Port]), true, store.Port);
+        store.Config = TestCluster.MembersAt([store.Port]);
+        store.RunsPd = true;
+        store.PdPort = store.Port;
         store.Start();
         await Eventually.TrueAsync(() => store.Log.Of("TKA406").Any(), "PD refuses to start");
     }

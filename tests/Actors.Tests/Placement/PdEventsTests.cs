@@ -14,11 +14,9 @@ public sealed class PdEventsTests
     [Fact]
     public void Only_changes_of_the_stores_are_events()
     {
-        var (pd, one, two) = (
-            new PdEvents(_log),
-            new Store { Id = 1, Address = "a:1" },
-            new Store { Id = 2, Address = "b:1" }
-        );
+        var pd = new PdEvents(_log);
+        var one = new Store { Id = 1, Address = "a:1" };
+        var two = new Store { Id = 2, Address = "b:1" };
         pd.Started("a:1", [(one, StoreCondition.Up)]);
         foreach (
             var condition in new[]

@@ -104,7 +104,11 @@ public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
     {
         var address = $"127.0.0.1:{before.Port}";
         return await Eventually.NotNullAsync(
-            async () => await AddressAsync(asked) is var now && now != address ? now : null,
+            async () =>
+            {
+                var now = await AddressAsync(asked);
+                return now != address ? now : null;
+            },
             $"PD moves from {address}"
         );
     }

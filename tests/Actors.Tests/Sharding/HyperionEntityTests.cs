@@ -35,7 +35,10 @@ public sealed class HyperionEntityTests
             prepare: prepared =>
             {
                 foreach (var node in prepared.Nodes)
-                    (node.PdPort, node.Setups) = (node.Port, [setup]);
+                {
+                    node.PdPort = node.Port;
+                    node.Setups = [setup];
+                }
             }
         );
         await Eventually.TrueAsync(

@@ -39,7 +39,8 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     public async Task Shard_is_allocated_to_the_node_that_leads_its_range()
     {
         Start(_settings);
-        (_pd["a"], _pd["b"]) = (2, 3);
+        _pd["a"] = 2;
+        _pd["b"] = 3;
         // The path of the local shard region, here that of node 3, has no host and port.
         var regions = Regions([], ["x", "y"], []).Remove(Region(3)).Add(new RegionAt(Path(null)), []);
         Assert.Equal(Region(2), await AllocateAsync("a", regions));
@@ -79,7 +80,8 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
     public async Task Rebalancing_moves_only_requested_shards()
     {
         Start(_settings);
-        (_pd["b"], _pd["c"]) = (2, 1);
+        _pd["b"] = 2;
+        _pd["c"] = 1;
         // The region of "a" has no leader.
         var regions = Regions([Id("a"), Id("b"), Id("c")], [], []);
         Assert.Empty(await RebalanceAsync(regions));

@@ -213,7 +213,8 @@ public class InterruptionMatrixTests
 
     private static Scene.Spoiler Troubled(string trouble, string time)
     {
-        var (spoil, applies) = (_troubles.GetValueOrDefault(trouble) ?? _troublesOfCommits[trouble], _times[time]);
+        var spoil = _troubles.GetValueOrDefault(trouble) ?? _troublesOfCommits[trouble];
+        var applies = _times[time];
         return (scene, number, address, request, delivery, attempt) =>
             applies(number) ? spoil(scene, number, address, request, delivery, attempt) : Pass;
     }

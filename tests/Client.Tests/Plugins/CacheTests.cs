@@ -77,10 +77,8 @@ public sealed class CacheTests
         {
             await _cache.SetStringAsync("key", "older", _sliding);
             _time.Pass(_tick);
-            (_link.Pause, _link.LosesAnswer) = (
-                r => r is RawGetRequest ? TimeSpan.Zero : _window / 10,
-                r => losesAnswer && r is RawCASRequest
-            );
+            _link.Pause = r => r is RawGetRequest ? TimeSpan.Zero : _window / 10;
+            _link.LosesAnswer = r => losesAnswer && r is RawCASRequest;
             var refresh = _cache.RefreshAsync("key");
             Assert.False(refresh.IsCompleted);
             _link.Pause = _ => TimeSpan.Zero;

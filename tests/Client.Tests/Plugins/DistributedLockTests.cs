@@ -18,7 +18,8 @@ public sealed class DistributedLockTests
         _cluster = new FakeCluster { Time = _time };
         _cluster.SplitTxn("m");
         _link = new FlakyLink(_cluster);
-        (_ada, _grace) = (Provider(_link, "ada"), Provider(new FlakyLink(_cluster), "grace"));
+        _ada = Provider(_link, "ada");
+        _grace = Provider(new FlakyLink(_cluster), "grace");
     }
 
     public static TheoryData<int> Seeds => [.. Enumerable.Range(1, Tier.Count(20, 300))];
@@ -70,9 +71,8 @@ public sealed class DistributedLockTests
         _time.Run(async () =>
         {
             var paused = await _ada.CreateLock("a").AcquireAsync();
-            (_cluster.TwoPhasesOnly, _link.Pause) = (twoPhases, request =>
-                request is PrewriteRequest ? _lease * 2 : TimeSpan.Zero
-            );
+            _cluster.TwoPhasesOnly = twoPhases;
+            _link.Pause = request => request is PrewriteRequest ? _lease * 2 : TimeSpan.Zero;
             var write = WriteAsync(paused, keys);
             await _grace.CreateLock("a").AcquireAsync();
             await Assert.ThrowsAsync<LockLostException>(() => write);
@@ -112,7 +112,8 @@ public sealed class DistributedLockTests
             var acquisition = _ada.CreateLock("a").AcquireAsync().AsTask();
             await Task.Delay(_lease * 0.8, _time);
             Assert.Null(await _grace.CreateLock("a").TryAcquireAsync());
-            (_link.LosesAnswer, _link.IsCut) = (_ => false, false);
+            _link.LosesAnswer = _ => false;
+            _link.IsCut = false;
             Assert.True((await acquisition.WaitAsync(_lease * 0.15, _time)).IsHeld);
         });
 
@@ -158,11 +159,10 @@ public sealed class DistributedLockTests
     public void Upgrade_waits_for_readers_and_keeps_new_ones_out() =>
         _time.Run(async () =>
         {
-            var (own, other) = (_ada.CreateReaderWriterLock("a"), _grace.CreateReaderWriterLock("a"));
-            var (upgradeable, reader) = (
-                await own.AcquireUpgradeableReadLockAsync(),
-                await other.AcquireReadLockAsync()
-            );
+            var own = _ada.CreateReaderWriterLock("a");
+            var other = _grace.CreateReaderWriterLock("a");
+            var upgradeable = await own.AcquireUpgradeableReadLockAsync();
+            var reader = await other.AcquireReadLockAsync();
             Assert.Null(await other.TryAcquireUpgradeableReadLockAsync());
             Assert.Null(await other.TryAcquireWriteLockAsync());
 
@@ -190,7 +190,8 @@ public sealed class DistributedLockTests
                             new TikvLeader("ada", term.FencingToken),
                             await _grace.CreateElection("a").GetLeaderAsync()
                         );
-                        if (++terms == 1)
+                        terms++;
+                        if (terms == 1)
                             _time.Pass(_lease);
                         await WriteAsync(term, "data");
                     }

@@ -23,7 +23,8 @@ public sealed class EventIndexTests
         _time.Run(async () =>
         {
             const int length = 12;
-            var (random, acknowledged) = (new Random(seed), new HashSet<(string, long)>());
+            var random = new Random(seed);
+            var acknowledged = new HashSet<(string, long)>();
             string[] ids = ["a", "b", "c", "contested"];
             _cluster.TwoPhasesOnly = seed % 3 == 0;
             if (seed % 2 == 0)
@@ -48,8 +49,11 @@ public sealed class EventIndexTests
 
             async Task WriteAsync(Process process, string id)
             {
-                while (await RetryAsync(() => process.Events.ReadHeadAsync(id, default)) + 1 is var next and <= length)
+                while (true)
                 {
+                    var next = await RetryAsync(() => process.Events.ReadHeadAsync(id, default)) + 1;
+                    if (next > length)
+                        break;
                     var failure = await Record.ExceptionAsync(() => process.WriteAsync(id, next));
                     Assert.True(
                         failure
@@ -72,7 +76,8 @@ public sealed class EventIndexTests
                 var pointers = new List<Pointer>();
                 for (var isLast = false; !isLast; await Task.Delay(TimeSpan.FromSeconds(1), _time))
                 {
-                    (isLast, var known) = (writers.IsCompleted, acknowledged.Count);
+                    isLast = writers.IsCompleted;
+                    var known = acknowledged.Count;
                     var head = await RetryAsync(() => process.Indexes.NumberAsync(_tag, default));
                     Assert.True(head >= known, "an acknowledged event has no offset");
                     while (pointers.Count < head)
@@ -96,7 +101,8 @@ public sealed class EventIndexTests
             {
                 Pause = r => TimeSpan.FromSeconds(r is PrewriteRequest && ++prewrites == 1 ? seconds : 0),
             };
-            var (late, other) = (Open(slow).WriteAsync("late", 1), Open(new FlakyLink(_cluster)));
+            var late = Open(slow).WriteAsync("late", 1);
+            var other = Open(new FlakyLink(_cluster));
             await Task.Delay(TimeSpan.FromSeconds(seconds - 1), _time);
             await other.WriteAsync("early", 1);
             Assert.Equal(1, await other.Indexes.NumberAsync(_tag, default));

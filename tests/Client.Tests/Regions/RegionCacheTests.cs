@@ -17,7 +17,8 @@ public class RegionCacheTests
     [Fact]
     public void Finds_the_region_of_a_key()
     {
-        var (left, right) = (Insert(1, "", "m", 2), Insert(2, "m", "t", 2));
+        var left = Insert(1, "", "m", 2);
+        var right = Insert(2, "m", "t", 2);
         Assert.Same(left, _cache.Find(Key("a")));
         Assert.Same(left, _cache.Find(Key("")));
         Assert.Same(right, _cache.Find(Key("m")));
@@ -28,7 +29,8 @@ public class RegionCacheTests
     [Fact]
     public void Finds_the_region_before_an_exclusive_end_key()
     {
-        var (left, right) = (Insert(1, "b", "m", 2), Insert(2, "m", "t", 2));
+        var left = Insert(1, "b", "m", 2);
+        var right = Insert(2, "m", "t", 2);
         Assert.Same(left, _cache.FindBelow(Key("m")));
         Assert.Same(right, _cache.FindBelow(Key("n")));
         Assert.Same(right, _cache.FindBelow(Key("t")));

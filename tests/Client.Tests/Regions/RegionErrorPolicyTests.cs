@@ -82,7 +82,8 @@ public class RegionErrorPolicyTests
     [Fact]
     public void New_regions_are_cached_at_once_after_a_split()
     {
-        var (left, right) = (_region.Clone(), _region.Clone());
+        var left = _region.Clone();
+        var right = _region.Clone();
         left.EndKey = right.StartKey = Google.Protobuf.ByteString.CopyFromUtf8("m");
         right.Id = 8;
         left.RegionEpoch.Version = right.RegionEpoch.Version = 6;

@@ -44,7 +44,8 @@ public class CallOrderTests
                     "batch get" => (await transaction.BatchGetAsync(locked))[0],
                     _ => (await transaction.ScanAsync("", "").FirstAsync()).Value,
                 };
-                if (++runs == 1)
+                runs++;
+                if (runs == 1)
                     _cluster.PutTxn("a", "110");
                 await transaction.LockAsync([.. locked]);
                 await transaction.PutObjectAsync("a", int.Parse(value) + 1);

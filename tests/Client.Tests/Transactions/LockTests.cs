@@ -108,10 +108,8 @@ public class LockTests
             await transaction.PutAsync("x".B(), $"{transaction.StartTimestamp}".B());
         }
 
-        var (olders, youngers) = (
-            new TaskCompletionSource<IRegionResponse?>(),
-            new TaskCompletionSource<IRegionResponse?>()
-        );
+        var olders = new TaskCompletionSource<IRegionResponse?>();
+        var youngers = new TaskCompletionSource<IRegionResponse?>();
         _cluster.OnKv = (_, request, _, _) =>
             request switch
             {
@@ -123,7 +121,8 @@ public class LockTests
                     youngers.Task,
                 _ => Task.FromResult<IRegionResponse?>(null),
             };
-        var (first, second) = (older.CommitAsync(), younger.CommitAsync());
+        var first = older.CommitAsync();
+        var second = younger.CommitAsync();
         await Eventually.TrueAsync(() => _cluster.LockCount == 2, "each has locked a key");
         olders.SetResult(null);
         await Assert.ThrowsAsync<WriteConflictException>(() => first).WaitAsync(TimeSpan.FromSeconds(60));

@@ -246,7 +246,8 @@ public class TransactionTests
             if (reads)
                 await transaction.GetAsync("b".B());
             Assert.Equal(reads, transaction.StartTimestamp > 0);
-            if (++runs == 1)
+            runs++;
+            if (runs == 1)
                 _cluster.PutTxn("a", "somebody else's");
             await transaction.PutAsync("a".B(), "own".B());
         });
@@ -321,7 +322,10 @@ public class TransactionTests
     public async Task Large_transaction_is_committed_in_bounded_requests()
     {
         const int count = 5000;
-        var (gate, underWay, most, prewrites) = (new Lock(), 0, 0, 0);
+        var gate = new Lock();
+        var underWay = 0;
+        var most = 0;
+        var prewrites = 0;
         var areTwo = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         _cluster.OnKv = async (address, request, delivery, _) =>
         {

@@ -116,7 +116,9 @@ public sealed class GrpcClientTests : IAsyncLifetime
             await Task.Delay(Timeout.Infinite);
             return null;
         };
-        var (get, put, swap) = (client.GetAsync(K), client.PutAsync(K, K), client.CompareAndSwapAsync(K, null, K));
+        var get = client.GetAsync(K);
+        var put = client.PutAsync(K, K);
+        var swap = client.CompareAndSwapAsync(K, null, K);
         await Task.Run(() => arrived.Wait(Patience));
         await _node.KillAsync();
         await Assert.ThrowsAsync<UndeterminedException>(() => swap.WaitAsync(Patience));

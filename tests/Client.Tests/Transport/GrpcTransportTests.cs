@@ -137,7 +137,8 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     [Fact]
     public async Task Request_whose_connection_breaks_may_have_arrived()
     {
-        var (held, swap) = (Hold("held"), Hold(null));
+        var held = Hold("held");
+        var swap = Hold(null);
         var deliveries = new[] { new Delivery(), new Delivery() };
         Task[] lost =
         [
@@ -300,7 +301,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
     /// <summary>Holds all gets of a key until the test releases them. If the key is null, holds all compare-and-swaps instead.</summary>
     private (TaskCompletionSource Arrived, TaskCompletionSource Released) Hold(string? key)
     {
-        var (arrived, released, next) = (new TaskCompletionSource(), new TaskCompletionSource(), _handler);
+        var arrived = new TaskCompletionSource();
+        var released = new TaskCompletionSource();
+        var next = _handler;
         _handler = async (request, cancellation) =>
         {
             if (key is null ? request is RawCASRequest : request is RawGetRequest get && get.Key.ToStringUtf8() == key)

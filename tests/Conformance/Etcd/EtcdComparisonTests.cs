@@ -29,11 +29,13 @@ public sealed class EtcdComparisonTests(ITestOutputHelper output)
         await etcd.PrintsAsync("ready to serve client requests");
         using var theirs = new EtcdConnection(ports[0]);
         using var ours = new EtcdConnection(playground.Endpoints.Split(',')[1]);
-        var (requests, events) = (new RandomEtcdRequests(new Random(36)), 0);
+        var requests = new RandomEtcdRequests(new Random(36));
+        var events = 0;
 
         for (var round = 0; round < Rounds; round++)
         {
-            var (watches, firstRevision) = (new List<long>(), theirs.Revision + 1);
+            var watches = new List<long>();
+            var firstRevision = theirs.Revision + 1;
             for (var i = 0; i < RequestsPerRound; i++)
             {
                 if (i % 20 == 0)
@@ -76,7 +78,8 @@ public sealed class EtcdComparisonTests(ITestOutputHelper output)
 
         async Task<long> CompareWatchAsync(WatchRequest request)
         {
-            var (expected, actual) = (await theirs.AskAsync(request), await ours.AskAsync(request));
+            var expected = await theirs.AskAsync(request);
+            var actual = await ours.AskAsync(request);
             Assert.True(expected == actual, $"{request}\netcd: {expected}\nours: {actual}");
             return actual.Id;
         }

@@ -18,7 +18,9 @@ internal sealed class EtcdConnection : IDisposable
     public EtcdConnection(string address)
     {
         _channel = GrpcChannel.ForAddress($"http://{address}");
-        (_kv, _leases, _watch) = (new(_channel), new(_channel), new Watch.WatchClient(_channel).Watch());
+        _kv = new(_channel);
+        _leases = new(_channel);
+        _watch = new Watch.WatchClient(_channel).Watch();
     }
 
     /// <summary>The revision of the last answer.</summary>

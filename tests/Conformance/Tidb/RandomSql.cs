@@ -92,7 +92,8 @@ internal sealed partial class RandomSql
 
     public RandomSql(int seed)
     {
-        (_random, Table) = (new Random(seed), $"t{seed}");
+        _random = new Random(seed);
+        Table = $"t{seed}";
         _columns = [.. (Kinds + "irstuj").Select((kind, i) => ($"{kind}{i}", kind, Pick(_types[kind])))];
         // TiDB's parallel aggregation has no fixed order, and hides some errors.
         Settings =
@@ -132,11 +133,10 @@ internal sealed partial class RandomSql
         // An error in one row hides all other rows, so half of the queries read only a few.
         var first = _random.Next(Rows);
         var from = $"{Table} IGNORE INDEX (x0, x1, x2) WHERE {Pick(["TRUE", $"id BETWEEN {first} AND {first + 2}"])}";
-        var (value, condition) = (WithColumn(Pick(['x', 'x', 'b'])), WithColumn(Pick(['b', 'b', 'x'])));
-        var (select, column) = (
-            $"SELECT /*+ AGG_TO_COP() LIMIT_TO_COP() {Pick(["HASH_AGG()", "STREAM_AGG()"])} */",
-            Indexable()
-        );
+        var value = WithColumn(Pick(['x', 'x', 'b']));
+        var condition = WithColumn(Pick(['b', 'b', 'x']));
+        var select = $"SELECT /*+ AGG_TO_COP() LIMIT_TO_COP() {Pick(["HASH_AGG()", "STREAM_AGG()"])} */";
+        var column = Indexable();
         var query = _random.Next(20) switch
         {
             < 9 => $"SELECT /*+ AGG_TO_COP() HASH_AGG() */ n, {Bytes($"MAX({value})")} FROM {from} GROUP BY n",
@@ -212,9 +212,11 @@ internal sealed partial class RandomSql
             return $"({Expand(Pick(isChoice ? _templates['='] : templates), depth, isChoice ? kind : Pick([.. Kinds]))})";
         }
 
-        return _random.Next(4) > 0 ? ColumnOf(kind)
-            : kind == 'j' ? $"CAST({Value(kind)} AS JSON)"
-            : $"({Value(kind)})";
+        if (_random.Next(4) > 0)
+            return ColumnOf(kind);
+        if (kind == 'j')
+            return $"CAST({Value(kind)} AS JSON)";
+        return $"({Value(kind)})";
     }
 
     private string Expand(string template, int depth, char common) =>

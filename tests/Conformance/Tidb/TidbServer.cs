@@ -60,10 +60,11 @@ internal static class ConnectionExtensions
     }
 
     /// <summary>Returns the sorted rows of a query that must succeed.</summary>
-    public static async Task<List<string>> QueryAsync(this MySqlConnection connection, string sql) =>
-        await Answer.OfAsync(connection, sql) is var answer && answer.Error == 0
-            ? answer.Rows
-            : throw new InvalidOperationException($"{sql}: {answer.Rows[0]}");
+    public static async Task<List<string>> QueryAsync(this MySqlConnection connection, string sql)
+    {
+        var answer = await Answer.OfAsync(connection, sql);
+        return answer.Error == 0 ? answer.Rows : throw new InvalidOperationException($"{sql}: {answer.Rows[0]}");
+    }
 }
 
 internal sealed class TidbFactAttribute : FactAttribute

@@ -20,10 +20,8 @@ internal sealed class Wiretap : IDisposable
 
     public Wiretap(int port, int storePort)
     {
-        (_listener, _store) = (
-            new TcpListener(IPAddress.Loopback, port),
-            GrpcChannel.ForAddress($"http://127.0.0.1:{storePort}")
-        );
+        _listener = new TcpListener(IPAddress.Loopback, port);
+        _store = GrpcChannel.ForAddress($"http://127.0.0.1:{storePort}");
         _listener.Start();
         _ = Task.Run(async () =>
         {
@@ -39,7 +37,8 @@ internal sealed class Wiretap : IDisposable
     /// <returns>Null if its region has changed.</returns>
     public async Task<RecordedRequest?> RecordAsync(string sql, Request request)
     {
-        var (store, pairs) = (new Tikv.TikvClient(_store), new List<KvPair>());
+        var store = new Tikv.TikvClient(_store);
+        var pairs = new List<KvPair>();
         foreach (var range in request.Ranges)
         {
             var scan = new ScanRequest

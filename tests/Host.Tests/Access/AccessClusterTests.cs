@@ -15,7 +15,8 @@ public sealed class AccessClusterTests
     public async Task Documented_commands_separate_and_limit_two_tenants_and_are_audited()
     {
         var page = Page.Read("docs/operating/access.md");
-        var (tenants, offset) = (page.Section("Two tenants"), PlaygroundProcess.FreePortOffset());
+        var tenants = page.Section("Two tenants");
+        var offset = PlaygroundProcess.FreePortOffset();
         using var shell = new Shell();
         await using var playground = shell.Start($"{tenants.Span("playground")} --port-offset {offset}");
         await playground.ReadyAsync();
@@ -108,7 +109,8 @@ public sealed class AccessClusterTests
     {
         await using var cluster = await SecuredCluster.StartAsync("--stores 3 --pds 1");
         await cluster.Playground.TerminateAsync();
-        var (directory, offset) = (cluster.FileOf("store-2"), cluster.Playground.PortOffset + 1);
+        var directory = cluster.FileOf("store-2");
+        var offset = cluster.Playground.PortOffset + 1;
         await using var reset = new TkvProcess(
             $"ctl unsafe reset-pd --yes --data {directory} --seed {cluster.Playground.ActorAddress}"
         );
@@ -149,9 +151,10 @@ public sealed class AccessClusterTests
 
         await Eventually.TrueAsync(
             async () =>
-                $"{(await client.Monitoring.GetReportAsync()).Findings}" is var findings
-                && findings.Contains("has no TLS")
-                && findings.Contains("changes.jsonl"),
+            {
+                var findings = $"{(await client.Monitoring.GetReportAsync()).Findings}";
+                return findings.Contains("has no TLS") && findings.Contains("changes.jsonl");
+            },
             "the diagnosis names both"
         );
     }
@@ -161,7 +164,8 @@ public sealed class AccessClusterTests
     {
         await using var cluster = await SecuredCluster.StartAsync("--stores 1 --set tikv.disk.reclaim-interval=1s");
         await cluster.RunAsync("admin", 0, "ctl keyspace limit shop --size 4MiB");
-        var (shop, blog) = (cluster.Client("shop", "shop"), cluster.Client("blog", "blog"));
+        var shop = cluster.Client("shop", "shop");
+        var blog = cluster.Client("blog", "blog");
         await shop.Raw.BatchPutAsync([
             .. Enumerable.Range(0, 60).Select(i => new RawKeyValue($"k{i}", RandomNumberGenerator.GetBytes(100_000))),
         ]);

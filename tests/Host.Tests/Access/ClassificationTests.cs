@@ -84,7 +84,8 @@ public sealed class ClassificationTests(SecuredCluster cluster)
     [InlineData("monitor")]
     public async Task Node_refuses_every_call_for_which_the_user_lacks_the_grant(string user)
     {
-        var (called, context) = (0, await cluster.ContextAsync(Key('x', 1)));
+        var called = 0;
+        var context = await cluster.ContextAsync(Key('x', 1));
         foreach (var port in new[] { PdPort, StorePort })
         {
             var invoker = cluster.Channel(user, port).CreateCallInvoker();

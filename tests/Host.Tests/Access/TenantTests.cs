@@ -22,11 +22,9 @@ public sealed class TenantTests(SecuredCluster cluster)
     [Fact]
     public async Task Tenant_uses_its_own_keyspace_and_no_other()
     {
-        var (own, foreign, reader) = (
-            cluster.Client("shop", "shop"),
-            cluster.Client("blog", "shop"),
-            cluster.Client("reader", "shop")
-        );
+        var own = cluster.Client("shop", "shop");
+        var foreign = cluster.Client("blog", "shop");
+        var reader = cluster.Client("reader", "shop");
         await using var watch = await TestWatch.BeginAsync(reader, range: WatchRange.Prefix("own"));
         await own.Raw.PutAsync("own", "raw");
         await own.Transactions.RunAsync(transaction => transaction.PutAsync("own", "transactional"));
@@ -244,10 +242,8 @@ public sealed class TenantTests(SecuredCluster cluster)
     [Fact]
     public async Task Tenant_cannot_leave_locks_that_no_resolver_can_remove()
     {
-        var (startTs, context) = (
-            await cluster.Admin.Admin.GetTimestampAsync(),
-            await cluster.ContextAsync(Key('x', 1))
-        );
+        var startTs = await cluster.Admin.Admin.GetTimestampAsync();
+        var context = await cluster.ContextAsync(Key('x', 1));
         var store = new Tikv.TikvClient(cluster.Channel("shop", StorePort));
         var unreachable = new PrewriteRequest(Prewrite("ring-c", "ring-c"))
         {
@@ -278,7 +274,8 @@ public sealed class TenantTests(SecuredCluster cluster)
     [Fact]
     public async Task Tenant_cannot_run_the_clock_of_the_cluster_ahead()
     {
-        var (client, watch) = (cluster.Client("blog", "blog"), Stopwatch.StartNew());
+        var client = cluster.Client("blog", "blog");
+        var watch = Stopwatch.StartNew();
         for (var i = 0; i < 8; i++)
             await client.Admin.GetTimestampsAsync(250_000);
         Assert.True(watch.Elapsed >= TimeSpan.FromSeconds(1), $"two million timestamps took {watch.Elapsed}");
@@ -287,10 +284,8 @@ public sealed class TenantTests(SecuredCluster cluster)
     [Fact]
     public async Task Tenant_has_barriers_of_its_own_which_expire()
     {
-        var (pd, now) = (
-            new PD.PDClient(cluster.Channel("shop", PdPort)),
-            await cluster.Admin.Admin.GetTimestampAsync()
-        );
+        var pd = new PD.PDClient(cluster.Channel("shop", PdPort));
+        var now = await cluster.Admin.Admin.GetTimestampAsync();
         var header = new RequestHeader { ClusterId = cluster.Admin.Admin.ClusterId };
         await new PD.PDClient(cluster.Channel("admin", PdPort)).SetGCBarrierAsync(
             new()
@@ -337,7 +332,8 @@ public sealed class TenantTests(SecuredCluster cluster)
     public async Task Subscription_with_bounds_that_a_store_would_ignore_is_refused()
     {
         var context = await cluster.ContextAsync(Key('x', 1));
-        var (start, end) = (RegionKeys.FromTxnKey(Key('x', 2)), RegionKeys.FromTxnKey(Key('x', 3)));
+        var start = RegionKeys.FromTxnKey(Key('x', 2));
+        var end = RegionKeys.FromTxnKey(Key('x', 3));
         using var feed = new ChangeData.ChangeDataClient(cluster.Channel("blog", StorePort)).EventFeed();
 
         foreach (
@@ -434,7 +430,8 @@ public sealed class TenantTests(SecuredCluster cluster)
         string[] users = ["stranger", "shop", "monitor", "admin"];
         foreach (var user in users)
         {
-            var (method, url) = (new HttpMethod(request.Split(' ')[0]), request.Split(' ')[1]);
+            var method = new HttpMethod(request.Split(' ')[0]);
+            var url = request.Split(' ')[1];
             using var message = new HttpRequestMessage(method, url);
             if (port == PdPort && method == HttpMethod.Post)
                 message.Content = new StringContent("""{"leader-schedule-limit":4}""", null, "application/grpc");
@@ -485,10 +482,11 @@ public sealed class TenantTests(SecuredCluster cluster)
                 $"a line with {parts[^1]}"
             );
 
-        async Task<string> ReadAsync(string file) =>
-            cluster.FileOf("store-1", "audit", $"{file}.jsonl") is var path && File.Exists(path)
-                ? await File.ReadAllTextAsync(path)
-                : "";
+        async Task<string> ReadAsync(string file)
+        {
+            var path = cluster.FileOf("store-1", "audit", $"{file}.jsonl");
+            return File.Exists(path) ? await File.ReadAllTextAsync(path) : "";
+        }
     }
 
     [Fact]
@@ -501,7 +499,8 @@ public sealed class TenantTests(SecuredCluster cluster)
                 .Http("admin", ManagementPort)
                 .PostAsync("/actions/limit?keyspace=blog&requests=&mebibytes=0", null)
         ).EnsureSuccessStatusCode();
-        var (limited, other) = (cluster.Client("blog", "blog"), cluster.Client("shop", "shop"));
+        var limited = cluster.Client("blog", "blog");
+        var other = cluster.Client("shop", "shop");
         var watch = Stopwatch.StartNew();
 
         await Task.WhenAll(Enumerable.Range(0, 2 * Rate).Select(_ => limited.Raw.GetAsync("k")));
@@ -515,10 +514,8 @@ public sealed class TenantTests(SecuredCluster cluster)
     /// <summary>Locks a primary key and a second key of the keyspace shop.</summary>
     private async Task<(ulong StartTs, Context Context)> PrewriteAsync(string primary, ulong ttl)
     {
-        var (startTs, context) = (
-            await cluster.Admin.Admin.GetTimestampAsync(),
-            await cluster.ContextAsync(Key('x', 1))
-        );
+        var startTs = await cluster.Admin.Admin.GetTimestampAsync();
+        var context = await cluster.ContextAsync(Key('x', 1));
         var response = await new Tikv.TikvClient(cluster.Channel("shop", StorePort)).KvPrewriteAsync(
             new()
             {

@@ -152,10 +152,8 @@ public sealed class AkkaApplicationTests : IDisposable
         await second.StartAsync();
         await (meanwhile?.Invoke(first) ?? Task.CompletedTask);
 
-        var (system, other) = (
-            first.Services.GetRequiredService<ActorSystem>(),
-            second.Services.GetRequiredService<ActorSystem>()
-        );
+        var system = first.Services.GetRequiredService<ActorSystem>();
+        var other = second.Services.GetRequiredService<ActorSystem>();
         var cluster = AkkaCluster.Get(system);
         await Eventually.TrueAsync(
             () => cluster.State.Members.Count(m => m.Status == MemberStatus.Up) == 2,

@@ -203,7 +203,9 @@ public sealed class EmbeddedNodeTests : IDisposable
         using var host = _application.Build(services =>
             services.AddTiKvActors(node =>
             {
-                (node.Roles, node.Port, node.Members) = ([TikvRoles.Client], 0, ["1@127.0.0.1:1"]);
+                node.Roles = [TikvRoles.Client];
+                node.Port = 0;
+                node.Members = ["1@127.0.0.1:1"];
                 node.Client.ConnectTimeout = TimeSpan.FromSeconds(1);
             })
         );

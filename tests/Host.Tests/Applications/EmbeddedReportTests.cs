@@ -24,7 +24,8 @@ public sealed class EmbeddedReportTests : IDisposable
         await host.StartAsync();
         var tikv = host.Services.GetRequiredService<TikvService>();
         await tikv.ReadyAsync().WaitAsync(TestApplication.Patience);
-        var (first, address) = (tikv.System, Tikv.Get(tikv.System).Address);
+        var first = tikv.System;
+        var address = Tikv.Get(tikv.System).Address;
         var refusal = await Assert.ThrowsAsync<ServerErrorException>(() =>
             tikv.Client.Monitoring.SetLogLevelAsync(address, "debug")
         );
@@ -59,8 +60,11 @@ public sealed class EmbeddedReportTests : IDisposable
     {
         using var host = _application.Build(services =>
             services.AddTiKvActors(node =>
-                (node.Roles, node.Port, node.Members) = ([TikvRoles.Client], 0, ["1@127.0.0.1:1"])
-            )
+            {
+                node.Roles = [TikvRoles.Client];
+                node.Port = 0;
+                node.Members = ["1@127.0.0.1:1"];
+            })
         );
         await host.StartAsync();
         var system = host.Services.GetRequiredService<TikvService>().System;

@@ -38,7 +38,8 @@ public sealed class EmbeddedTlsTests : IDisposable
             services.AddTiKvActors(node =>
             {
                 _application.Place(node);
-                (node.AdvertisedHost, node.Settings) = (hostName, TlsOfNode("node", hostName));
+                node.AdvertisedHost = hostName;
+                node.Settings = TlsOfNode("node", hostName);
             })
         );
         await host.StartAsync();
@@ -52,7 +53,8 @@ public sealed class EmbeddedTlsTests : IDisposable
             Assert.Equal("100", await transaction.GetStringAsync("account"))
         );
 
-        var (foreign, anonymous) = (Issue(CertificateAuthority.Create("Elsewhere"), "stranger"), new TikvTlsOptions());
+        var foreign = Issue(CertificateAuthority.Create("Elsewhere"), "stranger");
+        var anonymous = new TikvTlsOptions();
         anonymous.AuthorityFile = trusted.AuthorityFile;
         foreach (var tls in new[] { foreign, anonymous, null })
             await Assert.ThrowsAsync<ConnectionFailedException>(() =>
@@ -89,8 +91,11 @@ public sealed class EmbeddedTlsTests : IDisposable
             );
         using var first = Member("first", _application.Place);
         using var second = Member("second", node =>
-            (node.Roles, node.Port, node.Members) = ([TikvRoles.Client], 0, [$"1@127.0.0.1:{port}"])
-        );
+        {
+            node.Roles = [TikvRoles.Client];
+            node.Port = 0;
+            node.Members = [$"1@127.0.0.1:{port}"];
+        });
         await first.StartAsync();
         await second.StartAsync();
         var system = second.Services.GetRequiredService<ActorSystem>();

@@ -18,7 +18,8 @@ public class LocalCallTests
             node.Client.AttemptTimeout = node.Client.CallTimeout = TimeSpan.FromHours(1);
             node.Settings = "tikv.pd.split-keyspaces = off";
         });
-        var (raw, system) = (cluster.Client.Raw, cluster.Nodes[0].System);
+        var raw = cluster.Client.Raw;
+        var system = cluster.Nodes[0].System;
         var node = Tikv.Get(system);
         await raw.PutAsync("key", "0");
         using var disk = new ManualResetEventSlim();

@@ -21,12 +21,12 @@ internal sealed class TestApplication : ILoggerProvider
     public static async Task<HealthReport> CheckHealthAsync(IHost host) =>
         await host.Services.GetRequiredService<HealthCheckService>().CheckHealthAsync();
 
-    public void Place(TikvNodeOptions node) =>
-        (node.DataDirectory, node.Port, node.ClientPortOffset) = (
-            _directory.File("data"),
-            2551 + PortOffset,
-            PortOffset
-        );
+    public void Place(TikvNodeOptions node)
+    {
+        node.DataDirectory = _directory.File("data");
+        node.Port = 2551 + PortOffset;
+        node.ClientPortOffset = PortOffset;
+    }
 
     public IHost Build(Action<IServiceCollection> add)
     {

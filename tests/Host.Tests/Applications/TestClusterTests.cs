@@ -109,7 +109,10 @@ public class TestClusterTests
                 new TikvTestClusterOptions
                 {
                     ConfigureNode = node =>
-                        (directory, node.ApiMode) = (Path.GetDirectoryName(node.DataDirectory)!, "v3"),
+                    {
+                        directory = Path.GetDirectoryName(node.DataDirectory)!;
+                        node.ApiMode = "v3";
+                    },
                 }
             )
         );

@@ -327,10 +327,8 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
         Assert.Equal(Rows, await ScanTransactionalAsync(client));
         var prepare = new PrepareFlashbackToVersionRequest { Version = await client.Admin.GetTimestampAsync() };
         await CommitAsync(client, ("k001", null), ("k199", "new"));
-        (prepare.StartKey, prepare.EndKey) = (
-            await KeyInAsync(client, name, "k"),
-            await KeyInAsync(client, name, "k100")
-        );
+        prepare.StartKey = await KeyInAsync(client, name, "k");
+        prepare.EndKey = await KeyInAsync(client, name, "k100");
         prepare.StartTs = await client.Admin.GetTimestampAsync();
         await SendAsync(client, prepare.StartKey, prepare);
         await Assert.ThrowsAsync<ServerErrorException>(() => ScanTransactionalAsync(client));
@@ -368,7 +366,8 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
 
     private static async Task EraseAsync(TikvClient client, string keyspace)
     {
-        var (start, end) = (await KeyInAsync(client, keyspace, "k"), await KeyInAsync(client, keyspace, "l"));
+        var start = await KeyInAsync(client, keyspace, "k");
+        var end = await KeyInAsync(client, keyspace, "l");
         await SendAsync(client, start, new DeleteRangeRequest { StartKey = start, EndKey = end });
     }
 }

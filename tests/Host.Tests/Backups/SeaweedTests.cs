@@ -43,7 +43,8 @@ public sealed class SeaweedTests : BackupTestBase
 
             await RunAsync(0, $"backup log start {location} --keyspace {name}");
             await CommitAsync(client, ("a", "only in the log"));
-            var (timestamp, rows) = (await client.Admin.GetTimestampAsync(), await ScanTransactionalAsync(client));
+            var timestamp = await client.Admin.GetTimestampAsync();
+            var rows = await ScanTransactionalAsync(client);
             await CommitAsync(client, ("a", null));
             await RunAsync(0, "backup log stop");
             await RunAsync(0, $"backup verify {location}");

@@ -70,7 +70,9 @@ public sealed class DeploymentFileTests
     public async Task Chart_selects_its_own_pods_and_gives_them_no_privileges()
     {
         var objects = await HelmRelease.RenderAsync("tls.secretName=s");
-        var (set, service, budget) = (objects["StatefulSet"], objects["Service"], objects["PodDisruptionBudget"]);
+        var set = objects["StatefulSet"];
+        var service = objects["Service"];
+        var budget = objects["PodDisruptionBudget"];
         var pod = set.At("spec/template/spec");
         Assert.All(
             [set.At("spec/selector/matchLabels"), service.At("spec/selector"), budget.At("spec/selector/matchLabels")],

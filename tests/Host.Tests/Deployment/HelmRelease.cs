@@ -88,7 +88,8 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
     /// <summary>Stops a pod's container and starts it again. The pod keeps its template, but sees the current ConfigMap.</summary>
     public async Task RestartContainerAsync(int pod)
     {
-        var (template, host) = (_pods[pod].Template, this[pod].Spec.Host);
+        var template = _pods[pod].Template;
+        var host = this[pod].Spec.Host;
         await DeleteAsync(pod);
         await StartAsync(pod, template, Engine.TakeHost(host));
     }

@@ -105,7 +105,8 @@ public sealed class KubernetesTests(ITestOutputHelper print)
             Container[] pods = [release[0], release[1]];
             Task[] deletions = [release.DeleteAsync(0), release.DeleteAsync(1)];
             var first = Array.IndexOf(deletions, await Task.WhenAny(deletions));
-            var (needed, deletion) = (pods[1 - first], deletions[1 - first]);
+            var needed = pods[1 - first];
+            var deletion = deletions[1 - first];
             await ContainerEngine.PrintsAsync(needed, "waiting: not safe to stop");
             await application.ProgressAsync();
             Assert.False(deletion.IsCompleted);

@@ -11,7 +11,8 @@ internal static class Yaml
     public static IReadOnlyList<JsonNode> Parse(string text)
     {
         var parser = new Parser(new StringReader(text));
-        var (reader, writer) = (new Deserializer(), new SerializerBuilder().JsonCompatible().Build());
+        var reader = new Deserializer();
+        var writer = new SerializerBuilder().JsonCompatible().Build();
         var documents = new List<JsonNode>();
         parser.Consume<StreamStart>();
         while (parser.Accept<DocumentStart>(out _))

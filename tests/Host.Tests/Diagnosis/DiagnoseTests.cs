@@ -174,7 +174,8 @@ public class DiagnoseTests
         params string[] arguments
     )
     {
-        var (output, error) = (new StringWriter(), new StringWriter());
+        var output = new StringWriter();
+        var error = new StringWriter();
         var exitCode = await Tkv.RunAsync(
             ["ctl", .. arguments, "--endpoint", playground.Endpoints],
             new InvocationConfiguration { Output = output, Error = error }

@@ -46,7 +46,8 @@ public sealed class ApplicationExampleTests : IDisposable
     [Fact]
     public async Task Application_of_Akka_Hosting_gets_the_client_from_its_actor_system()
     {
-        var (builder, remotingPort) = (NewBuilder(), 2552 + _application.PortOffset);
+        var builder = NewBuilder();
+        var remotingPort = 2552 + _application.PortOffset;
         // begin
         builder.Services.AddAkka("shop", akka =>
             akka.WithRemoting("localhost", remotingPort).WithClustering().WithTikv(_application.Place)

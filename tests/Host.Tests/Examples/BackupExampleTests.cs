@@ -28,11 +28,14 @@ public sealed class BackupExampleTests : IAsyncLifetime
     public async Task Commands_back_up_restore_undo_and_load_keys()
     {
         var page = Page.Read("docs/operating/backup.md");
-        var (client, shop) = (_cluster.Client, await CreateShopAsync());
+        var client = _cluster.Client;
+        var shop = await CreateShopAsync();
         await PutAsync("user:1", "Ada");
-        (_shell.Replacements["LOCATION"], _shell.Replacements[" [NAME]"]) = ("./backups", "");
+        _shell.Replacements["LOCATION"] = "./backups";
+        _shell.Replacements[" [NAME]"] = "";
 
-        var (first, restore) = (page.Section("Backup, restore and bulk load").Lines, page.Section("Restore").Lines);
+        var first = page.Section("Backup, restore and bulk load").Lines;
+        var restore = page.Section("Restore").Lines;
         await _shell.RunAsync(first[0]);
         foreach (var line in new[] { first[1], restore[0] })
         {
@@ -53,10 +56,8 @@ public sealed class BackupExampleTests : IAsyncLifetime
         Assert.Equal(6, Regex.Count(await _shell.RunAsync(manage.Span("backup list")), @"\bcomplete\b"));
 
         // The cluster is not five minutes old.
-        (_shell.Replacements["5m"], _shell.Replacements["| less"]) = (
-            $"{await client.Admin.GetTimestampAsync()}",
-            "| cat"
-        );
+        _shell.Replacements["5m"] = $"{await client.Admin.GetTimestampAsync()}";
+        _shell.Replacements["| less"] = "| cat";
         await PutAsync("user:1", "a mistake");
         Assert.Contains("user:1\tAda", await _shell.RunAsync(page.Section("Undo a mistake").Lines));
         Assert.Equal("Ada", await GetAsync("user:1"));
@@ -71,7 +72,8 @@ public sealed class BackupExampleTests : IAsyncLifetime
     public async Task Commands_restore_a_log_and_run_a_schedule()
     {
         var page = Page.Read("docs/operating/log-backup.md");
-        var (first, undo) = (page.Section("Restoring to a point in time").Lines, page.Section("Undo a mistake"));
+        var first = page.Section("Restoring to a point in time").Lines;
+        var undo = page.Section("Undo a mistake");
         _shell.Replacements["/var/backups/tikv"] = _shell.FileOf("log");
         await _shell.RunAsync(first[0]);
         await PutAsync("account:ada", "150");
@@ -101,7 +103,8 @@ public sealed class BackupExampleTests : IAsyncLifetime
     [Fact]
     public async Task Calls_copy_a_keyspace_and_add_a_schedule()
     {
-        var (client, bucket) = (_cluster.Client, _shell.FileOf("bucket"));
+        var client = _cluster.Client;
+        var bucket = _shell.FileOf("bucket");
         await CreateShopAsync();
         // begin
         using var location = BackupLocation.Open(bucket);

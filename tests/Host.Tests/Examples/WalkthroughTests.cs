@@ -14,11 +14,9 @@ public sealed class WalkthroughTests : IDisposable
     public async Task Playground_of_getting_started_serves_while_a_node_is_stopped()
     {
         var page = Page.Read("docs/start/getting-started.md");
-        var (start, write, stop) = (
-            page.Section("Run a cluster"),
-            page.Section("Write and read"),
-            page.Section("Stop a node")
-        );
+        var start = page.Section("Run a cluster");
+        var write = page.Section("Write and read");
+        var stop = page.Section("Stop a node");
         await using var playground = _shell.Start($"{start.Lines[0]} --port-offset {_offset}");
         await playground.ReadyAsync();
         await _shell.RunAsync(

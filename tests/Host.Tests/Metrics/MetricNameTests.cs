@@ -17,13 +17,16 @@ public partial class MetricNameTests(SharedPlayground cluster)
         await MixedLoad.RunAsync(client);
         var scrape = await Eventually.NotNullAsync(
             async () =>
-                await Scrape.OfAsync(cluster.Management) is var now
-                && now.Sum("pd_schedule_operators_count", "admin") > 0
-                && now.ByName.Contains("pd_regions_status")
-                && now.ByName.Contains("pd_backup_age_seconds")
-                && now.ByName.Contains("pd_feed_lag_seconds")
+            {
+                var now = await Scrape.OfAsync(cluster.Management);
+                return
+                    now.Sum("pd_schedule_operators_count", "admin") > 0
+                    && now.ByName.Contains("pd_regions_status")
+                    && now.ByName.Contains("pd_backup_age_seconds")
+                    && now.ByName.Contains("pd_feed_lag_seconds")
                     ? now
-                    : null,
+                    : null;
+            },
             "PD counts the operator, and has checked the regions and the backup schedule"
         );
         await client.Feeds.RemoveAsync("metrics");

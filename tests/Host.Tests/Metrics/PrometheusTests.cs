@@ -113,7 +113,11 @@ public sealed class PrometheusTests : IDisposable
     {
         JsonArray found = [];
         await Eventually.TrueAsync(
-            async () => (found = await QueryAsync(query)) is [{ } single] && $"{single["value"]![1]}" == value,
+            async () =>
+            {
+                found = await QueryAsync(query);
+                return found is [{ } single] && $"{single["value"]![1]}" == value;
+            },
             () => $"{query} is {value}, but it is {found.ToJsonString()}"
         );
     }

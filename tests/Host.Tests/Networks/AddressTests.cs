@@ -24,7 +24,9 @@ public sealed class AddressTests : IDisposable
     {
         var authority = CertificateAuthority.Create("Cluster");
         var certificate = authority.Certificate("node", ["::1"]);
-        var (ca, pem, key) = (_directory.File("ca.pem"), _directory.File("node.pem"), _directory.File("node.key"));
+        var ca = _directory.File("ca.pem");
+        var pem = _directory.File("node.pem");
+        var key = _directory.File("node.key");
         await File.WriteAllTextAsync(ca, authority.Pem);
         await File.WriteAllTextAsync(pem, certificate.ExportCertificatePem());
         await File.WriteAllTextAsync(key, certificate.GetECDsaPrivateKey()!.ExportPkcs8PrivateKeyPem());
@@ -106,7 +108,8 @@ public sealed class AddressTests : IDisposable
     /// <summary>Runs a command in a mount namespace in which the test's file replaces /etc/hosts, and no name server is asked.</summary>
     private TkvProcess WithHosts(string arguments)
     {
-        var (hosts, sources) = (_directory.File("hosts"), _directory.File("nsswitch.conf"));
+        var hosts = _directory.File("hosts");
+        var sources = _directory.File("nsswitch.conf");
         var mounts = $"mount --bind {hosts} /etc/hosts && mount --bind {sources} /etc/nsswitch.conf";
         return new TkvProcess(arguments, within: $"unshare --mount sh -c \"{mounts} && exec \\\"$@\\\"\" sh");
     }

@@ -92,7 +92,8 @@ public sealed class SessionBankTests(ITestOutputHelper print)
     {
         while (!closing.IsCancellationRequested)
         {
-            var (from, amount) = (random.Next(Accounts - 1), random.Next(1, 100));
+            var from = random.Next(Accounts - 1);
+            var amount = random.Next(1, 100);
             var to = random.Next(from + 1, Accounts);
             if (!await TransferAsync(random, from, to, amount))
                 continue;
@@ -131,7 +132,8 @@ public sealed class SessionBankTests(ITestOutputHelper print)
             );
             if (put.Error is not null)
                 return false;
-            (question.StartTimestamp, question.PrimaryKey) = (put.StartTimestamp, put.PrimaryKey);
+            question.StartTimestamp = put.StartTimestamp;
+            question.PrimaryKey = put.PrimaryKey;
             var patience = random.Next(8) == 0 ? TimeSpan.FromMilliseconds(random.Next(1, 10)) : _patience;
             var commit = await AskAsync<TxnCommitResponse>(
                 random,

@@ -194,8 +194,11 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
     {
         var host = _application.Build(services =>
             services.AddTiKvActors(node =>
-                (node.Roles, node.Port, node.Members) = ([TikvRoles.Client], 0, [$"1@{_cluster.AddressOf(0)}"])
-            )
+            {
+                node.Roles = [TikvRoles.Client];
+                node.Port = 0;
+                node.Members = [$"1@{_cluster.AddressOf(0)}"];
+            })
         );
         await host.StartAsync();
         return host;
@@ -241,7 +244,11 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
             await using var client = new TikvClient(_cluster.PdOf(node));
             ClusterVersionStatus? last = null;
             await Eventually.TrueAsync(
-                async () => (last = (await client.Admin.GetNodesAsync()).Versions) is not null && condition(last),
+                async () =>
+                {
+                    last = (await client.Admin.GetNodesAsync()).Versions;
+                    return last is not null && condition(last);
+                },
                 () => $"node {node} shows other versions than {last}"
             );
         }

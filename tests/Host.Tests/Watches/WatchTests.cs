@@ -20,7 +20,8 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
     [Fact]
     public async Task Watch_delivers_the_current_values_and_then_the_changes_of_its_range()
     {
-        var ((_, client), large) = (await cluster.CreateKeyspaceAsync(), new string('x', 1000));
+        var (_, client) = await cluster.CreateKeyspaceAsync();
+        var large = new string('x', 1000);
         await CommitAsync(client, ("a", "0"), ("k1", large));
         await using var watch = await TestWatch.BeginAsync(
             client,
@@ -71,7 +72,8 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
     [Fact]
     public async Task Watcher_that_stands_still_holds_up_neither_writers_nor_other_watchers_and_misses_nothing()
     {
-        var ((_, client), value) = (await cluster.CreateKeyspaceAsync(), new string('x', 1 << 19));
+        var (_, client) = await cluster.CreateKeyspaceAsync();
+        var value = new string('x', 1 << 19);
         await using var slow = await TestWatch.BeginAsync(client);
         await using var quick = await TestWatch.BeginAsync(client, new() { KeysOnly = true });
 
@@ -150,7 +152,8 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
         await using var watch = await TestWatch.BeginAsync(client, new() { Ordered = true });
-        var (held, startTs) = (await KeyInAsync(client, name, "held"), await client.Admin.GetTimestampAsync());
+        var held = await KeyInAsync(client, name, "held");
+        var startTs = await client.Admin.GetTimestampAsync();
         var prewrite = new PrewriteRequest
         {
             PrimaryLock = held,
@@ -249,7 +252,8 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
                 ),
             "PD knows the leader"
         );
-        var (region, leader) = (found.Region, found.Leader!);
+        var region = found.Region;
+        var leader = found.Leader!;
         using var channel = GrpcChannel.ForAddress(
             $"http://{(await client.Admin.ListStoresAsync()).Single(s => s.Id == leader.StoreId).Address}"
         );
@@ -275,7 +279,8 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
             }
         )
             await call.RequestStream.WriteAsync(sent);
-        var (events, isResolved) = (new List<Event>(), false);
+        var events = new List<Event>();
+        var isResolved = false;
         while ((!isResolved || events.Count(e => e.Error is not null) < 3) && await call.ResponseStream.MoveNext())
         {
             events.AddRange(call.ResponseStream.Current.Events);

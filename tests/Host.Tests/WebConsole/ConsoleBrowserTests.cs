@@ -95,10 +95,8 @@ public sealed class ConsoleBrowserTests
         var console = new UriBuilder(playground.Management);
         console.Port += (index + 1) % 3;
         await using var browser = await Browser.OpenAsync($"{console}");
-        var (verdict, store) = (
-            browser.Page.Locator("#verdict"),
-            browser.Rows("Stores").Filter(new() { HasText = victim.Address })
-        );
+        var verdict = browser.Page.Locator("#verdict");
+        var store = browser.Rows("Stores").Filter(new() { HasText = victim.Address });
         await Expect(verdict).ToHaveTextAsync("The cluster is healthy");
         await Eventually.TrueAsync(
             async () => (await client.Admin.GetStoreStatusAsync(victim.StoreId))!.Leaders > 0,

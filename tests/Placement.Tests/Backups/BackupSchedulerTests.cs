@@ -171,7 +171,14 @@ public sealed class BackupSchedulerTests
         Assert.Contains("negative", Add(s => s.KeepCount = -1));
         Assert.Contains("absolute", Add(s => s.KeyFile = "key"));
         Assert.Contains("not its value", Add(s => s.KeyVariable = new string('a', 64)));
-        Assert.Contains("exists already", Add(s => (s.Name, s.KeepCount) = ("hourly", 1)));
+        Assert.Contains(
+            "exists already",
+            Add(s =>
+            {
+                s.Name = "hourly";
+                s.KeepCount = 1;
+            })
+        );
         Assert.Null(Add(s => s.Name = "hourly"));
     }
 

@@ -34,7 +34,9 @@ public sealed class BackupSeriesTests
     public void Backups_of_others_and_later_ones_are_neither_deleted_nor_counted()
     {
         var series = Series(count: 2);
-        var (old, previous, current) = (series.NameAt(Day), series.NameAt(2 * Day), series.NameAt(5 * Day));
+        var old = series.NameAt(Day);
+        var previous = series.NameAt(2 * Day);
+        var current = series.NameAt(5 * Day);
         string[] names =
         [
             old,

@@ -85,15 +85,19 @@ public sealed class EtcdStoreTests
     public void Failed_requests_change_nothing_and_journal_and_snapshots_restore_all_others()
     {
         var random = new Random(1);
-        var (requests, copy) = (new RandomEtcdRequests(random), NewStore(_small));
+        var requests = new RandomEtcdRequests(random);
+        var copy = NewStore(_small);
         for (var i = 0; i < 5000; i++)
         {
             var before = _store.ToSnapshot();
             requests.Revision = before.Revision;
-            var request =
-                i % 100 == 0 ? requests.Compaction()
-                : i % 10 == 0 ? (EtcdRequest)Filled.Message(EtcdRequest.Descriptor, random)
-                : requests.Next();
+            EtcdRequest request;
+            if (i % 100 == 0)
+                request = requests.Compaction();
+            else if (i % 10 == 0)
+                request = (EtcdRequest)Filled.Message(EtcdRequest.Descriptor, random);
+            else
+                request = requests.Next();
             if (ErrorOf(request) != EtcdError.None)
                 Assert.Equal(before, _store.ToSnapshot());
             if (request.Grant is { ID: < 0 } hostile)

@@ -162,8 +162,11 @@ public sealed class RecoveryTests
     [Fact]
     public void Region_that_falls_back_to_an_earlier_state_gets_a_new_version()
     {
-        var (left, right) = (_region.Clone(), _region.Clone());
-        (left.Id, left.EndKey, right.StartKey) = (1000, ByteString.CopyFromUtf8("m"), ByteString.CopyFromUtf8("m"));
+        var left = _region.Clone();
+        var right = _region.Clone();
+        left.Id = 1000;
+        left.EndKey = ByteString.CopyFromUtf8("m");
+        right.StartKey = ByteString.CopyFromUtf8("m");
         left.RegionEpoch.Version = right.RegionEpoch.Version = _region.RegionEpoch.Version + 1;
         Lead(right, storeId: 4, term: 50);
         Lead(left, storeId: 5, term: 50);
@@ -179,7 +182,8 @@ public sealed class RecoveryTests
     [Fact]
     public void Region_that_has_merged_since_its_report_does_not_lack_a_leader()
     {
-        var (left, right) = (Healthy(1000, "", "m", version: 2), Healthy(2000, "m", "", version: 2));
+        var left = Healthy(1000, "", "m", version: 2);
+        var right = Healthy(2000, "m", "", version: 2);
         _stores[1] = [left, right];
         Lead(Healthy(2000, "", "", version: 4), storeId: 1, term: 8);
         Assert.Equal(0u, Until(a => a.WaitsForStoreIds.Count == 0, confirmed: false, false, 4, 5).RegionsWithoutLeader);
@@ -239,11 +243,9 @@ public sealed class RecoveryTests
     [Fact]
     public void Learner_is_given_up_when_its_range_has_a_new_region_elsewhere()
     {
-        (_stores[1], _stores[2], _stores[3]) = (
-            [Left(1, "", "", PeerRole.Learner, 1)],
-            [Left(2, "t", "", PeerRole.Voter, 2)],
-            []
-        );
+        _stores[1] = [Left(1, "", "", PeerRole.Learner, 1)];
+        _stores[2] = [Left(2, "t", "", PeerRole.Voter, 2)];
+        _stores[3] = [];
         Until(_ => _created.Count > 0, confirmed: true, true, 4, 5);
         Assert.Single(_stores[1]);
         var (store, created) = _created[0];
@@ -337,10 +339,8 @@ public sealed class RecoveryTests
 
     private void Take(StoreCall call)
     {
-        var (id, wanted) = (
-            ulong.Parse(call.Address["host:".Length..]),
-            Assert.IsType<StorePeersResponse>(call.Message)
-        );
+        var id = ulong.Parse(call.Address["host:".Length..]);
+        var wanted = Assert.IsType<StorePeersResponse>(call.Message);
         foreach (var region in wanted.Regions)
         {
             Assert.Equal([4ul, 5], wanted.LostStoreIds.Order().ToList());
@@ -365,7 +365,9 @@ public sealed class RecoveryTests
             .ToList();
         foreach (var part in parts.Prepend(parts[0]))
         {
-            (part.Header, part.Number, part.Total) = (Header(id), number, (uint)_stores[id].Count);
+            part.Header = Header(id);
+            part.Number = number;
+            part.Total = (uint)_stores[id].Count;
             Ask<StorePeersResponse>(part);
         }
     }

@@ -139,7 +139,9 @@ public sealed class AdministrationTests
     [Fact]
     public void Region_moves_to_the_stores_of_its_neighbour_and_merges_into_it()
     {
-        var (first, second, third) = (_cluster.RegionIds[0], _cluster.RegionIds[1], _cluster.RegionIds[2]);
+        var first = _cluster.RegionIds[0];
+        var second = _cluster.RegionIds[1];
+        var third = _cluster.RegionIds[2];
         Ask<AddOperatorResponse>(
             new AddOperatorRequest
             {
@@ -170,7 +172,8 @@ public sealed class AdministrationTests
     [Fact]
     public void Region_keeps_its_replicas_while_those_of_its_neighbour_change()
     {
-        var (source, target) = (_cluster.RegionIds[0], _cluster.RegionIds[1]);
+        var source = _cluster.RegionIds[0];
+        var target = _cluster.RegionIds[1];
         _cluster.LosesSteps = true;
         Assert.Null(
             Ask<AddOperatorResponse>(
@@ -208,7 +211,8 @@ public sealed class AdministrationTests
     [Fact]
     public void Operator_whose_steps_get_lost_is_cancelled_or_times_out()
     {
-        var (first, second) = (_cluster.RegionIds[0], _cluster.RegionIds[1]);
+        var first = _cluster.RegionIds[0];
+        var second = _cluster.RegionIds[1];
         _cluster.LosesSteps = true;
         foreach (var id in new[] { first, second })
             Ask<AddOperatorResponse>(new AddOperatorRequest { RegionId = id, LeaderStoreId = 2 });
@@ -521,7 +525,8 @@ public sealed class AdministrationTests
     [Fact]
     public void Key_range_is_only_for_the_scheduler_that_needs_one()
     {
-        var (a, b) = (ByteString.CopyFromUtf8("a"), ByteString.CopyFromUtf8("b"));
+        var a = ByteString.CopyFromUtf8("a");
+        var b = ByteString.CopyFromUtf8("b");
         Assert.Contains(
             "balance-leader takes no key range",
             Refuse(new Scheduler { Name = "balance-leader", StartKey = a })

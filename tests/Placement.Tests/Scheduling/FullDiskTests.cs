@@ -37,7 +37,8 @@ public sealed class FullDiskTests
 
     private static string? Refusal(SimulatedCluster cluster, AddOperatorRequest request)
     {
-        (request.Header, request.RegionId) = (cluster.Header, cluster.RegionIds[0]);
+        request.Header = cluster.Header;
+        request.RegionId = cluster.RegionIds[0];
         return cluster.Ask<AddOperatorResponse>(request).Header.Error?.Message;
     }
 

@@ -20,7 +20,8 @@ public sealed class LargeClusterTests
         );
         cluster.ReportAllRegions();
         cluster.Run(2 * _minute);
-        var (peers, leaders) = (cluster.PeerMoves, cluster.LeaderMoves);
+        var peers = cluster.PeerMoves;
+        var leaders = cluster.LeaderMoves;
         cluster.AddStores(6);
         cluster.Run(4 * _minute);
 
@@ -32,7 +33,8 @@ public sealed class LargeClusterTests
         // Busy regions may return to a store whose load has become lower.
         Assert.InRange(cluster.PeerMoves.Back - peers.Back + cluster.LeaderMoves.Back - leaders.Back, 0, 10);
 
-        (peers, leaders) = (cluster.PeerMoves, cluster.LeaderMoves);
+        peers = cluster.PeerMoves;
+        leaders = cluster.LeaderMoves;
         cluster.Run(5 * _minute);
         Assert.Equal((peers, leaders), (cluster.PeerMoves, cluster.LeaderMoves));
     }

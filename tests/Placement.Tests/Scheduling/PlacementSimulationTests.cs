@@ -167,7 +167,8 @@ public sealed class PlacementSimulationTests
 
     private static PlacementRule NewRule(Random random)
     {
-        var (a, b) = (random.Next(Keys.Length), random.Next(Keys.Length));
+        var a = random.Next(Keys.Length);
+        var b = random.Next(Keys.Length);
         var rule = new PlacementRule
         {
             Id = $"r{random.Next(5)}",

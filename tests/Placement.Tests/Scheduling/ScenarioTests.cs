@@ -77,7 +77,11 @@ public sealed class ScenarioTests
     {
         Action change = words switch
         {
-            ["cluster", .. var parts] => () => (_cluster, _printedSteps) = (NewCluster(string.Join(' ', parts)), 0),
+            ["cluster", .. var parts] => () =>
+            {
+                _cluster = NewCluster(string.Join(' ', parts));
+                _printedSteps = 0;
+            },
             ["start", var store, .. var labels] => () => _cluster.StartStore(ulong.Parse(store), labels),
             ["kill", var store] => () => _cluster.Kill(ulong.Parse(store)),
             ["stop", var store] => () => _cluster.BeginStop(ulong.Parse(store)),

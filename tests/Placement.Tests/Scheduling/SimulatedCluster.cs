@@ -390,13 +390,15 @@ internal sealed class SimulatedCluster
     private void Hash(SimulatedRegion region, ulong id)
     {
         Verified.Add(region.Config.Id);
-        var (config, index) = (region.Config, (ulong)Verified.Count);
+        var config = region.Config;
+        var index = (ulong)Verified.Count;
         foreach (var peer in config.Peers.Where(p => !_silent.Contains(p.StoreId)))
         {
             var replica = new ReplicaHash { Peer = peer, Hash = region.Contents.GetValueOrDefault(peer.Id) };
             if (_unreadable.TryGetValue(peer.Id, out var error))
             {
-                (replica.Problem, replica.IsUnreadable) = (error, true);
+                replica.Problem = error;
+                replica.IsUnreadable = true;
                 NoticeDamage(config.Id, peer);
             }
 
@@ -445,7 +447,8 @@ internal sealed class SimulatedCluster
         {
             if (_silent.Contains(transfer.Peer.StoreId))
                 return;
-            (region.Leader, region.Term) = (transfer.Peer.StoreId, region.Term + 1);
+            region.Leader = transfer.Peer.StoreId;
+            region.Term++;
         }
         else if (step.ChangePeerV2 is { } changes)
         {
@@ -556,10 +559,10 @@ internal sealed class SimulatedCluster
         Assert.Null(error);
         region.Config = next;
         if (next.Peers.All(p => p.StoreId != region.Leader || p.Role is PeerRole.Learner or PeerRole.DemotingVoter))
-            (region.Leader, region.Term) = (
-                next.Peers.First(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter).StoreId,
-                region.Term + 1
-            );
+        {
+            region.Leader = next.Peers.First(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter).StoreId;
+            region.Term++;
+        }
     }
 
     private void Persist(IEnumerable<IMessage> events)

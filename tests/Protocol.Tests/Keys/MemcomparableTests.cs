@@ -29,7 +29,8 @@ public class MemcomparableTests
     public void Encoding_preserves_the_order_of_keys_even_with_a_suffix() =>
         Prop.ForAll(NearKeys(), NearKeys(), (left, right) =>
             {
-                var (a, b) = (Memcomparable.Encode(left), Memcomparable.Encode(right));
+                var a = Memcomparable.Encode(left);
+                var b = Memcomparable.Encode(right);
                 var expected = Math.Sign(left.AsSpan().SequenceCompareTo(right));
                 byte[] suffixed = [.. a, 0xFF];
                 return Math.Sign(a.AsSpan().SequenceCompareTo(b)) == expected

@@ -41,11 +41,10 @@ public class RawKeySpaceTests
     public void Region_keys_preserve_the_order_and_can_be_converted_back() =>
         Prop.ForAll(ArbMap.Default.ArbFor<byte[]>(), ArbMap.Default.ArbFor<byte[]>(), (a, b) =>
             {
-                var (ka, kb) = (V2.ToRequestKey(a), V2.ToRequestKey(b));
-                var (ra, rb) = (
-                    RegionKeys.FromRawRequestKey(APIVersion.V2, ka),
-                    RegionKeys.FromRawRequestKey(APIVersion.V2, kb)
-                );
+                var ka = V2.ToRequestKey(a);
+                var kb = V2.ToRequestKey(b);
+                var ra = RegionKeys.FromRawRequestKey(APIVersion.V2, ka);
+                var rb = RegionKeys.FromRawRequestKey(APIVersion.V2, kb);
                 return Math.Sign(ra.Span.SequenceCompareTo(rb.Span)) == Math.Sign(a.AsSpan().SequenceCompareTo(b))
                     && RegionKeys.ToRawRequestKey(APIVersion.V2, ra).Equals(ka);
             })

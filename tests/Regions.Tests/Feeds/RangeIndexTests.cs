@@ -9,7 +9,9 @@ public sealed class RangeIndexTests
     [Fact]
     public void Index_finds_the_same_ranges_as_a_search_through_all()
     {
-        var (random, index, found) = (new Random(1), new RangeIndex<Range>(), new List<Range>());
+        var random = new Random(1);
+        var index = new RangeIndex<Range>();
+        var found = new List<Range>();
         for (var step = 0; step < 2000; step++)
         {
             var start = (byte)random.Next(100);

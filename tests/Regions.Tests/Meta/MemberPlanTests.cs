@@ -163,7 +163,8 @@ public sealed class MemberPlanTests
             switch (random.Next(12))
             {
                 case 0 or 1:
-                    var (a, b) = ((ulong)random.Next(1, 9), (ulong)random.Next(1, 9));
+                    var a = (ulong)random.Next(1, 9);
+                    var b = (ulong)random.Next(1, 9);
                     Count(
                         group.Ask(
                             random.Next(4) switch
@@ -280,7 +281,10 @@ public sealed class MemberPlanTests
 
         private Group(Group other)
         {
-            (Table, Region, Leader, _revision) = (other.Table, other.Region, other.Leader, other._revision);
+            Table = other.Table;
+            Region = other.Region;
+            Leader = other.Leader;
+            _revision = other._revision;
             Living = [.. other.Living];
             Matches = new Dictionary<ulong, ulong>(other.Matches);
         }
@@ -374,7 +378,8 @@ public sealed class MemberPlanTests
         {
             if (revision != _revision)
                 return false;
-            (Table, _revision) = (MetaMemberTable.Parser.ParseFrom(table.ToByteArray()), revision + 1);
+            Table = MetaMemberTable.Parser.ParseFrom(table.ToByteArray());
+            _revision = revision + 1;
             return true;
         }
 

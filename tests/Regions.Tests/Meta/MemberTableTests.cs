@@ -25,7 +25,9 @@ public sealed class MemberTableTests
     {
         Accepted(MemberChanges.Replace(2, 4, "host-4:1"));
         var survivor = new MetaMember { Id = 2, Address = "moved:1" };
-        (_table, _voters, _living) = (MemberTable.WithOnly(survivor, _table), [2], [2]);
+        _table = MemberTable.WithOnly(survivor, _table);
+        _voters = [2];
+        _living = [2];
         Assert.Equal([survivor], MemberTable.Present(_table));
         foreach (var id in new ulong[] { 1, 3, 4 })
             Assert.Contains("cannot be used again", Refused(MemberChanges.Add(id, "host-1:1")));

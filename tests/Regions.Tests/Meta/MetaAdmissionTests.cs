@@ -17,7 +17,9 @@ public sealed class MetaAdmissionTests
     [Fact]
     public void Member_is_admitted_when_all_other_members_have_its_token()
     {
-        var (first, second, third) = (Open(1), Open(2), Open(3));
+        var first = Open(1);
+        var second = Open(2);
+        var third = Open(3);
         Assert.Null(Exchange(first, second));
         Assert.False(first.IsComplete);
         Assert.Null(Exchange(first, second));
@@ -84,7 +86,8 @@ public sealed class MetaAdmissionTests
     [Fact]
     public void Invalid_or_misdirected_messages_change_nothing()
     {
-        var (first, second) = (Open(1), Open(2));
+        var first = Open(1);
+        var second = Open(2);
         var hello = second.Hellos("", []).Single(h => h.To.Id == 1).Hello;
         foreach (
             var spoil in new Action<MetaHello>[]
@@ -120,7 +123,8 @@ public sealed class MetaAdmissionTests
     public void Added_member_is_admitted_by_the_group_and_not_by_its_own_list()
     {
         MetaMember[] listed = [.. Members, Member(4)];
-        var (four, founder) = (new MetaAdmission(listed, NewDirectory(4, "token 4")), Open(1));
+        var four = new MetaAdmission(listed, NewDirectory(4, "token 4"));
+        var founder = Open(1);
         founder.Found();
         var hello = four.Hellos("node-4:1", [Member(1), Member(7)]).Single(h => h.To.Id == 1).Hello;
         Assert.Contains(four.Hellos("node-4:1", [Member(7)]), h => h.To.Id == 7);

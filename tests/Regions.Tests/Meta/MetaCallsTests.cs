@@ -169,7 +169,8 @@ public sealed class MetaCallsTests
         Call("a 1");
         Call("a 2");
         Call("b 1");
-        var (a, b) = (_calls.Attempts[0].Request, _calls.Attempts[1].Request);
+        var a = _calls.Attempts[0].Request;
+        var b = _calls.Attempts[1].Request;
         Assert.Equal(2, _calls.Attempts.Count);
         _calls.Attempts.Clear();
         Done(b, "b 1");

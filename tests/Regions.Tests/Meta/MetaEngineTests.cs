@@ -64,7 +64,8 @@ public sealed class MetaEngineTests : IDisposable
 
     private void Run(string name, List<MetaStep> steps, int batch)
     {
-        var (model, memory) = (new MetaModel(), new MemoryMetaRows());
+        var model = new MetaModel();
+        var memory = new MemoryMetaRows();
         var index = RegionState.InitialLogIndex;
         foreach (var part in steps.Chunk(Math.Max(1, steps.Count / 3)))
         {

@@ -19,7 +19,9 @@ public sealed class MetaPeerTests
     {
         var leader = _cluster.Elect(MetaRegion.Id);
         // The three commands are submitted together. Each gets its own entry, in this order.
-        var (first, second, rival) = (Append(leader, 1, "A"), Append(leader, 2, "A"), Append(leader, 2, "B"));
+        var first = Append(leader, 1, "A");
+        var second = Append(leader, 2, "A");
+        var rival = Append(leader, 2, "B");
         _cluster.Submit(leader, first, second, rival);
         Assert.NotNull(first.Result.Done);
         Assert.NotNull(second.Result.Done);
@@ -41,7 +43,8 @@ public sealed class MetaPeerTests
         var lost = Append(old, 2, "A");
         _cluster.Submit(old, lost);
         var next = _cluster.Elect(MetaRegion.Id);
-        var (again, first) = (Append(next, 1, "A"), Append(next, 2, "A"));
+        var again = Append(next, 1, "A");
+        var first = Append(next, 2, "A");
         _cluster.Submit(next, again, first);
         Assert.True(again.Result.Done.Duplicate);
         Assert.False(first.Result.Done.Duplicate);
@@ -63,7 +66,8 @@ public sealed class MetaPeerTests
         foreach (var store in _cluster.Stores.Keys)
             _cluster.Restart(store, MetaRegion.Id);
         leader = _cluster.Elect(MetaRegion.Id);
-        var (old, next) = (Append(leader, 2, "B"), Append(leader, 3, "B"));
+        var old = Append(leader, 2, "B");
+        var next = Append(leader, 3, "B");
         _cluster.Submit(leader, old, next);
         Assert.Equal(2, old.Result.Fenced.HighestSequenceNr);
         Assert.NotNull(next.Result.Done);

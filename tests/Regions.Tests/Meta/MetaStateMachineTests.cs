@@ -24,7 +24,8 @@ public sealed class MetaStateMachineTests
             Config.QuickThrowOnFailure.WithMaxTest(200),
             Prop.ForAll(MetaStep.Random.ListOf().Resize(80).ToArbitrary(), steps =>
             {
-                var (model, rows) = (new MetaModel(), new MemoryMetaRows());
+                var model = new MetaModel();
+                var rows = new MemoryMetaRows();
                 foreach (var step in steps)
                 {
                     var command = model.ToCommand(step);

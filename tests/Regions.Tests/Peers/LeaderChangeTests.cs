@@ -26,7 +26,8 @@ public sealed class LeaderChangeTests
     {
         var cluster = new PeerCluster(3);
         var (_, next) = BeginSlowTransfer(cluster);
-        var (put, get) = (TestWrite.Put(next, "a", "1"), TestRead.Get(next, "b"));
+        var put = TestWrite.Put(next, "a", "1");
+        var get = TestRead.Get(next, "b");
         cluster.Submit(next, put, get);
         Assert.False(put.Outcome.IsSettled || get.Outcome.IsSettled);
 
@@ -53,7 +54,8 @@ public sealed class LeaderChangeTests
     {
         var cluster = new PeerCluster(3);
         var (leader, _) = BeginSlowTransfer(cluster);
-        var (early, late) = (TestWrite.Put(leader, "a", "1"), TestWrite.Put(leader, "b", "2"));
+        var early = TestWrite.Put(leader, "a", "1");
+        var late = TestWrite.Put(leader, "b", "2");
         cluster.Submit(leader, early);
         Assert.Equal(0, leader.Peer.IdleTicks);
         cluster.Tick();

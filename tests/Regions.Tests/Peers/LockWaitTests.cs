@@ -23,7 +23,8 @@ public sealed class LockWaitTests
     public void Released_lock_goes_to_the_oldest_waiting_transaction()
     {
         AssertLocked(Lock("a", 10));
-        var (young, old) = (Lock("a", 30), Lock("a", 20));
+        var young = Lock("a", 30);
+        var old = Lock("a", 20);
         Unlock("a");
         AssertLocked(old);
         Assert.False(young.Outcome.IsSettled);
@@ -109,7 +110,8 @@ public sealed class LockWaitTests
     {
         Lock("a", 10);
         Lock("b", 30);
-        var (own, others) = (Lock("a", 20), Lock("b", 20));
+        var own = Lock("a", 20);
+        var others = Lock("b", 20);
         var closing = Lock("a", 30);
         Assert.False(closing.Outcome.IsSettled);
         // Transaction 20 now has key a, for which transaction 30 waits, and waits for transaction 30 itself.

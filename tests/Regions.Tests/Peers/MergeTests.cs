@@ -52,7 +52,8 @@ public sealed class MergeTests
         Assert.True(region.RegionEpoch.Version > Math.Max(versions.Item1 + 1, versions.Item2));
         Assert.All(_cluster.Stores, s => Assert.False(_cluster.Has(s.Key, _left)));
         Assert.All(_cluster.Stores.Values, s => Assert.True(RegionState.IsMerged(s.States[_left])));
-        var (get, put) = (TestRead.Get(Target, "a"), TestWrite.Put(Target, "b", "3"));
+        var get = TestRead.Get(Target, "a");
+        var put = TestWrite.Put(Target, "b", "3");
         _cluster.Submit(Target, get, put);
         Assert.Equal("1", get.Outcome.Result);
         Assert.Null(put.Outcome.Error);
@@ -65,7 +66,8 @@ public sealed class MergeTests
         slow.HoldApply = true;
         Merge();
         _cluster.Tick(3);
-        var (get, put) = (TestRead.Get(Source, "a"), TestWrite.Put(Source, "a", "3"));
+        var get = TestRead.Get(Source, "a");
+        var put = TestWrite.Put(Source, "a", "3");
         _cluster.Submit(Source, get, put);
         Assert.Equal(RegionErrorKind.ProposalInMergingMode, get.Outcome.Kind);
         Assert.Equal(RegionErrorKind.ProposalInMergingMode, put.Outcome.Kind);
@@ -131,7 +133,8 @@ public sealed class MergeTests
     [Fact]
     public void Target_can_merge_after_its_leader_has_lost_an_earlier_step()
     {
-        var (old, from) = (Target, Source.Peer.Self);
+        var old = Target;
+        var from = Source.Peer.Self;
         _cluster.CutOff(old.StoreId);
         for (var i = 0; i < 4; i++)
             _cluster.Submit(old, TestWrite.Put(old, "n", "1"));

@@ -82,11 +82,8 @@ internal sealed class PeerCluster
     {
         for (var i = 0; i < 200; i++)
         {
-            if (
-                HasLeader(region)
-                && LeaderOf(region) is var leader
-                && leader.Peer.AppliedIndex == leader.Peer.LastIndex
-            )
+            var leader = HasLeader(region) ? LeaderOf(region) : null;
+            if (leader is not null && leader.Peer.AppliedIndex == leader.Peer.LastIndex)
                 return leader;
             Tick();
         }
@@ -150,7 +147,8 @@ internal sealed class PeerCluster
 
     private void Deliver(RaftMessage message)
     {
-        var (from, to) = (message.FromPeer.StoreId, message.ToPeer.StoreId);
+        var from = message.FromPeer.StoreId;
+        var to = message.ToPeer.StoreId;
         if (_cutOff.Contains(from) || _cutOff.Contains(to))
             return;
         // The receiver gets a copy, as it does over a network.

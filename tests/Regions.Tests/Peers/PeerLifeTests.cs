@@ -219,7 +219,8 @@ public sealed class PeerLifeTests
         var cluster = new PeerCluster(4);
         var old = cluster.Elect();
         var others = old.Peer.Region.Peers.Where(p => p.Id != old.Peer.Self.Id).ToList();
-        var (joining, leaving) = (others[0], others[1]);
+        var joining = others[0];
+        var leaving = others[1];
         cluster.Submit(
             old,
             new TestChangePeers(
@@ -424,7 +425,8 @@ public sealed class PeerLifeTests
             cluster.Tick();
         }
 
-        var (term, last) = (leader.Peer.Term, leader.Peer.LastIndex);
+        var term = leader.Peer.Term;
+        var last = leader.Peer.LastIndex;
         foreach (var store in new ulong[] { 1, 2, 3 })
             cluster.Restart(store, 1);
         Assert.All(cluster.Replicas, r => Assert.True(r.Peer.Term >= term && r.Peer.LastIndex >= last - 1));

@@ -50,10 +50,11 @@ public sealed class PeerRequestTests
         Assert.Equal(RegionErrorKind.NotLeader, Try(follower, c => c.Peer = follower.Peer.Self));
         Assert.Equal(RegionErrorKind.StaleCommand, Try(leader, _ => { }));
         Assert.Equal(RegionErrorKind.EpochNotMatch, Try(leader, c => c.Term = leader.Peer.Term));
-        Assert.Equal(
-            RegionErrorKind.KeyNotInRegion,
-            Try(leader, c => (c.Term, c.RegionEpoch) = (leader.Peer.Term, leader.Peer.Region.RegionEpoch))
-        );
+        Assert.Equal(RegionErrorKind.KeyNotInRegion, Try(leader, c =>
+            {
+                c.Term = leader.Peer.Term;
+                c.RegionEpoch = leader.Peer.Region.RegionEpoch;
+            }));
 
         RegionErrorKind? Try(PeerCluster.Replica at, Action<Protocol.Kvrpcpb.Context> change)
         {

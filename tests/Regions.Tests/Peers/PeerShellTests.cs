@@ -45,7 +45,8 @@ public sealed class PeerShellTests : IDisposable
     [Fact]
     public void Split_that_waits_for_PD_is_answered_when_the_peer_stops()
     {
-        var (asked, queued) = (new TestSplit(Host.Context, "m"), new TestSplit(Host.Context, "n"));
+        var asked = new TestSplit(Host.Context, "m");
+        var queued = new TestSplit(Host.Context, "n");
         var taken = new TestSplit(Host.Context, "o");
         _host.Submit(asked, queued);
         _host.Pump();
@@ -109,10 +110,8 @@ public sealed class PeerShellTests : IDisposable
     public void Staged_snapshot_rows_are_deleted_with_their_peer()
     {
         var newer = new Protocol.Metapb.Peer { Id = 13, StoreId = 1 };
-        var (from, epoch) = (
-            new Protocol.Metapb.Peer { Id = 12, StoreId = 2 },
-            new RegionEpoch { ConfVer = 3, Version = 1 }
-        );
+        var from = new Protocol.Metapb.Peer { Id = 12, StoreId = 2 };
+        var epoch = new RegionEpoch { ConfVer = 3, Version = 1 };
         _host.Shell.Receive(
             new RaftMessage
             {
@@ -539,7 +538,11 @@ public sealed class PeerShellTests : IDisposable
 
         public Hibernation? LastHibernation { get; private set; }
 
-        public void Slept(Hibernation hibernation) => (IsAsleep, LastHibernation) = (true, hibernation);
+        public void Slept(Hibernation hibernation)
+        {
+            IsAsleep = true;
+            LastHibernation = hibernation;
+        }
 
         public void Woke() => IsAsleep = false;
 

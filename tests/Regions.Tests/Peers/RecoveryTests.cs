@@ -29,7 +29,8 @@ public sealed class RecoveryTests
         _cluster.Tick(100);
         var leader = _cluster.LeaderOf(1);
         Assert.Equal(_left, leader.Peer.Region.Peers.Select(p => p.StoreId).Order());
-        var (get, put) = (TestRead.Get(leader, "a"), TestWrite.Put(leader, "b", "2"));
+        var get = TestRead.Get(leader, "a");
+        var put = TestWrite.Put(leader, "b", "2");
         _cluster.Submit(leader, get, put);
         Assert.Equal(("1", null), (get.Outcome.Result, put.Outcome.Error));
 
@@ -131,7 +132,8 @@ public sealed class RecoveryTests
         var cluster = new PeerCluster(4);
         var leader = cluster.Elect();
         var followers = cluster.Replicas.Where(r => !r.Peer.IsLeader).ToList();
-        var (voter, learner) = (followers[0], followers[1]);
+        var voter = followers[0];
+        var learner = followers[1];
         cluster.Submit(leader, Change(leader, (ConfChangeType.AddLearnerNode, learner.Peer.Self)));
         cluster.Tick(5);
         cluster.CutOff(voter.StoreId);

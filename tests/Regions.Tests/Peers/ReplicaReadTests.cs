@@ -104,11 +104,9 @@ public sealed class ReplicaReadTests
         var follower = Followers(leader)[0];
         var context = follower.Context();
         context.ReplicaRead = true;
-        var (get, put, swap) = (
-            TestRead.Get(follower, "k"),
-            new TestWrite(context, TimeSpan.MaxValue, Put("k", "v")),
-            new TestSwap(context, "k", null, "v")
-        );
+        var get = TestRead.Get(follower, "k");
+        var put = new TestWrite(context, TimeSpan.MaxValue, Put("k", "v"));
+        var swap = new TestSwap(context, "k", null, "v");
         _cluster.Submit(follower, get, put, swap);
         Assert.All(new[] { get.Outcome, put.Outcome, swap.Outcome }, o =>
             Assert.Equal(RegionErrorKind.NotLeader, o.Kind)

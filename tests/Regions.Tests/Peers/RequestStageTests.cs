@@ -17,7 +17,8 @@ public sealed class RequestStageTests
     {
         foreach (var store in _cluster.Stores.Keys)
             _cluster.HoldJournal(store);
-        var (first, second) = (Submit(TestWrite.Put(_leader, "a", "1")), Submit(TestWrite.Put(_leader, "b", "1")));
+        var first = Submit(TestWrite.Put(_leader, "a", "1"));
+        var second = Submit(TestWrite.Put(_leader, "b", "1"));
         Assert.Equal((RequestStage.Persist, RequestStage.Propose), (first.Stage, second.Stage));
 
         _cluster.ReleaseJournal(_leader.StoreId);

@@ -26,7 +26,9 @@ internal sealed class Outcome
     public void Set(Error? error, object? result = null)
     {
         Assert.False(IsSettled, "a request was answered twice");
-        (IsSettled, Error, Result) = (true, error, result);
+        IsSettled = true;
+        Error = error;
+        Result = result;
     }
 }
 
@@ -118,8 +120,11 @@ internal sealed class TestGuard(Context context, ulong startTs) : TestDecision(c
 
     public override Error? CheckOpen(Region region) => null;
 
-    public override void Decide(MemoryStore store, Region region) =>
-        (_isSet, Steps) = ((region.IsInFlashback ? region.FlashbackStartTs : 0) == startTs, Steps + 1);
+    public override void Decide(MemoryStore store, Region region)
+    {
+        _isSet = (region.IsInFlashback ? region.FlashbackStartTs : 0) == startTs;
+        Steps++;
+    }
 
     public override LatchedStep Conclude(ulong? highestReadTs) =>
         _isSet ? new LatchedStep.Write([], 0) : new LatchedStep.SetFlashback(startTs);

@@ -11,10 +11,12 @@ public class SnapshotWindowTests
     public void Window_fills_a_long_link_and_keeps_its_queue_short(int mebibytesPerSecond)
     {
         const int Chunks = 1000;
-        var (roundTrip, perChunk) = (TimeSpan.FromMilliseconds(80), TimeSpan.FromSeconds(0.25 / mebibytesPerSecond));
+        var roundTrip = TimeSpan.FromMilliseconds(80);
+        var perChunk = TimeSpan.FromSeconds(0.25 / mebibytesPerSecond);
         var window = new SnapshotWindow(roundTrip, bytesPerSecond: 128 << 20);
         var arrivals = new Queue<TimeSpan>();
-        var (now, last) = (TimeSpan.Zero, TimeSpan.Zero);
+        var now = TimeSpan.Zero;
+        var last = TimeSpan.Zero;
         for (var chunk = 0ul; chunk < Chunks; chunk++)
         {
             while (arrivals.Count < window.Size)

@@ -25,10 +25,8 @@ public class LoadSplitterTests
     [Fact]
     public void Zipfian_keys_are_split_where_the_load_is_halved()
     {
-        var (weights, keys) = (
-            Enumerable.Range(1, Keys).Select(rank => 1 / Math.Pow(rank, 0.99)).ToArray(),
-            Enumerable.Range(0, Keys).ToArray()
-        );
+        var weights = Enumerable.Range(1, Keys).Select(rank => 1 / Math.Pow(rank, 0.99)).ToArray();
+        var keys = Enumerable.Range(0, Keys).ToArray();
         _random.Shuffle(keys);
         var sums = new double[Keys];
         for (var i = 0; i < Keys; i++)

@@ -60,8 +60,9 @@ public sealed class CollectedRegionsTests
     {
         var looked = new List<ulong>();
         _regions.Begin(led ?? [1, 2, 3], safePoint);
-        while (_regions.Next(id => _applied.TryGetValue(id, out var applied) ? applied : null) is var (id, at, applied))
+        while (_regions.Next(id => _applied.TryGetValue(id, out var applied) ? applied : null) is { } next)
         {
+            var (id, at, applied) = next;
             Assert.Equal(safePoint, at);
             _regions.Done(id, at, applied, moreLater: id == moreLaterIn);
             looked.Add(id);

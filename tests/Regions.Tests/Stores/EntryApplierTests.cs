@@ -96,7 +96,8 @@ public sealed class EntryApplierTests : IDisposable
     {
         using var engines = StoreEngines.Open(_folder.FullName);
         List<ulong> told = [];
-        var (flushes, gathers) = (0, 0);
+        var flushes = 0;
+        var gathers = 0;
         using var applier = new EntryApplier<string>(
             engines.Data,
             1 << 20,
@@ -139,7 +140,8 @@ public sealed class EntryApplierTests : IDisposable
             IRegionEvents.None
         );
         var random = new Random(1);
-        var (index, startTs) = (5ul, 0ul);
+        var index = 5ul;
+        var startTs = 0ul;
         SortedDictionary<string, ulong> expected = new(StringComparer.Ordinal);
         for (var round = 0; round < 200; round++)
         {

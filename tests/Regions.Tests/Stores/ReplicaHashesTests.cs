@@ -32,7 +32,11 @@ public sealed class ReplicaHashesTests : IDisposable
     private readonly StoreEngines _engines;
     private readonly ulong _now;
 
-    public ReplicaHashesTests() => (_engines, _now) = (StoreEngines.Open(_folder.FullName), _clock.UnixSeconds);
+    public ReplicaHashesTests()
+    {
+        _engines = StoreEngines.Open(_folder.FullName);
+        _now = _clock.UnixSeconds;
+    }
 
     public void Dispose()
     {

@@ -25,7 +25,8 @@ public sealed class ReplicaSurveyTests
     public ReplicaSurveyTests()
     {
         _leader = _cluster.Elect();
-        (_one, _other) = (_cluster.Replicas.First(r => r != _leader), _cluster.Replicas.Last(r => r != _leader));
+        _one = _cluster.Replicas.First(r => r != _leader);
+        _other = _cluster.Replicas.Last(r => r != _leader);
     }
 
     [Fact]
@@ -101,10 +102,8 @@ public sealed class ReplicaSurveyTests
     [Fact]
     public void Store_waits_for_a_voter_that_it_has_yet_to_create_but_not_for_a_learner_or_a_damaged_one()
     {
-        var (leader, empty) = (
-            Answer(_leader),
-            new ReplicaSurveyResponse { StoreId = _one.StoreId, IsComplete = true }
-        );
+        var leader = Answer(_leader);
+        var empty = new ReplicaSurveyResponse { StoreId = _one.StoreId, IsComplete = true };
         Assert.NotEmpty(new ReplicaSurvey(_one.StoreId, [leader, empty]).CatchingUp());
         Assert.Empty(new ReplicaSurvey(_one.StoreId, [leader, OutOfService(_one)]).CatchingUp());
         leader.Replicas[0].Peers.Single(p => p.StoreId == _one.StoreId).Role = PeerRole.Learner;

@@ -27,7 +27,8 @@ public sealed class SafeTimestampsTests
             _region.Peers.Add(new MetaPeer { Id = 10 + id, StoreId = id });
         foreach (var self in _region.Peers)
         {
-            var (id, table) = (self.StoreId, new ReadProgressTable());
+            var id = self.StoreId;
+            var table = new ReadProgressTable();
             table.Add(1, _peers[id] = new ReadProgress(self));
             _peers[id].Publish(_region, term: 6, leaderId: 11, appliedIndex: 20);
             _stores[id] = new SafeTimestamps(

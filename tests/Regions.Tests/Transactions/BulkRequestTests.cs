@@ -52,7 +52,8 @@ public sealed class BulkRequestTests
     public void Export_may_reach_the_end_of_its_keyspace_but_no_further(uint id)
     {
         var keys = new RawKeySpace(APIVersion.V2, new KeyspaceId(id));
-        var (start, end) = (keys.ToRequestStart([]), keys.ToRequestEnd([]));
+        var start = keys.ToRequestStart([]);
+        var end = keys.ToRequestEnd([]);
         var request = new ExportRowsRequest
         {
             Space = new RowSpace(_raw) { Prefix = start },

@@ -51,7 +51,8 @@ public sealed class CoprocessorReadTests : IResponder, IDisposable
         var request = Scan(isDescending, (0, 1000), (1001, 1002), (1005, 1004), (2500, 9999));
         request.PagingSize = pageRows;
 
-        var (found, pages) = (new List<int>(), 0);
+        var found = new List<int>();
+        var pages = 0;
         for (Response? page = null; page is null or { Range: not null }; pages++)
         {
             found.AddRange(IdsOf(page = Answer(request)));

@@ -155,12 +155,13 @@ public class RandomHistoryTests
 
         private SnapshotRow Read(ByteString key, ulong ts, Context? context = null)
         {
-            var (regionKey, view) = (RegionKeys.FromTxnKey(key), new ReadView(ts, context));
+            var regionKey = RegionKeys.FromTxnKey(key);
+            var view = new ReadView(ts, context);
             using var reader = _region.Read();
             var row = reader.Read(regionKey.Span, view);
             using var scanner = _region.Scan(view);
             var scanned = SnapshotRow.Nothing;
-            while (scanner.MoveNext() == true)
+            while (scanner.MoveNext() == ScanStep.Row)
             {
                 if (scanner.Key.SequenceEqual(regionKey.Span))
                     scanned = scanner.Row;
@@ -314,8 +315,9 @@ public class RandomHistoryTests
                 return;
             }
 
-            if (status.LockInfo is { UseAsyncCommit: true } primary && FateOf(primary) is var commitTs)
+            if (status.LockInfo is { UseAsyncCommit: true } primary)
             {
+                var commitTs = FateOf(primary);
                 status = new CheckTxnStatusResponse { CommitVersion = commitTs ?? 0 };
                 if (commitTs is null)
                     status = Send<CheckTxnStatusResponse>(new CheckTxnStatusRequest(check) { ForceSyncCommit = true });

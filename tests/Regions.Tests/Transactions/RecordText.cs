@@ -21,10 +21,13 @@ internal static class RecordText
     {
         if (timestamp == ulong.MaxValue)
             return "max";
-        var (physical, logical) = (timestamp >> PhysicalShift, timestamp & ((1 << PhysicalShift) - 1));
-        return physical == 0 ? $"{logical}"
-            : logical == 0 ? $"{physical}ms"
-            : $"{physical}ms+{logical}";
+        var physical = timestamp >> PhysicalShift;
+        var logical = timestamp & ((1 << PhysicalShift) - 1);
+        if (physical == 0)
+            return $"{logical}";
+        if (logical == 0)
+            return $"{physical}ms";
+        return $"{physical}ms+{logical}";
     }
 
     public static string OfRegionKey(ReadOnlySpan<byte> key) => KeyText.Escape(Memcomparable.Decode(key));

@@ -239,7 +239,9 @@ internal sealed class EtcdSimulation(World world)
     /// <param name="then">Called once: with the answer, or with null after an error or a timeout.</param>
     private void Ask(EtcdRequest request, Action<EtcdResponse?> then)
     {
-        var (keeper, committed, isOver) = (ChooseKeeper(), _journal.Revision, false);
+        var keeper = ChooseKeeper();
+        var committed = _journal.Revision;
+        var isOver = false;
         Send(() => keeper.Receive(request, answer => Send(() => End(answer.Error == EtcdError.None ? answer : null))));
         world.After(TimeSpan.FromSeconds(3), () => End(null));
 

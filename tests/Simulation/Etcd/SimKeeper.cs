@@ -15,7 +15,10 @@ internal sealed class SimKeeper
 
     public SimKeeper(World world, EtcdJournal journal)
     {
-        (_world, _journal, _store, _knownLength) = (world, journal, journal.Recover(), journal.Length);
+        _world = world;
+        _journal = journal;
+        _store = journal.Recover();
+        _knownLength = journal.Length;
         _server = new(_store, new ResponseHeader(), DateTimeOffset.UnixEpoch + world.Now);
         Tick();
     }

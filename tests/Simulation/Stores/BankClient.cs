@@ -43,7 +43,8 @@ internal sealed class BankClient(StoreCluster cluster, int number) : Transaction
         var start = await TimestampAsync();
         if (await ReadAsync(start, accounts, isPessimistic: World.Chance(0.4)) is not var (forUpdate, found))
             return;
-        var (payer, payee) = (Balance(found[0]), Balance(found[1]));
+        var payer = Balance(found[0]);
+        var payee = Balance(found[1]);
         var amount = payer > Opening && World.Chance(0.5) ? payer - Opening : World.Random.Next(1, 10);
         await CommitAsync(start, [Update(accounts[0], payer - amount), Update(accounts[1], payee + amount)], forUpdate);
     }

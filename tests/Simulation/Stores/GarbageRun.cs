@@ -66,7 +66,9 @@ internal sealed class GarbageRun(StoreCluster cluster)
     private async Task<ulong> CollectAsync(ulong safePoint)
     {
         var removed = 0ul;
-        for (var (start, from) = (ByteString.Empty, ByteString.Empty); ; )
+        var start = ByteString.Empty;
+        var from = ByteString.Empty;
+        while (true)
         {
             Protocol.Metapb.Region region = null!;
             var page = await _requests.AskAsync<GCResponse>(start, new Context(), asked =>

@@ -25,7 +25,7 @@ internal sealed class HistoryClient(StoreCluster cluster, int number)
 
     protected override async Task AuditAsync(ulong timestamp)
     {
-        if (await ReadAsync(timestamp, Keys, isPessimistic: false) is var (_, found))
+        if (await ReadAsync(timestamp, Keys, isPessimistic: false) is (_, { } found))
             Record(
                 timestamp,
                 HistoryOutcome.Ok,

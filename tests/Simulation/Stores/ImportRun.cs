@@ -41,9 +41,12 @@ internal sealed class ImportRun
 
     public ImportRun(StoreCluster cluster)
     {
-        (_cluster, _world, _caller) = (cluster, cluster.World, new TxnCaller(cluster, "import"));
+        _cluster = cluster;
+        _world = cluster.World;
+        _caller = new TxnCaller(cluster, "import");
         _space = new RowSpace { Kind = _world.Pick([KeyKind.Raw, KeyKind.Transactional]) };
-        (_keys, _end) = ([KeyOf("t1"), KeyOf("t2"), KeyOf("t3")], KeyOf("t4"));
+        _keys = [KeyOf("t1"), KeyOf("t2"), KeyOf("t3")];
+        _end = KeyOf("t4");
     }
 
     /// <summary>The region keys at which the nemesis may split.</summary>
@@ -179,7 +182,8 @@ internal sealed class ImportRun
             return;
         }
 
-        var (startTs, delete) = (await _caller.TimestampAsync(), new Mutation { Op = Op.Del, Key = key });
+        var startTs = await _caller.TimestampAsync();
+        var delete = new Mutation { Op = Op.Del, Key = key };
         await AskAsync(RegionKeyOf(key), _ => new PrewriteRequest
         {
             Mutations = { delete },
@@ -207,7 +211,8 @@ internal sealed class ImportRun
     {
         if (_rounds.FindAll(r => r.HasEnded) is not { Count: > 0 } ended)
             return;
-        var (round, key) = (_world.Pick(ended), _world.Pick(_keys));
+        var round = _world.Pick(ended);
+        var key = _world.Pick(_keys);
         if (_world.Chance(0.3))
         {
             await TryAsync(key, Fence(round, round.Ending));
@@ -225,7 +230,8 @@ internal sealed class ImportRun
 
     private async Task ReadAsync()
     {
-        var (key, now) = (_world.Pick(_keys), await _caller.TimestampAsync());
+        var key = _world.Pick(_keys);
+        var now = await _caller.TimestampAsync();
         var committed = _rounds.FindLast(r => r.IsCommitted);
         var timestamp = _world.Pick([
             now,

@@ -13,7 +13,11 @@ internal sealed class Rows
 
     public ReadOnlySpan<KeyValuePair<ByteString, byte[]>> All => _rows;
 
-    public byte[]? Get(ReadOnlySpan<byte> key) => Find(key) is var at && at >= 0 ? _rows[at].Value : null;
+    public byte[]? Get(ReadOnlySpan<byte> key)
+    {
+        var at = Find(key);
+        return at >= 0 ? _rows[at].Value : null;
+    }
 
     public Rows With(ByteString key, byte[] value)
     {
@@ -26,8 +30,11 @@ internal sealed class Rows
         return new Rows(rows);
     }
 
-    public Rows Without(ByteString key) =>
-        Find(key.Span) is var at && at < 0 ? this : new Rows([.. _rows.AsSpan(0, at), .. _rows.AsSpan(at + 1)]);
+    public Rows Without(ByteString key)
+    {
+        var at = Find(key.Span);
+        return at < 0 ? this : new Rows([.. _rows.AsSpan(0, at), .. _rows.AsSpan(at + 1)]);
+    }
 
     /// <param name="end">Exclusive; empty = unbounded.</param>
     public Rows Without(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
@@ -46,7 +53,11 @@ internal sealed class Rows
     private (int From, int To) Range(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end) =>
         (FirstAtOrAfter(start), end.IsEmpty ? _rows.Length : FirstAtOrAfter(end));
 
-    private int FirstAtOrAfter(ReadOnlySpan<byte> key) => Find(key) is var at && at < 0 ? ~at : at;
+    private int FirstAtOrAfter(ReadOnlySpan<byte> key)
+    {
+        var at = Find(key);
+        return at < 0 ? ~at : at;
+    }
 
     private int Find(ReadOnlySpan<byte> key)
     {

@@ -138,7 +138,8 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
 
         public void Put(ColumnFamily family, ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> value)
         {
-            var (key, bytes) = (ByteString.CopyFrom(regionKey), value.ToArray());
+            var key = ByteString.CopyFrom(regionKey);
+            var bytes = value.ToArray();
             Ops.Add(
                 new Op(
                     s => s.With(family, s[family].With(key, bytes)),
@@ -158,7 +159,8 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
 
         public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
         {
-            var (from, to) = (start.ToArray(), end.ToArray());
+            var from = start.ToArray();
+            var to = end.ToArray();
             if (to.Length > 0 && from.AsSpan().SequenceCompareTo(to) > 0)
                 throw new ArgumentException("inverted range", nameof(end));
             Ops.Add(new Op(s => s.With(family, s[family].Without(from, to)), 0));

@@ -31,7 +31,9 @@ internal sealed class SimFeeds : IFeedHost
             MaxScanPause = store.Cluster.Timeout * world.Pick([1, 100]),
         };
         var slowness = world.Pick([1, 1, 20]);
-        (_store, _mailbox, _tick) = (store, store.NewMailbox(() => slowness), store.Cluster.Timeout / 12);
+        _store = store;
+        _mailbox = store.NewMailbox(() => slowness);
+        _tick = store.Cluster.Timeout / 12;
         Tap = new ChangeTap(store.Engine, world.Pick([600, 1 << 20])) { Announce = () => Post(_ => { }) };
         _hub = new FeedHub(this, Tap, Totals, settings);
     }

@@ -23,7 +23,9 @@ internal sealed class SimJournal
 
     public SimJournal(SimStore store, JournalDisk disk)
     {
-        (_store, _disk, _incarnation) = (store, disk, store.Incarnation);
+        _store = store;
+        _disk = disk;
+        _incarnation = store.Incarnation;
         _journal = store.NewMailbox();
         _snapshots = store.NewMailbox();
     }

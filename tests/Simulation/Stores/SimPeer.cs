@@ -31,7 +31,8 @@ internal sealed class SimPeer : IPeerHost
 
     public SimPeer(SimStore store, PeerStart start)
     {
-        (_store, Start) = (store, start);
+        _store = store;
+        Start = start;
         _mailbox = store.NewMailbox();
         _persistenceId = PeerShell.PersistenceIdOf(start.RegionId, start.Self.Id);
         Shell = new PeerShell(this, start);
@@ -130,13 +131,16 @@ internal sealed class SimPeer : IPeerHost
         _store.OnStopped(this);
     }
 
-    public static string Describe(RaftMessage m) =>
-        m.Merge is { } merge ? $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {merge}"
-        : m.ExtraMsg is { } extra ? $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {extra}"
-        : m.Message is null
-            ? $"region {m.RegionId}: {m.FromPeer?.Id} -> {m.ToPeer?.Id} {(m.IsTombstone ? "is gone" : "asks whether it is a member")} "
-                + $"epoch {m.RegionEpoch?.Version}.{m.RegionEpoch?.ConfVer}"
-        : $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {m.Message.MsgType} term {m.Message.Term} "
+    public static string Describe(RaftMessage m)
+    {
+        if (m.Merge is { } merge)
+            return $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {merge}";
+        if (m.ExtraMsg is { } extra)
+            return $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {extra}";
+        if (m.Message is null)
+            return $"region {m.RegionId}: {m.FromPeer?.Id} -> {m.ToPeer?.Id} {(m.IsTombstone ? "is gone" : "asks whether it is a member")} "
+                + $"epoch {m.RegionEpoch?.Version}.{m.RegionEpoch?.ConfVer}";
+        return $"region {m.RegionId}: {m.FromPeer.Id} -> {m.ToPeer.Id} {m.Message.MsgType} term {m.Message.Term} "
             + $"index {m.Message.Index}/{m.Message.LogTerm} commit {m.Message.Commit}"
             + (
                 m.Message.Entries.Count > 0
@@ -146,6 +150,7 @@ internal sealed class SimPeer : IPeerHost
             + (m.Message.Reject ? $" rejected, hint {m.Message.RejectHint}" : "")
             + (m.Message.Snapshot is { } s ? $" snapshot {s.Metadata.Index}/{s.Metadata.Term}" : "")
             + $" epoch {m.RegionEpoch?.Version}.{m.RegionEpoch?.ConfVer}";
+    }
 
     // ---- IPeerHost
 

@@ -18,7 +18,9 @@ internal sealed class SimReceiver
 
     public SimReceiver(SimStore store, SimPeer peer, RaftMessage announcement)
     {
-        (_store, _peer, _announcement) = (store, peer, announcement);
+        _store = store;
+        _peer = peer;
+        _announcement = announcement;
         _mailbox = store.NewMailbox(() => 10 * store.DiskSlowness);
         _mailbox.Post(() =>
             Run(() =>

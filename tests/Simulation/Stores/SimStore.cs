@@ -49,7 +49,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public SimStore(StoreCluster cluster, ulong id)
     {
-        (Cluster, Id) = (cluster, id);
+        Cluster = cluster;
+        Id = id;
         // The rates of any two clocks stay within the drift bound. The extremes are picked often, because they are the most likely to
         // show bugs.
         var spread = 1 / (1 - cluster.Raft.ClockDriftBound) - 1;
@@ -380,7 +381,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     private void ScheduleRound() => Outside(Cluster.Settings.SafeTsInterval, () =>
         {
-            var (mailbox, rounds) = (_mailbox, _safeTimestamps);
+            var mailbox = _mailbox;
+            var rounds = _safeTimestamps;
             mailbox.Post(() =>
             {
                 if (rounds.Tick(Now))
@@ -391,7 +393,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public void BeginRound(IReadOnlyList<ulong> regionIds)
     {
-        var (mailbox, rounds) = (_mailbox, _safeTimestamps);
+        var mailbox = _mailbox;
+        var rounds = _safeTimestamps;
         Cluster.Pd.Issue(this, timestamp => mailbox.Post(() => rounds.Begin(timestamp, regionIds)));
     }
 

@@ -93,7 +93,8 @@ internal sealed class SimWatcher(StoreCluster cluster, WatchedKeys keys, WatchOp
     {
         if (!_streams.TryGetValue(store.Id, out var stream))
             _streams.Add(store.Id, stream = new Stream(this, store));
-        (request.RequestId, request.Options.WindowId) = (++_lastRequestId, 1);
+        request.RequestId = ++_lastRequestId;
+        request.Options.WindowId = 1;
         stream.Subscribe(span, request);
     }
 
@@ -109,7 +110,9 @@ internal sealed class SimWatcher(StoreCluster cluster, WatchedKeys keys, WatchOp
 
         public Stream(SimWatcher watcher, SimStore store)
         {
-            (_watcher, _store, _feeds) = (watcher, store, store.Feeds!);
+            _watcher = watcher;
+            _store = store;
+            _feeds = store.Feeds!;
             Post(hub => hub.Open(this));
             CheckLater();
         }

@@ -136,10 +136,12 @@ internal sealed class StoreChecker(StoreCluster cluster)
         );
         if (message.Reject || message.Term != hardState.Term)
             return;
-        var vote =
-            message.MsgType == MessageType.MsgRequestVote ? message.From
-            : message.MsgType == MessageType.MsgRequestVoteResponse ? message.To
-            : 0;
+        var vote = message.MsgType switch
+        {
+            MessageType.MsgRequestVote => message.From,
+            MessageType.MsgRequestVoteResponse => message.To,
+            _ => 0ul,
+        };
         Check(vote == 0 || hardState.Vote == vote, () =>
             $"durability: {peer.Name} votes for {vote} in term {message.Term}, and its journal knows a vote for {hardState.Vote}"
         );
@@ -281,7 +283,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
         {
             for (var j = i + 1; j < regions.Count; j++)
             {
-                var (a, b) = (regions[i], regions[j]);
+                var a = regions[i];
+                var b = regions[j];
                 // The tombstone of an uninitialised peer has a region without a range.
                 if (a.RegionEpoch is null || b.RegionEpoch is null)
                     continue;

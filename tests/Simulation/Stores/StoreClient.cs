@@ -165,7 +165,8 @@ internal sealed class StoreClient(StoreCluster cluster, int number)
 
     private void BuildSwap(Operation operation)
     {
-        var (value, expected) = (NewValue(operation), cluster.History.Recent(operation.Key));
+        var value = NewValue(operation);
+        var expected = cluster.History.Recent(operation.Key);
         Begin(operation, operation.Key, RegisterAction.Swap, value, expected);
         operation.Request = new RawCASRequest
         {

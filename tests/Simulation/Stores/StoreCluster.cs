@@ -15,7 +15,8 @@ internal sealed class StoreCluster
 
     public StoreCluster(World world, StoreProfile profile)
     {
-        (World, Profile) = (world, profile);
+        World = world;
+        Profile = profile;
         var heartbeat = world.Random.Next(1, 3);
         Raft = new RaftConfig
         {

@@ -48,7 +48,9 @@ internal sealed class StoreHistory(StoreCluster cluster)
 
     public void Complete(Item item, RegisterAction action, string? found)
     {
-        (item.Action, item.Found, item.Completed) = (action, found, cluster.World.Now.Ticks);
+        item.Action = action;
+        item.Found = found;
+        item.Completed = cluster.World.Now.Ticks;
         if (action == RegisterAction.Read)
             _recent[item.Key] = found;
     }

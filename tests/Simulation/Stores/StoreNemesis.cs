@@ -28,7 +28,9 @@ internal sealed class StoreNemesis
 
     public StoreNemesis(StoreCluster cluster)
     {
-        (_cluster, _world, _timeout) = (cluster, cluster.World, cluster.Timeout);
+        _cluster = cluster;
+        _world = cluster.World;
+        _timeout = cluster.Timeout;
         var profile = cluster.Profile;
         _faults =
         [
@@ -354,7 +356,8 @@ internal sealed class StoreNemesis
     {
         if (AnyLeader() is not { } leader)
             return;
-        if (++_transfers % 3 == 0)
+        _transfers++;
+        if (_transfers % 3 == 0)
         {
             Count("orderly stop");
             leader.Store.StopInOrder(_timeout * 3, () => Later(0, _world.Chance(0.5) ? 0.1 : 4, leader.Store.Start));

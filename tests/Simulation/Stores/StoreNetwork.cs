@@ -29,7 +29,8 @@ internal sealed class StoreNetwork(StoreCluster cluster)
     /// <param name="batch">The messages. An empty batch only shows that the store is alive.</param>
     public void SendRaft(SimStore from, ulong to, List<RaftMessage> batch)
     {
-        var (id, incarnation) = (from.Id, (ulong)from.Incarnation);
+        var id = from.Id;
+        var incarnation = (ulong)from.Incarnation;
         if (
             LateSnapshot is { } late
             && batch.Exists(m => m.RegionId == late.RegionId && m.Message?.MsgType == MessageType.MsgSnapshot)

@@ -87,8 +87,9 @@ internal sealed class StoreSimulation
             _cluster.TransactionClients.All(c => c.IsDone)
         );
         RunUntil("the last import ends", () => _cluster.Imports?.IsDone != false);
-        if (_cluster.Watches is { } watches && _cluster.Pd.NextTimestamp(1) is var now)
+        if (_cluster.Watches is { } watches)
         {
+            var now = _cluster.Pd.NextTimestamp(1);
             RunUntil("every watch catches up", () => watches.HaveReached(now));
             watches.Stop();
             RunUntil("no store keeps anything for watchers", () =>

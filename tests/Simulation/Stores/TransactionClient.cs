@@ -84,10 +84,11 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
     protected Task<ulong> TimestampAsync() => _requests.TimestampAsync();
 
     /// <summary>Returns a new timestamp, or the safe timestamp of a random store, up to which its replicas answer stale reads.</summary>
-    private async Task<ulong> PickTimestampAsync() =>
-        SafeTsOf(World.Pick(cluster.Stores)) is var safeTs and not 0 && World.Chance(0.7)
-            ? safeTs
-            : await _requests.TimestampAsync();
+    private async Task<ulong> PickTimestampAsync()
+    {
+        var safeTs = SafeTsOf(World.Pick(cluster.Stores));
+        return safeTs != 0 && World.Chance(0.7) ? safeTs : await _requests.TimestampAsync();
+    }
 
     private static ulong SafeTsOf(SimStore store) =>
         store.IsUp ? store.Progress.SafeTsOf(ByteString.Empty, ByteString.Empty) : 0;

@@ -53,7 +53,8 @@ internal sealed class WatchRun(StoreCluster cluster)
 
     public void ObserveRecord(ByteString versioned, DataState state)
     {
-        var (key, commitTs) = (MvccKeys.RegionKeyOf(versioned.Span).ToArray(), MvccKeys.TimestampOf(versioned.Span));
+        var key = MvccKeys.RegionKeyOf(versioned.Span).ToArray();
+        var commitTs = MvccKeys.TimestampOf(versioned.Span);
         using var reader = new MvccReader(new DataStateSnapshot(state));
         if (reader.SeekWrite(key, commitTs)!.Value.Write is not { ChangesData: true, GcFence: null } record)
             return;

@@ -34,7 +34,7 @@ public sealed class ClearedRangesTests : IDisposable
                 )
             )
             {
-                Assert.True(scanner.MoveNext());
+                Assert.Equal(ScanStep.Row, scanner.MoveNext());
                 Assert.Equal(MvccRows.Key(Item(i)), scanner.Key);
             }
 
@@ -108,7 +108,7 @@ public sealed class ClearedRangesTests : IDisposable
                     appliedIndex: timestamp
                 );
                 var found = new List<string>();
-                while (scanner.MoveNext() == true)
+                while (scanner.MoveNext() == ScanStep.Row)
                 {
                     found.Add(Convert.ToHexString(scanner.Key));
                     // Other transactions write during the scan.
@@ -118,7 +118,7 @@ public sealed class ClearedRangesTests : IDisposable
 
                 using var plain = new SnapshotScanner(snapshot, new ReadView(timestamp), start, []);
                 var expected = new List<string>();
-                while (plain.MoveNext() == true)
+                while (plain.MoveNext() == ScanStep.Row)
                     expected.Add(Convert.ToHexString(plain.Key));
                 Assert.Equal(expected, found);
             }
@@ -194,7 +194,7 @@ public sealed class ClearedRangesTests : IDisposable
                 appliedIndex: timestamp
             )
         )
-            while (scanner.MoveNext() == true)
+            while (scanner.MoveNext() == ScanStep.Row)
                 found.Add(System.Text.Encoding.UTF8.GetString(Protocol.Keys.Memcomparable.Decode(scanner.Key)));
         moves = snapshot.Moves;
         return found;

@@ -61,7 +61,8 @@ internal sealed class CountingSnapshot(IDataSnapshot inner) : IDataSnapshot
 
         private IRangeCursor Moved()
         {
-            return ++owner.Moves <= owner.ReadableMoves ? inner : throw new IOException("a block cannot be read");
+            owner.Moves++;
+            return owner.Moves <= owner.ReadableMoves ? inner : throw new IOException("a block cannot be read");
         }
     }
 }

@@ -120,9 +120,9 @@ public sealed class SnapshotReadTests : IDisposable
         _rows.Write("a", 11, new WriteRecord { Kind = WriteKind.Put, StartTs = 10 });
         using var snapshot = _rows.Snapshot();
         using var scanner = new SnapshotScanner(snapshot, new ReadView(20), [], [], keysOnly: true);
-        Assert.True(scanner.MoveNext());
+        Assert.Equal(ScanStep.Row, scanner.MoveNext());
         Assert.Equal(ByteString.Empty, scanner.Row.Value);
-        Assert.False(scanner.MoveNext());
+        Assert.Equal(ScanStep.End, scanner.MoveNext());
     }
 
     [Fact]
@@ -133,8 +133,8 @@ public sealed class SnapshotReadTests : IDisposable
         _rows.Put("b", 10, 11, "one");
         using var snapshot = _rows.Snapshot();
         using var scanner = new SnapshotScanner(snapshot, new ReadView(20), [], []);
-        Assert.Null(scanner.MoveNext(maxKeys: 8));
-        Assert.True(scanner.MoveNext(maxKeys: 8));
+        Assert.Equal(ScanStep.Paused, scanner.MoveNext(maxKeys: 8));
+        Assert.Equal(ScanStep.Row, scanner.MoveNext(maxKeys: 8));
         Assert.Equal(11, scanner.KeysPassed);
     }
 
@@ -153,7 +153,7 @@ public sealed class SnapshotReadTests : IDisposable
         using var snapshot = _rows.Snapshot(onlyMemory: true);
         using var scanner = new SnapshotScanner(snapshot, new ReadView(20), [], [], isReverse, expectedKeys: 100);
         for (var i = 0; i < 100; i++)
-            Assert.True(scanner.MoveNext());
+            Assert.Equal(ScanStep.Row, scanner.MoveNext());
         Assert.Equal(isReverse ? "key1900" : "key0099", UserKey(scanner.Key));
     }
 
@@ -346,7 +346,7 @@ public sealed class SnapshotReadTests : IDisposable
     {
         using var scanner = new SnapshotScanner(snapshot, view, [], [], isReverse, expectedKeys: expectedKeys);
         var rows = new List<string>();
-        while (scanner.MoveNext() == true)
+        while (scanner.MoveNext() == ScanStep.Row)
             rows.Add(Describe(scanner.Key, scanner.Row));
         return rows;
     }

@@ -123,7 +123,8 @@ internal sealed class SitesRun(
         for (var round = 0; round < Rounds; round++)
         {
             // A dead site doesn't even refuse connections.
-            var (cut, watch) = (sites.Isolate("a"), new Stopwatch());
+            var cut = sites.Isolate("a");
+            var watch = new Stopwatch();
             await WriteThroughAsync("a is lost", () =>
             {
                 cluster.Network.Begin(cut);
@@ -145,10 +146,8 @@ internal sealed class SitesRun(
     /// <summary>Writes from site b before, during and after a change, and then looks for every acknowledged write.</summary>
     private async Task WriteThroughAsync(string name, Func<Task> change)
     {
-        var (raw, transactions) = (
-            new SteadyWriter(key => inB.Raw.PutAsync(key, key, null, stop)),
-            new SteadyWriter(key => CommitAsync(inB, key))
-        );
+        var raw = new SteadyWriter(key => inB.Raw.PutAsync(key, key, null, stop));
+        var transactions = new SteadyWriter(key => CommitAsync(inB, key));
         var changed = Task.Run(
             async () =>
             {
@@ -301,10 +300,8 @@ internal sealed class SitesRun(
 
     private static FormattableString Describe(LoadResult load)
     {
-        var (median, slow) = (
-            load.Latencies.Percentile(0.5).TotalMilliseconds,
-            load.Latencies.Percentile(0.99).TotalMilliseconds
-        );
+        var median = load.Latencies.Percentile(0.5).TotalMilliseconds;
+        var slow = load.Latencies.Percentile(0.99).TotalMilliseconds;
         return $"p50 {median:0.0} ms, p99 {slow:0.0} ms; {load.Done:N0} done, {load.Errors.Sum(e => e.Value)} failed";
     }
 

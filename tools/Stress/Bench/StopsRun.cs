@@ -102,7 +102,9 @@ internal sealed class StopsRun : IAsyncDisposable
 
     private StopsRun(StopsOptions options, ProcessCluster cluster, TikvClient client)
     {
-        (_options, _cluster, _client) = (options, cluster, client);
+        _options = options;
+        _cluster = cluster;
+        _client = client;
         _workers =
         [
             .. Enumerable
@@ -482,10 +484,10 @@ internal sealed class StopsRun : IAsyncDisposable
                     $"timestamps out of order: PD issued {timestamp} after {before}"
                 );
             for (var seen = before; seen < timestamp; )
-                seen =
-                    Interlocked.CompareExchange(ref _greatest, timestamp, seen) is var now && now == seen
-                        ? timestamp
-                        : now;
+            {
+                var found = Interlocked.CompareExchange(ref _greatest, timestamp, seen);
+                seen = found == seen ? timestamp : found;
+            }
         }
     }
 }

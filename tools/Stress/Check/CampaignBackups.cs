@@ -34,10 +34,8 @@ internal sealed class CampaignBackups(
         for (var due = interval / 2; due < options.Duration; due += interval)
         {
             await Task.Delay(due > watch.Elapsed ? due - watch.Elapsed : TimeSpan.Zero, cancellation);
-            var (name, began) = (
-                string.Create(CultureInfo.InvariantCulture, $"backup-{_made.Count + 1}"),
-                HistoryWriter.Now
-            );
+            var name = string.Create(CultureInfo.InvariantCulture, $"backup-{_made.Count + 1}");
+            var began = HistoryWriter.Now;
             await CreateAsync(name, () => watch.Elapsed < options.Duration, cancellation);
             _made.Add((name, began));
         }

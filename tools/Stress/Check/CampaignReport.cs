@@ -11,10 +11,17 @@ internal sealed record CampaignReport(long Writes, string? Loss, int RestoredBac
     private const int PrintedPeriods = 6;
 
     /// <summary>The verdict if the campaign has failed; else null.</summary>
-    public string? Failure =>
-        Loss is not null ? "A WRITE WAS LOST"
-        : Trend.Growing.Count > 0 ? "RESOURCES DO NOT LEVEL OFF"
-        : null;
+    public string? Failure
+    {
+        get
+        {
+            if (Loss is not null)
+                return "A WRITE WAS LOST";
+            if (Trend.Growing.Count > 0)
+                return "RESOURCES DO NOT LEVEL OFF";
+            return null;
+        }
+    }
 
     public void Print(Output output)
     {
@@ -38,14 +45,13 @@ internal sealed record CampaignReport(long Writes, string? Loss, int RestoredBac
                 )
         );
         output.Line("");
-        output.Line(
-            "resources  "
-                + (
-                    !Trend.IsLongEnough ? "not judged: that takes a campaign of an hour"
-                    : Trend.Growing.Count == 0 ? "level off"
-                    : $"STILL GROW: {string.Join(", ", Trend.Growing)}"
-                )
-        );
+        var resources = Trend switch
+        {
+            { IsLongEnough: false } => "not judged: that takes a campaign of an hour",
+            { Growing.Count: 0 } => "level off",
+            _ => $"STILL GROW: {string.Join(", ", Trend.Growing)}",
+        };
+        output.Line($"resources  {resources}");
     }
 
     private static string Text(double number) => number.ToString("N0", CultureInfo.InvariantCulture);

@@ -17,7 +17,8 @@ internal sealed class CampaignSecurity
     /// <summary>Creates the certificates in a folder of the directory.</summary>
     public CampaignSecurity(string directory)
     {
-        (_playground, Folder) = (new PlaygroundTls(directory), Path.Combine(directory, "certs"));
+        _playground = new PlaygroundTls(directory);
+        Folder = Path.Combine(directory, "certs");
         new CertificateFolder(Folder).Issue(Tenant, [], TimeSpan.FromDays(30));
     }
 

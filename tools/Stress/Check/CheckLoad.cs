@@ -37,7 +37,8 @@ internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
                 SilenceTimeout = _patience,
             }
         );
-        var (hasty, patient) = (hastyClient.Raw, patientClient.Raw);
+        var hasty = hastyClient.Raw;
+        var patient = patientClient.Raw;
         connected();
         var knocks = KnockAsync(new RecordingClient(patient, history, load.Clients + 1), stop);
         await Task.WhenAll(

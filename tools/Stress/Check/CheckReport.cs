@@ -27,9 +27,14 @@ internal sealed class CheckReport
         CampaignReport? campaign
     )
     {
-        (_history, _verdict, _checkTime, _faults, _campaign) = (history, verdict, checkTime, faults, campaign);
+        _history = history;
+        _verdict = verdict;
+        _checkTime = checkTime;
+        _faults = faults;
+        _campaign = campaign;
         var successes = history.Where(o => o.Outcome == HistoryOutcome.Ok).ToLookup(o => o.IsWrite, o => o.Completed);
-        (_writes, _reads) = ([.. successes[true]], [.. successes[false]]);
+        _writes = [.. successes[true]];
+        _reads = [.. successes[false]];
     }
 
     /// <summary>Whether the check has passed. If no operation succeeded, it has not: then nothing was proved.</summary>
@@ -172,26 +177,33 @@ internal sealed class CheckReport
             yield return missing;
     }
 
-    private string Verdict =>
-        HasPassed
-            ? !_history.Any(o => o.Kind == HistoryKind.Transaction)
-                ? "linearizable"
-                : _verdict.Isolation is null
-                    ? "serializable"
-                    : "snapshot isolation"
-            : !_verdict.IsIsolated
-                ? "NO SNAPSHOT ISOLATION"
-                : !_verdict.IsLinearizable
-                    ? _verdict.Findings.Any(f => f.Verdict == RegisterVerdict.NotLinearizable)
-                        ? "NOT LINEARIZABLE"
-                        : "UNDECIDED"
-                    : _faults?.Difference is not null
-                        ? "REPLICAS DIFFER"
-                        : _faults?.WatchProblem is not null
-                            ? "A WATCH IS WRONG"
-                            : _writes.Count + _reads.Count == 0
-                                ? "NOTHING SUCCEEDED"
-                                : _campaign?.Failure ?? "SERVICE DID NOT RESUME";
+    private string Verdict
+    {
+        get
+        {
+            if (HasPassed)
+            {
+                if (!_history.Any(o => o.Kind == HistoryKind.Transaction))
+                    return "linearizable";
+                if (_verdict.Isolation is null)
+                    return "serializable";
+                return "snapshot isolation";
+            }
+            if (!_verdict.IsIsolated)
+                return "NO SNAPSHOT ISOLATION";
+            if (!_verdict.IsLinearizable)
+                return _verdict.Findings.Any(f => f.Verdict == RegisterVerdict.NotLinearizable)
+                    ? "NOT LINEARIZABLE"
+                    : "UNDECIDED";
+            if (_faults?.Difference is not null)
+                return "REPLICAS DIFFER";
+            if (_faults?.WatchProblem is not null)
+                return "A WATCH IS WRONG";
+            if (_writes.Count + _reads.Count == 0)
+                return "NOTHING SUCCEEDED";
+            return _campaign?.Failure ?? "SERVICE DID NOT RESUME";
+        }
+    }
 
     private void PrintJson(Output output) =>
         output.JsonLine(json =>

@@ -15,7 +15,8 @@ internal sealed class CheckWatcher : IAsyncDisposable
 
     public CheckWatcher(ProcessCluster cluster, WatchOptions options)
     {
-        (_client, _options) = (new TikvClient(cluster.Endpoints, new TikvClientOptions { Tls = cluster.Tls }), options);
+        _client = new TikvClient(cluster.Endpoints, new TikvClientOptions { Tls = cluster.Tls });
+        _options = options;
         _running = RunAsync();
     }
 

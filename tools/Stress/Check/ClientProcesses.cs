@@ -43,7 +43,8 @@ internal sealed class ClientProcesses(
     /// <param name="routes">The addresses to which clients connect instead of the cluster's own.</param>
     public async Task StartAsync(string endpoints, IReadOnlyDictionary<string, string> routes)
     {
-        (_endpoints, _routes) = (endpoints, string.Join(',', routes.Select(r => $"{r.Key}={r.Value}")));
+        _endpoints = endpoints;
+        _routes = string.Join(',', routes.Select(r => $"{r.Key}={r.Value}"));
         for (var number = 1; number <= options.Processes; number++)
             Start(number);
         foreach (var (number, running) in _running)

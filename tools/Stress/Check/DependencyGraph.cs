@@ -86,7 +86,8 @@ internal sealed class DependencyGraph(int transactions)
             {
                 foreach (var (next, _) in After(place))
                 {
-                    if (--before[next] == 0)
+                    before[next]--;
+                    if (before[next] == 0)
                         free.Enqueue(next);
                 }
             }

@@ -137,7 +137,8 @@ public sealed class IsolationChecker
     {
         if (_successors.TryAdd(before, after) || _successors[before] == after)
             return null;
-        var (one, other) = (_history[_writers[_successors[before]]].Name, _history[_writers[after]].Name);
+        var one = _history[_writers[_successors[before]]].Name;
+        var other = _history[_writers[after]].Name;
         return new IsolationFinding(
             Anomaly.LostUpdate,
             $"{one} and {other} have both replaced {before.Value ?? "nothing"} in {before.Key}"

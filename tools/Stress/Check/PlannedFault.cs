@@ -90,9 +90,8 @@ public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeS
         Kind switch
         {
             _ when HaltsStores => MeansAll ? stores : 1,
-            FaultKind.Partition => MeansAll ? stores
-            : Other == 0 ? 1
-            : 0,
+            FaultKind.Partition when MeansAll => stores,
+            FaultKind.Partition when Other == 0 => 1,
             _ => 0,
         };
 
@@ -133,10 +132,17 @@ public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeS
             _ => "",
         };
 
-    private string Victim =>
-        MeansAll ? "all stores"
-        : MeansLeader ? "the leader's store"
-        : $"store {Store}";
+    private string Victim
+    {
+        get
+        {
+            if (MeansAll)
+                return "all stores";
+            if (MeansLeader)
+                return "the leader's store";
+            return $"store {Store}";
+        }
+    }
 
     private string How =>
         Direction switch

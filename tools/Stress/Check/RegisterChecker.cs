@@ -113,10 +113,14 @@ public static class RegisterChecker
         {
             _maxConfigurations = maxConfigurations;
             var values = new Dictionary<string, int>(StringComparer.Ordinal);
-            int Number(string? value) =>
-                value is null ? 0
-                : values.TryGetValue(value, out var known) ? known
-                : values[value] = values.Count + 1;
+            int Number(string? value)
+            {
+                if (value is null)
+                    return 0;
+                if (values.TryGetValue(value, out var known))
+                    return known;
+                return values[value] = values.Count + 1;
+            }
             _steps =
             [
                 .. operations.Select(o => new Step(

@@ -21,12 +21,10 @@ internal sealed class RelayedCluster : IAsyncDisposable
         Action<string> messages
     )
     {
-        (_clients, _sites, _data, Network) = (
-            clients,
-            options.Sites,
-            options.DataDirectory!,
-            new Network(options.Sites)
-        );
+        _clients = clients;
+        _sites = options.Sites;
+        _data = options.DataDirectory!;
+        Network = new Network(options.Sites);
         _relays =
         [
             .. Enumerable

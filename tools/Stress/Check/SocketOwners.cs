@@ -35,14 +35,16 @@ internal static class SocketOwners
 
     private static string? InodeOf(int port, int dialled)
     {
-        var (local, remote) = (Suffix(port), Suffix(dialled));
+        var local = Suffix(port);
+        var remote = Suffix(dialled);
         // .NET prefers sockets of IPv6, even for addresses of IPv4.
         foreach (var line in new[] { Table, $"{Table}6" }.Where(File.Exists).SelectMany(File.ReadLines))
         {
             var words = line.Split(' ', StringSplitOptions.RemoveEmptyEntries);
             if (words.Length <= Inode)
                 continue;
-            var (from, to) = (words[LocalAddress], words[RemoteAddress]);
+            var from = words[LocalAddress];
+            var to = words[RemoteAddress];
             if (from.EndsWith(local, StringComparison.Ordinal) && to.EndsWith(remote, StringComparison.Ordinal))
                 return words[Inode];
         }

@@ -59,7 +59,9 @@ internal static class WatchChecker
         Dictionary<string, HistoryOperation> writers
     )
     {
-        var (copy, mark, last) = (new Dictionary<TikvBytes, TikvBytes>(), 0ul, 0ul);
+        var copy = new Dictionary<TikvBytes, TikvBytes>();
+        var mark = 0ul;
+        var last = 0ul;
         foreach (var update in updates)
         {
             foreach (var change in update.Changes)

@@ -59,7 +59,8 @@ internal static class EtcdCommand
                     parsed.InvocationConfiguration.Error,
                     parsed.GetValue(json)
                 );
-                var (program, rows) = (parsed.GetRequiredValue(etcd), new List<Row>());
+                var program = parsed.GetRequiredValue(etcd);
+                var rows = new List<Row>();
                 var report = new ComparisonReport(await EtcdContender.ReadVersionAsync(program, cancellation), rows);
                 var chartFile = ResultFile.Of(parsed, chart);
                 var wanted = parsed.GetValue(works) is { Length: > 0 } named ? [.. named.Distinct()] : ids;

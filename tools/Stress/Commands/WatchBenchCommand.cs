@@ -41,7 +41,8 @@ internal static class WatchBenchCommand
                     parsed.InvocationConfiguration.Error,
                     json: false
                 );
-                var (program, turn) = (parsed.GetRequiredValue(etcd), TimeSpan.FromSeconds(parsed.GetValue(seconds)));
+                var program = parsed.GetRequiredValue(etcd);
+                var turn = TimeSpan.FromSeconds(parsed.GetValue(seconds));
                 var version = await EtcdContender.ReadVersionAsync(program, cancellation);
                 var directory = Directory.CreateTempSubdirectory("tkv-watch-");
                 try

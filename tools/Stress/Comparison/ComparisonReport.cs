@@ -69,7 +69,8 @@ internal sealed class ComparisonReport(string etcdVersion, IReadOnlyList<Row> ro
             top = 44,
             step = 28;
         var bars = rows.Where(r => r.Work.IsAgainstEtcd).OrderByDescending(r => r.Ratio).ToList();
-        var (unit, bottom) = (longest / bars.Select(r => r.Ratio).Append(1).Max(), top + (step * bars.Count));
+        var unit = longest / bars.Select(r => r.Ratio).Append(1).Max();
+        var bottom = top + (step * bars.Count);
         var svg = new StringBuilder().AppendLine(
             Text(
                 $"""

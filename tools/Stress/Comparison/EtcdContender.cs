@@ -29,7 +29,8 @@ internal sealed class EtcdContender : IContender, IWatchable
         var cluster = string.Join(',', Enumerable.Range(0, Members).Select(i => $"m{i}={urls[Members + i]}"));
         for (var i = 0; i < Members; i++)
         {
-            var (clients, peers) = (urls[i], urls[Members + i]);
+            var clients = urls[i];
+            var peers = urls[Members + i];
             var process = Start(
                 program,
                 $"--name=m{i}",

@@ -84,8 +84,12 @@ internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : 
                 var marks = 0;
                 await foreach (var update in client.WatchAsync(range, new() { Ordered = isOrdered }, cancellation))
                 {
-                    if (update.Kind == UpdateKind.Progress && marks++ == 0)
-                        begun();
+                    if (update.Kind == UpdateKind.Progress)
+                    {
+                        marks++;
+                        if (marks == 1)
+                            begun();
+                    }
                     foreach (var change in update.Changes)
                         seen(change.Value.Memory);
                 }

@@ -76,7 +76,9 @@ internal sealed class WatchRun(IWatchable cluster, int rounds, TimeSpan turn, Ca
     )
     {
         using var stop = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        var (delays, begun, write) = (new LatencyHistogram(), 0, await cluster.WriterAsync(cancellation));
+        var delays = new LatencyHistogram();
+        var begun = 0;
+        var write = await cluster.WriterAsync(cancellation);
         var watching = cluster.WatchAsync(
             ranges,
             isOrdered,

@@ -26,7 +26,8 @@ internal sealed class FaultFs : IDisposable
     /// <param name="root">Null for a directory in the folder.</param>
     public FaultFs(DirectoryInfo folder, string? root)
     {
-        (_folder, Root) = (folder, root ?? Path.Combine(folder.FullName, "data"));
+        _folder = folder;
+        Root = root ?? Path.Combine(folder.FullName, "data");
         Directory.CreateDirectory(Root);
         Directory.CreateDirectory(State);
     }

@@ -8,9 +8,12 @@ internal static class Gcc
 {
     /// <summary>Why tests can't preload libraries on this machine; null if they can.</summary>
     public static string? Unavailable { get; } =
-        !OperatingSystem.IsLinux() ? "libraries are preloaded for tests on Linux only"
-        : HasGcc() ? null
-        : "the libraries that are preloaded for tests need gcc: apt-get install gcc libc6-dev";
+        OperatingSystem.IsLinux() switch
+        {
+            false => "libraries are preloaded for tests on Linux only",
+            true when !HasGcc() => "the libraries that are preloaded for tests need gcc: apt-get install gcc libc6-dev",
+            true => null,
+        };
 
     /// <param name="source">
     /// The name of a source file in the directory of the program. The output is written to the same directory.
@@ -18,7 +21,8 @@ internal static class Gcc
     /// <returns>The path of the output. It is compiled again only if the source is newer.</returns>
     public static string Compile(string source, string name, params string[] options)
     {
-        (source, name) = (Path.Combine(AppContext.BaseDirectory, source), Path.Combine(AppContext.BaseDirectory, name));
+        source = Path.Combine(AppContext.BaseDirectory, source);
+        name = Path.Combine(AppContext.BaseDirectory, name);
         if (File.Exists(name) && File.GetLastWriteTimeUtc(name) > File.GetLastWriteTimeUtc(source))
             return name;
         // Several test processes may compile it at the same time.

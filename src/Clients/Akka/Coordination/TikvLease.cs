@@ -29,10 +29,8 @@ public sealed class TikvLease : Lease
     public TikvLease(LeaseSettings settings, ExtendedActorSystem system)
         : base(settings)
     {
-        var (config, clients) = (
-            settings.LeaseConfig.WithFallback(DefaultConfiguration.GetConfig(ConfigPath)),
-            PluginClients.Of(system)
-        );
+        var config = settings.LeaseConfig.WithFallback(DefaultConfiguration.GetConfig(ConfigPath));
+        var clients = PluginClients.Of(system);
         var options = new TikvLockOptions
         {
             KeyPrefix = config.GetString("key-prefix"),

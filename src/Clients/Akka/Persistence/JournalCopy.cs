@@ -40,7 +40,9 @@ public sealed class JournalCopy
                 $"the event adapters of {options.Journal} would change events: copy without them",
                 nameof(options)
             );
-        (_options, _system, _target) = (options, system, PluginStore.Of(system, journal));
+        _options = options;
+        _system = system;
+        _target = PluginStore.Of(system, journal);
         _sourceJournal = plugins.JournalFor(options.Journal);
         _sourceSnapshots = options.SnapshotStore is null ? null : plugins.SnapshotStoreFor(options.SnapshotStore);
         _targetSnapshots = plugins.SnapshotStoreFor($"akka.persistence.snapshot-store.{options.TargetIdentifier}");
@@ -62,7 +64,8 @@ public sealed class JournalCopy
         ArgumentNullException.ThrowIfNull(system);
         ArgumentNullException.ThrowIfNull(options);
         var copy = new JournalCopy(system, options);
-        var (totals, gate) = (default(JournalCopyTotals), new Lock());
+        var totals = default(JournalCopyTotals);
+        var gate = new Lock();
         var parallel = new ParallelOptions
         {
             MaxDegreeOfParallelism = ParallelEntities,
@@ -162,7 +165,8 @@ public sealed class JournalCopy
             foreach (var run in Runs.Of(events, stored => stored.Bytes))
             {
                 await _target.Writer.WriteAsync(id, copied, run[^1].SequenceNr, run).ConfigureAwait(false);
-                (copied, count) = (run[^1].SequenceNr, count + run.Length);
+                copied = run[^1].SequenceNr;
+                count += run.Length;
             }
         }
 

@@ -44,7 +44,8 @@ public static class TikvPersistence
                 options.RefreshInterval,
                 "RefreshInterval must be positive"
             );
-        var (journal, queries) = (new Journal(options), $"akka.persistence.query.journal.{options.Identifier}");
+        var journal = new Journal(options);
+        var queries = $"akka.persistence.query.journal.{options.Identifier}";
         builder.WithJournal(journal, plugin =>
         {
             plugin.WithHealthCheck(HealthStatus.Unhealthy);

@@ -32,16 +32,15 @@ public sealed class TikvReadJournal
 
     private TikvReadJournal(ActorSystem system, Config config)
     {
-        var (journal, interval) = (config.GetString("write-plugin"), config.GetTimeSpan("refresh-interval"));
+        var journal = config.GetString("write-plugin");
+        var interval = config.GetTimeSpan("refresh-interval");
         if (interval < TimeSpan.FromMilliseconds(1))
             throw new ConfigurationException("the read journal's refresh-interval must be at least 1ms");
         var store = PluginStore.Of(system, journal);
         var adapters = Akka.Persistence.Persistence.Instance.Apply(system).AdaptersFor(journal);
-        (_live, _current, _listsAllEvents) = (
-            new(store, adapters, interval),
-            new(store, adapters, null),
-            store.ListsAllEvents
-        );
+        _live = new(store, adapters, interval);
+        _current = new(store, adapters, null);
+        _listsAllEvents = store.ListsAllEvents;
     }
 
     private IndexName AllEventsIndex =>

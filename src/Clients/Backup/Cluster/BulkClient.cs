@@ -89,7 +89,8 @@ internal sealed class BulkClient
     /// <summary>Returns the regions of a range as PD knows them.</summary>
     public async Task<List<RegionStatus>> ListRegionsAsync(RowRange range, CancellationToken cancellation)
     {
-        var (keys, regions) = (KeysOf(range.Kind), new List<RegionStatus>());
+        var keys = KeysOf(range.Kind);
+        var regions = new List<RegionStatus>();
         var request = new ListRegionsRequest
         {
             StartKey = keys.ToRegionKey(range.Start),
@@ -140,7 +141,8 @@ internal sealed class BulkClient
             RegionsAtATime,
             async (range, token) =>
             {
-                var (router, call) = (RouterOf(range), Start(what, token));
+                var router = RouterOf(range);
+                var call = Start(what, token);
                 for (var rest = range; rest is not null; )
                 {
                     var region = await router.LocateAsync(call, rest.Start);
@@ -153,7 +155,10 @@ internal sealed class BulkClient
                             new[] { part.Start, part.End }.Except([region.Start, region.End])
                         );
                     else if (await router.TryAsync<IRegionResponse>(call, region, () => build(part)) is not null)
-                        (rest, call) = (rest.After(part.End), Start(what, token));
+                    {
+                        rest = rest.After(part.End);
+                        call = Start(what, token);
+                    }
                 }
             },
             cancellation
@@ -197,7 +202,8 @@ internal sealed class BulkClient
                         Limit = LocksPerPage,
                         AllKeyspaces = true,
                     };
-                    (request.StartKey, request.EndKey) = (rest.Start, KeyRanges.MinEnd(rest.End, region.End));
+                    request.StartKey = rest.Start;
+                    request.EndKey = KeyRanges.MinEnd(rest.End, region.End);
                     if (
                         await Connection.TxnRouter.TryAsync<ScanLockResponse>(call, region, request.Clone)
                         is not { } page

@@ -26,7 +26,8 @@ internal sealed class FollowerChoice(Func<double> random) : IReplicaChoice
         var chosen = usable.Find(p => p.StoreId == _storeId)
             ?? usable.Where(p => p.Id != region.Target.Id).MinBy(_ => random())
             ?? region.Target;
-        (_storeId, context.ReplicaRead) = (chosen.StoreId, _failures < MaxFailures);
+        _storeId = chosen.StoreId;
+        context.ReplicaRead = _failures < MaxFailures;
         return chosen;
     }
 

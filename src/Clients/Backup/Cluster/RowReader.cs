@@ -67,7 +67,8 @@ internal sealed class RowReader(
     public async Task<ExportRowsResponse> ReadAsync(CancellationToken cancellation)
     {
         var rest = Rest ?? throw new InvalidOperationException("all pages are read");
-        var (call, router) = (cluster.Start($"reading {rest}", cancellation), cluster.RouterOf(rest));
+        var call = cluster.Start($"reading {rest}", cancellation);
+        var router = cluster.RouterOf(rest);
         while (true)
         {
             var page = await SendAsync(call, router, rest);
@@ -80,7 +81,10 @@ internal sealed class RowReader(
             if (page.Locks.Count > 0 && page.EndKey == rest.Start)
                 continue;
             if (!page.SnapshotLost)
-                (Rest, _continues) = (rest.After(page.EndKey), page.HasMore);
+            {
+                Rest = rest.After(page.EndKey);
+                _continues = page.HasMore;
+            }
             return page;
         }
     }
@@ -117,7 +121,8 @@ internal sealed class RowReader(
         // Each attempt at a first page has an id of its own, because an attempt without an answer may have pinned another snapshot.
         if (!_continues)
             _snapshotId = (ulong)Random.Shared.NextInt64(1, long.MaxValue);
-        (request.SnapshotId, request.Continues) = (_snapshotId, _continues);
+        request.SnapshotId = _snapshotId;
+        request.Continues = _continues;
         return request;
     }
 }

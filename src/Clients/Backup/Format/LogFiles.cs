@@ -99,7 +99,8 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
         CancellationToken cancellation
     )
     {
-        var (segments, problems) = (new ConcurrentBag<LogSegment>(), new ConcurrentBag<string>());
+        var segments = new ConcurrentBag<LogSegment>();
+        var problems = new ConcurrentBag<string>();
         var end = await storage.ReadAsync(EndPath, cancellation);
         // One listing can miss a file that is being replaced.
         var files = (await ListAsync(name, cancellation))
@@ -213,7 +214,8 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     /// <returns>False if there is no such log.</returns>
     public async Task<bool> DeleteAsync(CancellationToken cancellation)
     {
-        var (segments, rows) = (await ListAsync(name, cancellation), await ListAsync(Rows.Name, cancellation));
+        var segments = await ListAsync(name, cancellation);
+        var rows = await ListAsync(Rows.Name, cancellation);
         await DeleteAsync(name, segments, cancellation);
         await DeleteAsync(Rows.Name, rows, cancellation);
         var hasEnd = await storage.ReadAsync(EndPath, cancellation) is not null;

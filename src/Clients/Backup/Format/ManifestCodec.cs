@@ -104,7 +104,8 @@ internal static class ManifestCodec
     {
         if (root.GetProperty("format").GetString() != FormatName)
             throw new JsonException("unknown format");
-        var (version, type) = (root.GetProperty("version").GetInt32(), root.GetProperty("type").GetString());
+        var version = root.GetProperty("version").GetInt32();
+        var type = root.GetProperty("type").GetString();
         if ((version, type) != (Version, expectedType))
         {
             throw new BackupUnreadableException(

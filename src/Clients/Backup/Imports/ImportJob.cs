@@ -294,7 +294,9 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     /// <returns>The size of its keys and values.</returns>
     private async Task<long> WriteAsync(Import import, Piece piece, TransferMeter meter, CancellationToken cancellation)
     {
-        var (range, router, written) = (piece.Range, cluster.RouterOf(piece.Range), 0L);
+        var range = piece.Range;
+        var router = cluster.RouterOf(piece.Range);
+        var written = 0L;
         var call = cluster.Start($"writing {range}", cancellation);
         for (var rest = piece.Rows; !rest.IsEmpty; )
         {
@@ -311,7 +313,9 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             if (await router.TryAsync<ImportRowsResponse>(call, region, request.Clone) is null)
                 continue;
             await meter.AddAndPaceAsync(keys, bytes, cancellation);
-            (rest, written, call) = (rest[length..], written + bytes, cluster.Start($"writing {range}", cancellation));
+            rest = rest[length..];
+            written += bytes;
+            call = cluster.Start($"writing {range}", cancellation);
         }
 
         var (expected, found) = await RowReader.CompareAsync(cluster, range, piece.Rows, import.Id, cancellation);
@@ -330,7 +334,9 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         int maxLength
     )
     {
-        var (length, keys, bytes) = (0, 0, 0L);
+        var length = 0;
+        var keys = 0;
+        var bytes = 0L;
         foreach (var row in PackedRow.All(rows))
         {
             if (
@@ -342,7 +348,9 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                 )
             )
                 break;
-            (length, keys, bytes) = (length + row.Bytes.Length, keys + 1, bytes + row.Key.Length + row.Value.Length);
+            length += row.Bytes.Length;
+            keys++;
+            bytes = bytes + row.Key.Length + row.Value.Length;
         }
 
         return (length, keys, bytes);

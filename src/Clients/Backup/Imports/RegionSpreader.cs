@@ -21,17 +21,20 @@ internal sealed class RegionSpreader(BulkClient cluster, Action<string>? notice)
     /// <summary>Returns the keys at which new regions should begin, in ascending order.</summary>
     public static IEnumerable<ByteString> ChooseSplitKeys(RowRange range, IEnumerable<SizeSample> samples)
     {
-        var (keys, bytes) = (0L, 0L);
+        var keys = 0L;
+        var bytes = 0L;
         var inside = samples.Where(sample => RegionKeys.Contains(range.Start.Span, range.End.Span, sample.Key.Span));
         foreach (var sample in inside.OrderBy(sample => sample.Key, ByteStringOrder.Instance))
         {
             if ((keys >= RegionKeyCount || bytes >= RegionBytes) && RequestLimits.CheckKey(sample.Key.Span) is null)
             {
                 yield return sample.Key;
-                (keys, bytes) = (0, 0);
+                keys = 0;
+                bytes = 0;
             }
 
-            (keys, bytes) = (keys + sample.Keys, bytes + sample.Bytes);
+            keys += sample.Keys;
+            bytes += sample.Bytes;
         }
     }
 
@@ -76,7 +79,8 @@ internal sealed class RegionSpreader(BulkClient cluster, Action<string>? notice)
         CancellationToken cancellation
     )
     {
-        var (fewest, stalled) = (int.MaxValue, Stopwatch.StartNew());
+        var fewest = int.MaxValue;
+        var stalled = Stopwatch.StartNew();
         while (true)
         {
             var regions = await cluster.ListRegionsAsync(range, cancellation);
@@ -84,7 +88,10 @@ internal sealed class RegionSpreader(BulkClient cluster, Action<string>? notice)
             if (left == 0)
                 return regions;
             if (left < fewest)
-                (fewest, stalled) = (left, Stopwatch.StartNew());
+            {
+                fewest = left;
+                stalled = Stopwatch.StartNew();
+            }
             if (stalled.Elapsed > cluster.Connection.Environment.Options.CallTimeout)
                 throw new TimeoutException($"{left} of them {problem}");
             await Task.Delay(_pollInterval * (1 + (regions.Count / 100)), cancellation);

@@ -60,7 +60,9 @@ internal sealed class RowSorter : IDisposable
         entries.Sort(
             (a, b) => a.KeyIn(rows).SequenceCompareTo(b.KeyIn(rows)) is not 0 and var order ? order : a.Row - b.Row
         );
-        var (start, block, firstSample) = (_file.Position, new ArrayBufferWriter<byte>(), _samples.Count);
+        var start = _file.Position;
+        var block = new ArrayBufferWriter<byte>();
+        var firstSample = _samples.Count;
         for (var i = 0; i < entries.Length; i++)
         {
             var row = new PackedRow(rows.Span[entries[i].Row..]);
@@ -80,7 +82,8 @@ internal sealed class RowSorter : IDisposable
         }
 
         _runs.Add((start, _file.Position));
-        var (first, last) = (entries[0].KeyIn(rows).ToArray(), entries[^1].KeyIn(rows).ToArray());
+        var first = entries[0].KeyIn(rows).ToArray();
+        var last = entries[^1].KeyIn(rows).ToArray();
         Bounds = Bounds is not { } known
             ? (first, last)
             : (

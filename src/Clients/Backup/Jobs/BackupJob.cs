@@ -133,13 +133,16 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
                     if (await TryCopyRegionAsync(rest, summary.Timestamp, aliveAt, meter, token) is { } parts)
                     {
                         await progress.AddAsync(next.Section, parts, cancellation);
-                        (rest, restarts) = (rest.After(parts[^1].End), 0);
+                        rest = rest.After(parts[^1].End);
+                        restarts = 0;
                     }
-                    else if (++restarts == MaxRestarts)
+                    else
                     {
-                        throw new BackupException(
-                            $"no store could keep a snapshot of a region of {rest} until it was read"
-                        );
+                        restarts++;
+                        if (restarts == MaxRestarts)
+                            throw new BackupException(
+                                $"no store could keep a snapshot of a region of {rest} until it was read"
+                            );
                     }
                 }
             },
@@ -251,7 +254,9 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         };
         var reader = new RowReader(cluster, range, template, isForBackup: true);
         var rows = _buffers.TryDequeue(out var used) ? used : new ArrayBufferWriter<byte>();
-        var (parts, ofFile, ofRegion) = (new List<Part>(), default(RowSum), default(RowSum));
+        var parts = new List<Part>();
+        var ofFile = default(RowSum);
+        var ofRegion = default(RowSum);
         ExportRowsResponse page;
         do
         {
@@ -265,7 +270,8 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
             if (page.ErasedAt > timestamp)
                 throw new ErasedException(range);
             rows.Write(page.Rows.Span);
-            (ofFile, ofRegion) = (ofFile + RowSum.Of(page), ofRegion + RowSum.Of(page));
+            ofFile += RowSum.Of(page);
+            ofRegion += RowSum.Of(page);
             await meter.AddAndPaceAsync((long)page.RowCount, (long)page.RowBytes, cancellation);
             if (page.HasMore && rows.WrittenCount < BackupFiles.FileBytes)
                 continue;

@@ -93,11 +93,9 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
             );
             var current = content with { Sections = [.. sections] };
             var all = current.AllFiles().ToList();
-            var (keys, bytes, stored) = (
-                all.Sum(f => f.Rows.Keys),
-                all.Sum(f => f.Rows.Bytes),
-                all.Sum(f => f.StoredBytes)
-            );
+            var keys = all.Sum(f => f.Rows.Keys);
+            var bytes = all.Sum(f => f.Rows.Bytes);
+            var stored = all.Sum(f => f.StoredBytes);
             var sized = summary with { Keys = keys, Bytes = bytes, StoredBytes = stored };
             return (
                 sized with

@@ -28,7 +28,8 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
         var folder = options.TemporaryFolder ?? Path.GetTempPath();
         using var sorter = Sorting(folder, () => new RowSorter(folder));
         var meter = new TransferMeter(options.Progress, "sort", totalBytes: 0);
-        var (now, count) = ((await cluster.ClockAsync(cancellation)).Time, 0L);
+        var now = (await cluster.ClockAsync(cancellation)).Time;
+        var count = 0L;
         await foreach (var row in rows.WithCancellation(cancellation))
         {
             Add(sorter, row, now);
@@ -91,14 +92,17 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
 
     private static IEnumerable<Piece> Divide(RowRange range, IEnumerable<ReadOnlyMemory<byte>> sorted)
     {
-        var (rows, bytes) = (NewBuffer(), 0);
+        var rows = NewBuffer();
+        var bytes = 0;
         foreach (var packed in sorted)
         {
             if (bytes >= BackupFiles.FileBytes)
             {
                 var border = range.RequestKeyOf(new PackedRow(packed.Span).Key);
                 yield return new Piece(range with { End = border }, rows.WrittenMemory);
-                (range, rows, bytes) = (range with { Start = border }, NewBuffer(), 0);
+                range = range with { Start = border };
+                rows = NewBuffer();
+                bytes = 0;
             }
 
             // Expiry times differ when the load is resumed, so they must not decide where a piece ends.

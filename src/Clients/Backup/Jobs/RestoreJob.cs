@@ -27,13 +27,15 @@ internal sealed class RestoreJob
 
     private RestoreJob(BulkClient cluster, IRowFiles files, RestoreOptions options, Manifest manifest, Content content)
     {
-        (_cluster, _files, _options, _manifest, _content) = (cluster, files, options, manifest, content);
+        _cluster = cluster;
+        _files = files;
+        _options = options;
+        _manifest = manifest;
+        _content = content;
         if ((APIVersion)manifest.Summary.ApiMode != cluster.ApiVersion)
         {
-            var (saved, own) = (
-                $"{manifest.Summary.ApiMode}".ToLowerInvariant(),
-                $"{cluster.ApiVersion}".ToLowerInvariant()
-            );
+            var saved = $"{manifest.Summary.ApiMode}".ToLowerInvariant();
+            var own = $"{cluster.ApiVersion}".ToLowerInvariant();
             throw new BackupException(
                 $"backup {files} is of API mode {saved}, but this cluster has API mode {own}: "
                     + $"use a cluster that was created with tikv.pd.api-version = {saved}"
@@ -154,7 +156,8 @@ internal sealed class RestoreJob
         var comparisons = new List<SectionComparison>();
         foreach (var section in _sections)
         {
-            var (inBackup, inCluster) = (default(RowSum), default(RowSum));
+            var inBackup = default(RowSum);
+            var inCluster = default(RowSum);
             await Concurrently.ForEachAsync(
                 section.Parts.ToAsyncEnumerable(),
                 BackupFiles.Parallelism,
@@ -169,7 +172,10 @@ internal sealed class RestoreJob
                         token
                     );
                     lock (comparisons)
-                        (inBackup, inCluster) = (inBackup + expected, inCluster + found);
+                    {
+                        inBackup += expected;
+                        inCluster += found;
+                    }
                     await meter.AddAndPaceAsync(expected.Keys, expected.Bytes, token);
                 },
                 cancellation
@@ -189,16 +195,20 @@ internal sealed class RestoreJob
         _content.Keyspaces.IntersectBy(_sections.Select(s => s.Range.Keyspace), k => k.Name);
 
     /// <summary>Returns the range in the cluster for a range of the backup; null if the cluster lacks the keyspace.</summary>
-    private RowRange? FindPlaceOf(RowRange saved) =>
-        saved.Keyspace is null ? saved
-        : (_options.IntoKeyspace ?? saved.Keyspace) is var name && _keyspaces.TryGetValue(name, out var id)
-            ? RowRange.Of(
+    private RowRange? FindPlaceOf(RowRange saved)
+    {
+        if (saved.Keyspace is null)
+            return saved;
+        var name = _options.IntoKeyspace ?? saved.Keyspace;
+        if (_keyspaces.TryGetValue(name, out var id))
+            return RowRange.Of(
                 _cluster.KeysOf(saved.Kind, id),
                 name,
                 saved.UserKeyOf(saved.Start),
                 saved.UserKeyOf(saved.End)
-            )
-        : null;
+            );
+        return null;
+    }
 
     private RowRange PlaceOf(RowRange saved) =>
         FindPlaceOf(saved)
@@ -248,7 +258,8 @@ internal sealed class RestoreJob
     {
         if (_content.Keyspaces.Count == 0 || (rule.StartKey.IsEmpty && rule.EndKey.IsEmpty))
             return rule;
-        var (start, end) = (RegionKeys.ToTxnKey(rule.StartKey), RegionKeys.ToTxnKey(rule.EndKey));
+        var start = RegionKeys.ToTxnKey(rule.StartKey);
+        var end = RegionKeys.ToTxnKey(rule.EndKey);
         var home = SelectedKeyspaces()
             .SelectMany(k =>
                 new[] { KeyKind.Raw, KeyKind.Transactional }.Select(kind =>

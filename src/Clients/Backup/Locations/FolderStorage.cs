@@ -46,7 +46,8 @@ internal sealed partial class FolderStorage(string root) : IBackupStorage
 
     private static bool Write(string file, ReadOnlySpan<byte> bytes, bool overwrite)
     {
-        var (folder, temporary) = (Path.GetDirectoryName(file)!, $"{file}.{Guid.NewGuid():N}.tmp");
+        var folder = Path.GetDirectoryName(file)!;
+        var temporary = $"{file}.{Guid.NewGuid():N}.tmp";
         if (!Directory.Exists(folder))
             DurableFile.CreateDirectory(folder);
         try

@@ -29,8 +29,7 @@ internal sealed class S3Storage : IBackupStorage
         if (
             !Uri.TryCreate(url, UriKind.Absolute, out var uri)
             || uri is not { Host.Length: > 0, UserInfo: "", Fragment: "", Port: -1 }
-            || HttpUtility.ParseQueryString(uri.Query) is var query
-                && query.AllKeys.Any(name => name is not ("endpoint" or "region"))
+            || HttpUtility.ParseQueryString(uri.Query).AllKeys.Any(name => name is not ("endpoint" or "region"))
         )
         {
             throw new InvalidRequestException(
@@ -38,6 +37,7 @@ internal sealed class S3Storage : IBackupStorage
                     + "Credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a profile, or the machine's role"
             );
         }
+        var query = HttpUtility.ParseQueryString(uri.Query);
 
         _bucket = uri.Host;
         _prefix = Uri.UnescapeDataString(uri.AbsolutePath).Trim('/') is { Length: > 0 } prefix ? prefix + "/" : "";
@@ -159,7 +159,8 @@ internal sealed class S3Storage : IBackupStorage
             throw new InvalidRequestException(
                 "the endpoint of an S3 location is http://HOST:PORT or https://HOST:PORT"
             );
-        (config.ServiceURL, config.ForcePathStyle) = (server, true);
+        config.ServiceURL = server;
+        config.ForcePathStyle = true;
         config.AuthenticationRegion = region
             ?? Environment.GetEnvironmentVariable("AWS_REGION")
             ?? RegionEndpoint.USEast1.SystemName;

@@ -63,7 +63,8 @@ internal sealed class LogJob(
                 )
                 {
                     NoteCheckpoint(checkpoint, imports, isFirst: keeping is null, gapReason);
-                    if ((keeping ??= KeepAsync(stop.Token)).IsCompleted)
+                    keeping ??= KeepAsync(stop.Token);
+                    if (keeping.IsCompleted)
                         await keeping;
                 }
             }
@@ -100,7 +101,8 @@ internal sealed class LogJob(
 
     private async Task<WatchedKeys> FindKeysAsync(CancellationToken cancellation)
     {
-        var (space, none) = (cluster.Connection.TxnKeys, ByteString.Empty);
+        var space = cluster.Connection.TxnKeys;
+        var none = ByteString.Empty;
         if (_options.Keyspace is not null)
         {
             var range = (await BackupPlan.CreateAsync(cluster, _options, cancellation)).Content.Sections[0].Range;
@@ -205,28 +207,36 @@ internal sealed class LogJob(
             var checkpoint = cursor.Timestamp;
             progress.Era = cursor.Era;
             progress.LogNumber = _logNumber;
-            (progress.Checkpoint, progress.WaitingFor) = (checkpoint, "");
+            progress.Checkpoint = checkpoint;
+            progress.WaitingFor = "";
             progress.PendingImports.Clear();
             progress.PendingImports.AddRange(imports);
             if (isFirst)
                 progress.Error = "";
             if (isFirst && gapReason is not null)
-                (progress.RestorableFrom, progress.GapEnd, progress.GapReason) = (0, checkpoint, gapReason);
+            {
+                progress.RestorableFrom = 0;
+                progress.GapEnd = checkpoint;
+                progress.GapReason = gapReason;
+            }
             else if (
                 TimestampLayout.Physical((long)checkpoint) - TimestampLayout.Physical((long)progress.GapEnd)
                 > feed.Spec.KeepMillis
             )
-                (progress.GapEnd, progress.GapReason) = (0, "");
+            {
+                progress.GapEnd = 0;
+                progress.GapReason = "";
+            }
         });
 
     private void NoteRestorable(ulong from) =>
         Report(progress =>
         {
             if (from == 0 && progress.RestorableFrom != 0)
-                (progress.GapEnd, progress.GapReason) = (
-                    progress.Checkpoint,
-                    "files of the log or of its full backup were lost"
-                );
+            {
+                progress.GapEnd = progress.Checkpoint;
+                progress.GapReason = "files of the log or of its full backup were lost";
+            }
             progress.RestorableFrom = from;
         });
 

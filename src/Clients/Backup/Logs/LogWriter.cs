@@ -40,7 +40,7 @@ internal sealed class LogWriter(LogFiles log, ulong from, ulong segmentLength)
     /// <param name="summary">Describes the cluster, as for a full backup. So does <paramref name="content"/>.</param>
     public async Task CheckpointAsync(ulong timestamp, Summary summary, Content content, CancellationToken cancellation)
     {
-        if (_lastCheckpoint is var (written, _) && !await log.HasSegmentAsync(written, cancellation))
+        if (_lastCheckpoint is { } last && !await log.HasSegmentAsync(last.File, cancellation))
             throw new BackupException($"log {log} was deleted while it was written");
         if (_lastCheckpoint is null)
             await log.EnsureEndAsync(cancellation);
@@ -71,7 +71,8 @@ internal sealed class LogWriter(LogFiles log, ulong from, ulong segmentLength)
             && ManifestCodec.AreEqual(before, content)
         )
             return;
-        (_segment, _storedBytes) = ((LogFiles.NewSegmentName(timestamp), timestamp), 0);
+        _segment = (LogFiles.NewSegmentName(timestamp), timestamp);
+        _storedBytes = 0;
         _files.RemoveAll(file => LogFiles.TimestampOf(file.Name) <= timestamp);
     }
 

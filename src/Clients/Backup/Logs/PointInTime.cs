@@ -26,7 +26,8 @@ internal static class PointInTime
         options.OnNotice?.Invoke(
             $"replaying log {name} on backup {backup.Name}, up to {TimeOf(timestamp, chosen)} (timestamp {timestamp})"
         );
-        var (full, log) = (location.FilesOf(backup.Name, options.Key), location.LogOf(name, options.Key));
+        var full = location.FilesOf(backup.Name, options.Key);
+        var log = location.LogOf(name, options.Key);
         var (_, saved) = await full.ReadCompleteAsync(cancellation);
         var all = (await log.ReadSegmentsAsync(cancellation)).Segments;
         var start = new LogHistory(name, all, [], []).ReplayStartOf(backup);

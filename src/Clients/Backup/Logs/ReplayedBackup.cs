@@ -150,7 +150,9 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
 
     private ReadOnlyMemory<byte> Merge(Recipe recipe, ReadOnlySpan<byte> saved, ReadOnlySpan<byte> changed)
     {
-        var (range, erasures, merged) = (recipe.Range, changes.ErasuresIn(recipe.Range), new ArrayBufferWriter<byte>());
+        var range = recipe.Range;
+        var erasures = changes.ErasuresIn(recipe.Range);
+        var merged = new ArrayBufferWriter<byte>();
         var next = PackedRow.All(changed);
         var hasChange = next.MoveNext();
         foreach (var row in PackedRow.All(saved))

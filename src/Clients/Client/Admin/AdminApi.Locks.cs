@@ -40,7 +40,8 @@ public sealed partial class AdminApi
         ArgumentOutOfRangeException.ThrowIfLessThan(limit, 1);
         // The youngest lock comes first, so that it is removed when there are too many.
         var oldest = new PriorityQueue<LockInfo, ulong>();
-        var (start, after) = (ByteString.Empty, ByteString.Empty);
+        var start = ByteString.Empty;
+        var after = ByteString.Empty;
         Call? ofPage = null;
         while (true)
         {

@@ -32,7 +32,8 @@ public sealed partial class AdminApi
     )
     {
         await _cluster.OpenAsync(cancellationToken).ConfigureAwait(false);
-        var (next, end) = (_cluster.TxnKeys.ToRequestStart([]), _cluster.TxnKeys.ToRequestEnd([]));
+        var next = _cluster.TxnKeys.ToRequestStart([]);
+        var end = _cluster.TxnKeys.ToRequestEnd([]);
         Call? ofRegion = null;
         while (true)
         {

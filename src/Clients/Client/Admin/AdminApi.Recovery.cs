@@ -86,7 +86,8 @@ public sealed partial class AdminApi
         CancellationToken cancellationToken = default
     )
     {
-        var (id, pause) = (0ul, _firstVerificationPause);
+        var id = 0ul;
+        var pause = _firstVerificationPause;
         while (true)
         {
             var response = await AskPdAsync<VerifyRegionResponse>(

@@ -26,7 +26,8 @@ public sealed class BackupScheduleInfo
 {
     internal BackupScheduleInfo(BackupScheduleStatus status)
     {
-        var (record, spec) = (status.Record, status.Record.Spec);
+        var record = status.Record;
+        var spec = status.Record.Spec;
         Schedule = new BackupSchedule
         {
             Name = spec.Name,
@@ -39,8 +40,10 @@ public sealed class BackupScheduleInfo
             KeyFile = NullIfEmpty(spec.KeyFile),
             KeyVariable = NullIfEmpty(spec.KeyVariable),
         };
-        (State, IsOverdue) = ((BackupScheduleState)status.State, status.IsOverdue);
-        (Failures, LastError) = (record.Failures, NullIfEmpty(record.LastError));
+        State = (BackupScheduleState)status.State;
+        IsOverdue = status.IsOverdue;
+        Failures = record.Failures;
+        LastError = NullIfEmpty(record.LastError);
         Next = status.NextAt == 0 ? null : DateTimeOffset.FromUnixTimeMilliseconds(status.NextAt);
         Current = record.Current is { } current ? new ScheduledBackup(current, status.Progress) : null;
         LastGood = record.LastGood is { } good ? new ScheduledBackup(good) : null;
@@ -83,7 +86,11 @@ public sealed class ScheduledBackup
     private readonly BackupRun _run;
     private readonly BackupRunProgress? _progress;
 
-    internal ScheduledBackup(BackupRun run, BackupRunProgress? progress = null) => (_run, _progress) = (run, progress);
+    internal ScheduledBackup(BackupRun run, BackupRunProgress? progress = null)
+    {
+        _run = run;
+        _progress = progress;
+    }
 
     /// <summary>The name of the backup in its location.</summary>
     public string Name => _run.Name;

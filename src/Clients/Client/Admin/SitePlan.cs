@@ -29,14 +29,14 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
     public string? Keyspace { get; init; }
 
     /// <summary>Returns the number of voters that each region has in a site.</summary>
-    public int VotersIn(string site) =>
-        Survives == SurvivalGoal.Node
-            ? site == Primary
-                ? Voters
-                : 0
-            : Sites.ToList().IndexOf(site) is >= 0 and < VotingSites and var place
-                ? (Voters + VotingSites - 1 - place) / VotingSites
-                : 0;
+    public int VotersIn(string site)
+    {
+        if (Survives == SurvivalGoal.Node)
+            return site == Primary ? Voters : 0;
+        if (Sites.ToList().IndexOf(site) is >= 0 and < VotingSites and var place)
+            return (Voters + VotingSites - 1 - place) / VotingSites;
+        return 0;
+    }
 
     internal static bool Owns(PlacementRule rule) =>
         rule is { Group: PlacementRule.DefaultGroup, Site: not null }
@@ -91,10 +91,13 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
         foreach (var (place, site) in Sites.Index())
         {
             var voters = VotersIn(site);
-            (string Role, int Count)[] wanted =
-                site == Primary ? [("leader", 1), ("voter", voters - 1)]
-                : voters == 0 ? [("learner", 1)]
-                : [(site == second ? "voter" : "follower", voters)];
+            (string Role, int Count)[] wanted;
+            if (site == Primary)
+                wanted = [("leader", 1), ("voter", voters - 1)];
+            else if (voters == 0)
+                wanted = [("learner", 1)];
+            else
+                wanted = [(site == second ? "voter" : "follower", voters)];
             foreach (var (role, count) in wanted.Where(w => w.Count > 0))
             {
                 yield return new PlacementRule

@@ -19,7 +19,8 @@ public sealed class TikvCache : IBufferDistributedCache
     public TikvCache(ITikvClient client, TikvCacheOptions? options = null)
     {
         ArgumentNullException.ThrowIfNull(client);
-        (_raw, _options) = (client.Raw, (options ?? new TikvCacheOptions()) with { });
+        _raw = client.Raw;
+        _options = (options ?? new TikvCacheOptions()) with { };
         ArgumentNullException.ThrowIfNull(_options.KeyPrefix, nameof(options.KeyPrefix));
     }
 
@@ -121,7 +122,9 @@ public sealed class TikvCache : IBufferDistributedCache
     /// <returns>The expiry and the value; null if the entry is absent or has expired.</returns>
     private async Task<byte[]?> ReadAndRefreshAsync(string key, CancellationToken token)
     {
-        var (rawKey, began, lostAnswers) = (RawKey(key), Now, 0);
+        var rawKey = RawKey(key);
+        var began = Now;
+        var lostAnswers = 0;
         var entry = await _raw.GetAsync(rawKey, token).ConfigureAwait(false);
         while (entry is not null)
         {
@@ -135,7 +138,8 @@ public sealed class TikvCache : IBufferDistributedCache
             if (expiry.Refreshed(began) == expiry)
                 return entry;
 
-            var (refreshed, later) = (entry.ToArray(), expiry.Refreshed(Now));
+            var refreshed = entry.ToArray();
+            var later = expiry.Refreshed(Now);
             later.Write(refreshed);
             try
             {

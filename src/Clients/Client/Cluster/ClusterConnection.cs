@@ -162,7 +162,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
 
     private async Task LogOutcomeAsync(Task attempt)
     {
-        var (log, endpoints) = (Environment.Telemetry.Log, Environment.Options.Endpoints);
+        var log = Environment.Telemetry.Log;
+        var endpoints = Environment.Options.Endpoints;
         await attempt.ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         if (attempt.Exception is null)
             log.Connected(Pd.ClusterId, endpoints, Keys.Keyspace.Value);
@@ -195,7 +196,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
             options.Keyspace is null || mode != APIVersion.V2
                 ? KeyspaceId.Default
                 : await FindKeyspaceAsync(call, options.Keyspace, options.KeyspaceId).ConfigureAwait(false);
-        var (keys, txnKeys) = (new RawKeySpace(mode, keyspace), new TxnKeySpace(mode, keyspace));
+        var keys = new RawKeySpace(mode, keyspace);
+        var txnKeys = new TxnKeySpace(mode, keyspace);
         _parts = new ClusterParts(
             keys,
             txnKeys,

@@ -164,7 +164,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         for (var silent = 0; ; )
         {
             call.ThrowIfEnded();
-            var (address, askedAt) = (_current, environment.Time.GetTimestamp());
+            var address = _current;
+            var askedAt = environment.Time.GetTimestamp();
             var answer = await TryAsync<TResponse>(call, address, build(), environment.Options.PdAttemptTimeout)
                 .ConfigureAwait(false);
             switch (answer.Response)
@@ -227,7 +228,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// </summary>
     private async Task FollowPdAsync(string asked)
     {
-        var (last, now) = (Volatile.Read(ref _followedAt), environment.Time.GetTimestamp());
+        var last = Volatile.Read(ref _followedAt);
+        var now = environment.Time.GetTimestamp();
         if (
             environment.Time.GetElapsedTime(last, now) < _followInterval
             || Interlocked.CompareExchange(ref _followedAt, now, last) != last

@@ -62,8 +62,10 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     /// </summary>
     public async ValueTask<ulong> GetPastAsync(TimeSpan age, Call call)
     {
-        var (latest, past) = (_latest, (ulong)TimestampLayout.Compose((long)age.TotalMilliseconds, 0));
-        if (latest is null || environment.Time.GetElapsedTime(latest.At) is var since && since >= age)
+        var latest = _latest;
+        var past = (ulong)TimestampLayout.Compose((long)age.TotalMilliseconds, 0);
+        var since = latest is null ? TimeSpan.MaxValue : environment.Time.GetElapsedTime(latest.At);
+        if (latest is null || since >= age)
             return await GetAsync(1, call).ConfigureAwait(false) - past;
         if ((since > age / 2 || since > _maxReadingAge) && !Volatile.Read(ref _isAsking))
             _ = RefreshAsync(call);
@@ -171,7 +173,9 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
         public Waiter(int count, Call call, long since, ICallerQueue callers)
             : base(callers)
         {
-            (Count, _call, WaitingSince) = (count, call, since);
+            Count = count;
+            _call = call;
+            WaitingSince = since;
             _cancelled = call.Cancellation.UnsafeRegister(static self => ((Waiter)self!).OnCancelled(), this);
         }
 

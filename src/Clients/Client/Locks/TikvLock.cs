@@ -8,7 +8,12 @@ public sealed class TikvLock : IDistributedLock, IDistributedSemaphore
     private readonly LockKey _key;
     private readonly LockMode _mode;
 
-    internal TikvLock(LockKey key, LockMode mode, int maxCount) => (_key, _mode, MaxCount) = (key, mode, maxCount);
+    internal TikvLock(LockKey key, LockMode mode, int maxCount)
+    {
+        _key = key;
+        _mode = mode;
+        MaxCount = maxCount;
+    }
 
     /// <summary>The name of the lock.</summary>
     public string Name => _key.Name;

@@ -27,8 +27,10 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
 
     internal TikvLockHandle(LockKey key, Grant grant)
     {
-        (Key, _grant) = (key, grant);
-        var (time, never) = (key.Options.TimeProvider, Timeout.InfiniteTimeSpan);
+        Key = key;
+        _grant = grant;
+        var time = key.Options.TimeProvider;
+        var never = Timeout.InfiniteTimeSpan;
         _renewal = time.CreateTimer(state => _ = RenewAsync(), null, never, never);
         _expiry = time.CreateTimer(_ => Lose(), null, never, never);
         Extend(grant);

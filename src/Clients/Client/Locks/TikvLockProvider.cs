@@ -24,7 +24,8 @@ public sealed class TikvLockProvider
     public TikvLockProvider(ITikvClient client, TikvLockOptions? options = null, ILoggerFactory? loggerFactory = null)
     {
         ArgumentNullException.ThrowIfNull(client);
-        (_client, _options) = (client, (options ?? new TikvLockOptions()) with { });
+        _client = client;
+        _options = (options ?? new TikvLockOptions()) with { };
         _options.Validate();
         _log = loggerFactory?.CreateLogger("TiKvActors.Client.Locks") ?? NullLogger.Instance;
     }

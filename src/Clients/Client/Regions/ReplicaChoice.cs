@@ -31,10 +31,13 @@ internal sealed class ReplicaChoice(SnapshotOptions options, string? site, Func<
             .ToList();
         if (peers.Count == 0)
             return leader;
-        var nearest =
-            site is null || peers.Exists(p => stores.SiteOf(p.StoreId) == site) ? site
-            : random() < ProbeShare ? null
-            : stores.SiteOf(peers.Select(p => p.StoreId).MinBy(stores.RoundTripTo));
+        string? nearest;
+        if (site is null || peers.Exists(p => stores.SiteOf(p.StoreId) == site))
+            nearest = site;
+        else if (random() < ProbeShare)
+            nearest = null;
+        else
+            nearest = stores.SiteOf(peers.Select(p => p.StoreId).MinBy(stores.RoundTripTo));
         if (peers.FindAll(p => stores.SiteOf(p.StoreId) == nearest) is [_, ..] near)
             peers = near;
         var chosen = peers[(int)(random() * peers.Count)];

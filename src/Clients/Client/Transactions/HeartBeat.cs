@@ -14,7 +14,9 @@ internal sealed class HeartBeat : IDisposable
 
     public HeartBeat(TxnCluster cluster, ByteString primary, ulong startTs)
     {
-        (_cluster, _primary, _startTs) = (cluster, primary, startTs);
+        _cluster = cluster;
+        _primary = primary;
+        _startTs = startTs;
         _end = CancellationTokenSource.CreateLinkedTokenSource(cluster.Closing);
         _ = BeatAsync(_end.Token);
     }

@@ -16,8 +16,11 @@ internal sealed class LockResolver
     private readonly TransactionResolver _transactions;
     private readonly ConcurrentDictionary<ulong, byte> _resolving = new();
 
-    public LockResolver(TxnCluster cluster) =>
-        (_cluster, _transactions) = (cluster, new TransactionResolver(ResolveInBackground));
+    public LockResolver(TxnCluster cluster)
+    {
+        _cluster = cluster;
+        _transactions = new TransactionResolver(ResolveInBackground);
+    }
 
     /// <summary>
     /// Handles the locks that a read has found. The caller can then try again, with the updated <paramref name="passed"/>.

@@ -28,7 +28,8 @@ internal sealed class OpenTimestamps(TimeSpan idleLimit, TimeSpan maxHold)
         lock (_lock)
         {
             var entry = EntryOf(timestamp);
-            if (entry.Holders++ == 0)
+            entry.Holders++;
+            if (entry.Holders == 1)
                 entry.HeldSince = now;
         }
     }

@@ -17,10 +17,14 @@ internal static class OwnWrites
         await foreach (var pair in snapshot.ConfigureAwait(false))
         {
             var order = -1;
-            while (next < own.Count && (order = Compare(own[next], pair.Key)) <= 0)
+            while (next < own.Count)
             {
-                if (Read(own[next++]) is { } written)
+                order = Compare(own[next], pair.Key);
+                if (order > 0)
+                    break;
+                if (Read(own[next]) is { } written)
                     yield return written;
+                next++;
                 if (order == 0)
                     break;
             }

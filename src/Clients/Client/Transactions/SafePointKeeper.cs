@@ -38,7 +38,10 @@ internal sealed class SafePointKeeper
         CancellationToken closing
     )
     {
-        (_pd, _timestamps, _environment, _closing) = (pd, timestamps, environment, closing);
+        _pd = pd;
+        _timestamps = timestamps;
+        _environment = environment;
+        _closing = closing;
         _open = new OpenTimestamps(environment.Options.MaxSnapshotIdleTime, environment.Options.MaxTransactionTime);
         _origin = environment.Time.GetTimestamp();
     }

@@ -184,7 +184,9 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         {
             var (own, isNew, op, value, previousUndoIndex) = _undoLog[i];
             _bytes += value.Length - own.Value.Length;
-            (own.Op, own.Value, own.UndoIndex) = (op, value, previousUndoIndex);
+            own.Op = op;
+            own.Value = value;
+            own.UndoIndex = previousUndoIndex;
             if (!isNew || own.IsLocked || own.RequestKey == Primary)
                 continue;
             _keys.Remove(own);

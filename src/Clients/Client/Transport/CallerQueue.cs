@@ -35,7 +35,8 @@ internal sealed class CallerQueue : ICallerQueue
     private void RunSender(Action send)
     {
         // The last turns may still run on other threads. Without this wait, their requests would need a batch and a log entry of their own.
-        var (begun, lastBegin) = (Volatile.Read(ref _begunTurns), Volatile.Read(ref _lastBegin));
+        var begun = Volatile.Read(ref _begunTurns);
+        var lastBegin = Volatile.Read(ref _lastBegin);
         while (Volatile.Read(ref _endedTurns) < begun && Stopwatch.GetElapsedTime(lastBegin) < _maxTurn)
             Thread.Yield();
         send();

@@ -16,7 +16,8 @@ internal sealed class GrpcConnection : IDisposable
 
     public GrpcConnection(GrpcConnector connector, string address)
     {
-        (_address, _channel) = (address, connector.Open(address, stream => _stream = stream));
+        _address = address;
+        _channel = connector.Open(address, stream => _stream = stream);
         Invoker = _channel.CreateCallInvoker();
     }
 

@@ -114,12 +114,10 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
         public Store(string address, GrpcConnector connector, TikvClientOptions options, ICallerQueue callers)
         {
             Pending = new PendingLimit(options.MaxPendingRequests);
-            (_reads, _writes, _scans, _locks) = (
-                NewConnection(isPipelined: true),
-                NewConnection(),
-                NewConnection(),
-                NewConnection()
-            );
+            _reads = NewConnection(isPipelined: true);
+            _writes = NewConnection();
+            _scans = NewConnection();
+            _locks = NewConnection();
 
             Lazy<StoreConnection> NewConnection(bool isPipelined = false) =>
                 new(() => new StoreConnection(connector, address, options, callers, isPipelined));

@@ -28,7 +28,9 @@ internal abstract class QueuedResult<T>(ICallerQueue callers)
     {
         if (Interlocked.Exchange(ref _isDecided, 1) == 1)
             return;
-        (_value, _failure, _cancelled) = (value, failure, cancelled);
+        _value = value;
+        _failure = failure;
+        _cancelled = cancelled;
         callers.AddCaller(Resume);
     }
 

@@ -57,7 +57,11 @@ internal sealed class StoreConnection : IAsyncDisposable
         bool isPipelined
     )
     {
-        (_connector, _address, _options, _callers, _isPipelined) = (connector, address, options, callers, isPipelined);
+        _connector = connector;
+        _address = address;
+        _options = options;
+        _callers = callers;
+        _isPipelined = isPipelined;
         _connection = new GrpcConnection(connector, address);
         _watchInterval = options.SilenceTimeout / NodeSilence.ChecksPerTimeout;
         // The stream serves all calls, so it must not inherit the trace of the first one.

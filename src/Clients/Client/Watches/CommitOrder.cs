@@ -43,7 +43,8 @@ internal sealed class CommitOrder(long maxBytes)
     {
         if (_rows.Count == 0 || First.CommitTs > resolvedTs)
             return null;
-        var (rows, end) = (new List<Row>(), First.EndOfTransaction());
+        var rows = new List<Row>();
+        var end = First.EndOfTransaction();
         while (_rows.Count > 0 && !First.IsAfter(end))
             rows.Add(Remove(_rows.Min!));
         return (rows, Ceiling is { } ceiling && end.IsAfter(ceiling) ? ceiling : end);
@@ -54,19 +55,22 @@ internal sealed class CommitOrder(long maxBytes)
     {
         var reached = Ceiling!.Value.CommitTs;
         var next = reached + Math.Max(2 * (reached - _floor), _shortestPass);
-        (Ceiling, _floor) = (next < resolvedTs ? new Position(next) : null, reached);
+        Ceiling = next < resolvedTs ? new Position(next) : null;
+        _floor = reached;
     }
 
     private void Trim()
     {
         var first = First.EndOfTransaction();
-        while (_bytes > maxBytes * 3 / 4 && Last.EndOfTransaction() is var last && last != first)
+        while (_bytes > maxBytes * 3 / 4 && Last.EndOfTransaction() != first)
         {
+            var last = Last.EndOfTransaction();
             while (Last.EndOfTransaction() == last)
                 Remove(_rows.Max!);
         }
 
-        (Ceiling, _floor) = (Last.EndOfTransaction(), first.CommitTs);
+        Ceiling = Last.EndOfTransaction();
+        _floor = first.CommitTs;
         // Only a transaction that doesn't fit by itself is cut.
         while (_bytes > maxBytes && _rows.Count > 1)
         {

@@ -23,10 +23,9 @@ internal readonly record struct Position(ulong CommitTs, ulong StartTs = ulong.M
 
     public bool IsAfter(Position other) => CompareTo(other) > 0;
 
-    public int CompareTo(Position other) =>
-        (CommitTs, StartTs, Key is null).CompareTo((other.CommitTs, other.StartTs, other.Key is null)) is var order
-            && order != 0
-        || Key is null
-            ? order
-            : KeyRanges.Compare(Key, other.Key!);
+    public int CompareTo(Position other)
+    {
+        var order = (CommitTs, StartTs, Key is null).CompareTo((other.CommitTs, other.StartTs, other.Key is null));
+        return order != 0 || Key is null ? order : KeyRanges.Compare(Key, other.Key!);
+    }
 }

@@ -84,7 +84,8 @@ internal sealed class WatchSpans
         if (RegionKeys.CompareEnds(span.End.Span, regionEnd.Span) > 0)
         {
             var rest = new WatchSpan(regionEnd, span.End) { ResolvedTs = span.ResolvedTs, ErasureTs = span.ErasureTs };
-            (rest.NeedsReset, span.End) = (span.NeedsReset, regionEnd);
+            rest.NeedsReset = span.NeedsReset;
+            span.End = regionEnd;
             Release(_byStart[regionEnd] = rest);
         }
 
@@ -98,7 +99,8 @@ internal sealed class WatchSpans
         {
             _byStart.Remove(next.Start);
             next.State = SpanState.Gone;
-            (span.End, span.ResolvedTs) = (next.End, Math.Min(span.ResolvedTs, next.ResolvedTs));
+            span.End = next.End;
+            span.ResolvedTs = Math.Min(span.ResolvedTs, next.ResolvedTs);
             span.ErasureTs = Math.Max(span.ErasureTs, next.ErasureTs);
             span.NeedsReset |= next.NeedsReset;
         }

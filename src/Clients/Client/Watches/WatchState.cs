@@ -30,12 +30,13 @@ internal sealed class WatchState
 
     public WatchState(WatchedKeys keys, WatchOptions options, ulong clusterId)
     {
-        (_keys, _options, _clusterId) = (keys, options, clusterId);
-        (_order, _deliveredKeys) = (new CommitOrder(options.MaxBufferBytes), new DeliveredKeys(options.MaxBufferBytes));
-        (_hasBegun, _owesMark) = (
-            options.From is not null || options is { Raw: true, CurrentValues: true },
-            options.Raw
-        );
+        _keys = keys;
+        _options = options;
+        _clusterId = clusterId;
+        _order = new CommitOrder(options.MaxBufferBytes);
+        _deliveredKeys = new DeliveredKeys(options.MaxBufferBytes);
+        _hasBegun = options.From is not null || options is { Raw: true, CurrentValues: true };
+        _owesMark = options.Raw;
         if (options.From is { } from)
             MoveTo(Position.Of(from));
         Spans.Reset(keys.Ranges, options.From is null ? 0 : _position.Checkpoint);
@@ -107,7 +108,8 @@ internal sealed class WatchState
                 Receive(span, received.Entries.Entries_);
                 break;
             case Event.EventOneofCase.ResolvedTs when received.ResolvedTs > span.ResolvedTs:
-                (span.ResolvedTs, span.Obstacle) = (received.ResolvedTs, null);
+                span.ResolvedTs = received.ResolvedTs;
+                span.Obstacle = null;
                 break;
             case Event.EventOneofCase.LongTxn when received.LongTxn.TxnInfo is [var blocker, ..]:
                 span.Obstacle = blocker.Primary.IsEmpty
@@ -144,7 +146,9 @@ internal sealed class WatchState
 
         if (_owesMark && IsLive)
         {
-            (_hasBegun, _hasProgressed, _owesMark) = (true, true, false);
+            _hasBegun = true;
+            _hasProgressed = true;
+            _owesMark = false;
             updates.Add(new WatchUpdate(UpdateKind.Progress, [], null));
         }
 
@@ -185,14 +189,19 @@ internal sealed class WatchState
                         EndKey = _keys.UserKeyOf(span.End),
                     }
                 );
-            (span.State, span.NeedsReset, span.Obstacle) = (SpanState.CatchingUp, false, null);
+            span.State = SpanState.CatchingUp;
+            span.NeedsReset = false;
+            span.Obstacle = null;
             Accepted++;
         }
 
         foreach (var row in rows)
         {
             if (row.Type == Event.Types.LogType.Initialized)
-                (span.State, span.Failures) = (SpanState.Live, 0);
+            {
+                span.State = SpanState.Live;
+                span.Failures = 0;
+            }
             else if (_hasBegun)
                 Receive(span, row);
         }
@@ -213,8 +222,9 @@ internal sealed class WatchState
     private void Advance(ulong resolvedTs, List<WatchUpdate> updates)
     {
         var before = _position;
-        while (_order.TakeTransaction(resolvedTs) is var (rows, end))
+        while (_order.TakeTransaction(resolvedTs) is { } transaction)
         {
+            var (rows, end) = transaction;
             MoveTo(end);
             updates.Add(
                 new WatchUpdate(UpdateKind.Changes, rows.ConvertAll(_keys.ToChange), _cursor)
@@ -246,7 +256,8 @@ internal sealed class WatchState
 
     private void MoveTo(Position position)
     {
-        (_position, _hasProgressed) = (position, true);
+        _position = position;
+        _hasProgressed = true;
         if (position.Key is null)
             _cursor = new WatchCursor(
                 _clusterId,

@@ -165,7 +165,8 @@ internal sealed class Watcher(
         foreach (var (start, end) in options.CurrentValues && timestamp > 0 ? keys.Ranges : [])
         {
             using var snapshot = transactions.SnapshotAt(timestamp);
-            var (values, bytes) = (new List<KeyChange>(), 0);
+            var values = new List<KeyChange>();
+            var bytes = 0;
             var pairs = snapshot.ScanAsync(
                 keys.UserKeyOf(start),
                 keys.UserKeyOf(end),
@@ -175,10 +176,12 @@ internal sealed class Watcher(
             await foreach (var pair in pairs.ConfigureAwait(false))
             {
                 values.Add(new KeyChange(ChangeKind.Put, pair.Key, pair.Value));
-                if ((bytes += pair.Key.Length + pair.Value.Length) < BytesPerUpdate && values.Count < ValuesPerUpdate)
+                bytes += pair.Key.Length + pair.Value.Length;
+                if (bytes < BytesPerUpdate && values.Count < ValuesPerUpdate)
                     continue;
                 yield return new WatchUpdate(UpdateKind.Changes, values, null) { IsPartial = true };
-                (values, bytes) = ([], 0);
+                values = [];
+                bytes = 0;
             }
 
             if (values.Count > 0)

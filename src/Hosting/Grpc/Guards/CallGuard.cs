@@ -74,7 +74,8 @@ internal sealed class CallGuard(NodeAccess access)
 
     private CallRule Check(Caller caller, string method, object request)
     {
-        var (rules, rule) = (access.Rules, CallRules.Of(method, request));
+        var rules = access.Rules;
+        var rule = CallRules.Of(method, request);
         if (
             (
                 rules.WhyDenied(caller, new Need(rule.Level))

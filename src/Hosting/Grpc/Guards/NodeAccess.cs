@@ -61,7 +61,8 @@ internal sealed class NodeAccess : IAsyncDisposable
         _policyFile = _hasTls && directory.Length > 0 ? new PolicyFile(directory) : null;
         if (_policyFile?.Read() is { } saved)
         {
-            (_rules, _saved) = (new AccessRules(saved), saved);
+            _rules = new AccessRules(saved);
+            _saved = saved;
             _known.SetResult();
             // A time in the future means that the clock was set back, so the age is unknown.
             var age = _time.GetUtcNow() - _policyFile.ConfirmedAt;
@@ -76,10 +77,17 @@ internal sealed class NodeAccess : IAsyncDisposable
     internal AccessRules Rules => _rules;
 
     /// <summary>What is wrong with the node's access control or its audit log.</summary>
-    internal IReadOnlyList<string> Warnings =>
-        Rules.Policy.IsEnabled && !_hasTls ? [NotEnforced, .. _files.Failures]
-        : IsStale ? [Stale, .. _files.Failures]
-        : [.. _files.Failures];
+    internal IReadOnlyList<string> Warnings
+    {
+        get
+        {
+            if (Rules.Policy.IsEnabled && !_hasTls)
+                return [NotEnforced, .. _files.Failures];
+            if (IsStale)
+                return [Stale, .. _files.Failures];
+            return [.. _files.Failures];
+        }
+    }
 
     private TimeSpan Now => _time.GetElapsedTime(_origin);
 
@@ -205,12 +213,12 @@ internal sealed class NodeAccess : IAsyncDisposable
             Audit.RecordRefusal(caller, request.Descriptor.Name, denial);
         else if (answer is null && StoreRequest.IsAudited(request))
             Audit.RecordChange(caller, request.Descriptor.Name, request.ToString(), "passed to the store");
-        if (
-            answer is not null
-            && Tikv.Get(_system()).RequestMonitor is var monitor
-            && monitor.Begin(request, arrivedAt) is { } watched
-        )
-            monitor.End(watched, answer);
+        if (answer is not null)
+        {
+            var monitor = Tikv.Get(_system()).RequestMonitor;
+            if (monitor.Begin(request, arrivedAt) is { } watched)
+                monitor.End(watched, answer);
+        }
         return answer;
     }
 

@@ -12,7 +12,8 @@ internal sealed class PageGuard(NodeAccess access)
     /// <summary>Answers with 403 if the caller lacks the grant for a page, and passes the request on otherwise.</summary>
     public async Task CheckAsync(HttpContext http, RequestDelegate next)
     {
-        var (caller, level) = (Callers.Of(http), PageRules.LevelOf(http.Request.Method, http.Request.Path.Value ?? ""));
+        var caller = Callers.Of(http);
+        var level = PageRules.LevelOf(http.Request.Method, http.Request.Path.Value ?? "");
         try
         {
             if (level != Level.Anyone)

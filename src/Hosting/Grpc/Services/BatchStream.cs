@@ -37,7 +37,8 @@ internal sealed class BatchStream
     /// <exception cref="RpcException">UNAVAILABLE: the actor system is stopping.</exception>
     public BatchStream(ActorSystem system, IActorRef kv, MemoryAccount memory)
     {
-        (_kv, _memory) = (kv, memory);
+        _kv = kv;
+        _memory = memory;
         try
         {
             _actor = system.ActorOf(Props.Create(() => new Actor(this)));

@@ -65,7 +65,8 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         );
         var askingMeta = AskMetaAsync(time);
         var (pd, pdError) = await AskPdAsync(node, cluster, time).ConfigureAwait(false);
-        var (nodes, meta) = (await askingNodes.ConfigureAwait(false), await askingMeta.ConfigureAwait(false));
+        var nodes = await askingNodes.ConfigureAwait(false);
+        var meta = await askingMeta.ConfigureAwait(false);
 
         var report = new ClusterReport
         {
@@ -76,13 +77,13 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         };
         if (pd is not null)
         {
-            (report.Identity, report.Replication, report.Regions) = (
-                pd.Identity,
-                pd.Status.Replication,
-                pd.Regions.Clone()
-            );
+            report.Identity = pd.Identity;
+            report.Replication = pd.Status.Replication;
+            report.Regions = pd.Regions.Clone();
             report.Regions.VoterSets.Clear();
-            (report.BackupSchedules, report.Imports, report.Feeds) = (pd.Schedules, pd.Imports, pd.Feeds);
+            report.BackupSchedules = pd.Schedules;
+            report.Imports = pd.Imports;
+            report.Feeds = pd.Feeds;
             report.Timeline = pd.Timeline;
             report.Limits = new()
             {
@@ -123,7 +124,8 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
         var isSelf = address == cluster.Self.Address;
         if (!isSelf && IsAway(address, cluster))
             return new NodeReport { Address = address, Error = "it is unreachable" };
-        var (sent, sentAt) = (clock.GetUtcNow(), clock.GetTimestamp());
+        var sent = clock.GetUtcNow();
+        var sentAt = clock.GetTimestamp();
         var monitor = isSelf ? actors.Local("monitor") : actors.At(address, "monitor");
         if (await TryAskAsync<NodeReport>(monitor, parts, time).ConfigureAwait(false) is not { } report)
             return new NodeReport { Address = address, Error = $"it did not answer within {Seconds(time)}" };
@@ -175,11 +177,10 @@ internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
             ?? await AskAsync<CheckRegionsResponse>(new CheckRegionsRequest { WithVoterSets = true }, clusterId)
                 .ConfigureAwait(false);
         var status = await askingStatus.ConfigureAwait(false);
-        var (schedules, imports) = (
-            await askingSchedules.ConfigureAwait(false),
-            await askingImports.ConfigureAwait(false)
-        );
-        var (feeds, access) = (await askingFeeds.ConfigureAwait(false), await askingAccess.ConfigureAwait(false));
+        var schedules = await askingSchedules.ConfigureAwait(false);
+        var imports = await askingImports.ConfigureAwait(false);
+        var feeds = await askingFeeds.ConfigureAwait(false);
+        var access = await askingAccess.ConfigureAwait(false);
         if (status is not { Header.Error: null })
             return Failed(status);
         if (regions is not { Header.Error: null })

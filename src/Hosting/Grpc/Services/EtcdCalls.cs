@@ -28,10 +28,9 @@ internal sealed class EtcdCalls(NodeActors actors)
     {
         Check(request);
         var isRepeatable = RequestRules.IsRepeatable(request);
-        var timeout =
-            !isRepeatable ? _writeTimeout
-            : request.Poll is { WaitId: not 0 } ? EventPoll.MaxWait + _readTimeout
-            : _readTimeout;
+        var timeout = isRepeatable ? _readTimeout : _writeTimeout;
+        if (isRepeatable && request.Poll is { WaitId: not 0 })
+            timeout += EventPoll.MaxWait;
         var began = Stopwatch.GetTimestamp();
         while (true)
         {

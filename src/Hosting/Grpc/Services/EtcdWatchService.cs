@@ -37,7 +37,8 @@ internal sealed class EtcdWatchService(EtcdCalls calls) : Watch.WatchBase
         CancellationToken cancellation
     )
     {
-        var (watches, age) = (new WatchSet(Random.Shared.NextInt64(1, long.MaxValue)), Stopwatch.StartNew());
+        var watches = new WatchSet(Random.Shared.NextInt64(1, long.MaxValue));
+        var age = Stopwatch.StartNew();
         while (true)
         {
             var next = requests.ReadAsync(cancellation).AsTask();

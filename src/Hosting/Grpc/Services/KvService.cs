@@ -244,7 +244,8 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
         BatchCommandsRequest batch
     )
     {
-        var (admitted, refusals) = (batch, default(BatchCommandsResponse));
+        var admitted = batch;
+        var refusals = default(BatchCommandsResponse);
         for (var i = 0; i < batch.RequestIds.Count; i++)
         {
             var request = i < batch.Requests.Count ? batch.Requests[i] : new BatchCommandsRequest.Types.Request();

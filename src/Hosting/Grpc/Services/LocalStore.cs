@@ -80,7 +80,8 @@ internal sealed class LocalStore(
 
         public WatchedGateway(IActorRef actor, MemoryQuota responseMemory)
         {
-            (Actor, ResponseMemory) = (actor, responseMemory);
+            Actor = actor;
+            ResponseMemory = responseMemory;
             _ = WatchAsync();
         }
 

@@ -27,11 +27,12 @@ internal sealed class Redirections(TimeProvider time)
     public async Task EndAsync()
     {
         var start = time.GetTimestamp();
-        while (
-            time.GetElapsedTime(start) < _maxWait
-            && _quietPeriod - time.GetElapsedTime(Volatile.Read(ref _last)) is var left
-            && left > TimeSpan.Zero
-        )
+        while (time.GetElapsedTime(start) < _maxWait)
+        {
+            var left = _quietPeriod - time.GetElapsedTime(Volatile.Read(ref _last));
+            if (left <= TimeSpan.Zero)
+                break;
             await Task.Delay(left, time).ConfigureAwait(false);
+        }
     }
 }

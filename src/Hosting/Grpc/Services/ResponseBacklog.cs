@@ -27,7 +27,8 @@ internal sealed class ResponseBacklog
     public int Add(BatchCommandsResponse batch, out bool areReadsRefused)
     {
         var bytes = batch.CalculateSize();
-        areReadsRefused = Volatile.Read(ref _bytes) is var waiting and > 0 && waiting + bytes > MaxBytes;
+        var waiting = Volatile.Read(ref _bytes);
+        areReadsRefused = waiting > 0 && waiting + bytes > MaxBytes;
         if (areReadsRefused)
         {
             for (var i = 0; i < batch.Responses.Count; i++)

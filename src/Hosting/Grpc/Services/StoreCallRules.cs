@@ -36,11 +36,13 @@ internal sealed class StoreCallRules(uint maxResponseBytes, Redirections redirec
         switch (response)
         {
             case RawScanResponse { ResumeKey.IsEmpty: false } scan:
-                (scan.ResumeKey, scan.RegionError) = (ByteString.Empty, Busy());
+                scan.ResumeKey = ByteString.Empty;
+                scan.RegionError = Busy();
                 scan.Kvs.Clear();
                 break;
             case ScanResponse { ResumeKey.IsEmpty: false } scan:
-                (scan.ResumeKey, scan.RegionError) = (ByteString.Empty, Busy());
+                scan.ResumeKey = ByteString.Empty;
+                scan.RegionError = Busy();
                 scan.Pairs.Clear();
                 break;
             case BatchGetResponse get when get.Pairs.Any(p => p.Error is { Retryable.Length: > 0, Conflict: null }):

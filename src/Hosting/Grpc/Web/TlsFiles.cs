@@ -24,7 +24,9 @@ internal sealed class TlsFiles
     /// <exception cref="IOException">The files cannot be used.</exception>
     public TlsFiles(TlsSettings settings, Action<string, Exception?> report, TimeProvider time)
     {
-        (_settings, _report, _time) = (settings, report, time);
+        _settings = settings;
+        _report = report;
+        _time = time;
         try
         {
             _contents = Read(settings);

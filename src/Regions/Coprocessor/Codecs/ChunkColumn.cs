@@ -102,7 +102,8 @@ internal sealed class ChunkColumn(SqlType type)
         output.WriteZeros(_width == 0 ? sizeof(long) : 0);
         output.Write(_ends.WrittenSpan);
         output.Write(_values.WrittenSpan);
-        (_rows, _nulls) = (0, 0);
+        _rows = 0;
+        _nulls = 0;
         _hasValue.Clear();
         _ends.ResetWrittenCount();
         _values.ResetWrittenCount();

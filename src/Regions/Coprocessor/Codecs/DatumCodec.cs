@@ -107,10 +107,13 @@ internal static class DatumCodec
                 output.Write(value.Bytes);
                 break;
             case Kind.Time or Kind.UtcTime:
-                var time =
-                    value.Kind == Kind.UtcTime ? value.UtcTime
-                    : type.Code == ColumnType.Timestamp ? value.Time.ToUtc(session.Zone)
-                    : value.Time;
+                SqlTime time;
+                if (value.Kind == Kind.UtcTime)
+                    time = value.UtcTime;
+                else if (type.Code == ColumnType.Timestamp)
+                    time = value.Time.ToUtc(session.Zone);
+                else
+                    time = value.Time;
                 Tagged(Tag.SortableUnsigned).WriteBigEndian(time.Packed);
                 break;
             case Kind.Duration:

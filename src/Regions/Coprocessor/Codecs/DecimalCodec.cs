@@ -23,7 +23,8 @@ internal static class DecimalCodec
 
     public static SqlDecimal Read(ref ByteReader reader)
     {
-        var (precision, scale) = (reader.ReadByte(), reader.ReadByte());
+        var precision = reader.ReadByte();
+        var scale = reader.ReadByte();
         if (
             precision < scale
             || reader.IsAtEnd
@@ -31,13 +32,18 @@ internal static class DecimalCodec
         )
             throw RefusalException.Malformed($"a decimal has precision {precision} and scale {scale}");
         var isNegative = reader.Rest.Span[0] < 0x80;
-        var (coefficient, width, firstBit) = (BigInteger.Zero, 0, 0x80);
+        var coefficient = BigInteger.Zero;
+        var width = 0;
+        var firstBit = 0x80;
         for (int position = precision - scale, digits; position > -scale; position -= digits)
         {
             digits = GroupAt(position, scale);
             var group = 0L;
             foreach (var part in reader.Read(BytesForDigits[digits]).Span)
-                (group, firstBit) = (group << 8 | (byte)((isNegative ? ~part : part) ^ firstBit), 0);
+            {
+                group = group << 8 | (byte)((isNegative ? ~part : part) ^ firstBit);
+                firstBit = 0;
+            }
             if (group >= PowersOfTen[digits])
                 throw RefusalException.Malformed("a decimal has too many digits");
             var word = position > 0 ? group : group * PowersOfTen[Word - digits];
@@ -51,17 +57,16 @@ internal static class DecimalCodec
 
     public static void Write(ArrayBufferWriter<byte> output, SqlDecimal value)
     {
-        var (scale, magnitude) = (value.Scale, BigInteger.Abs(value.Coefficient));
+        var scale = value.Scale;
+        var magnitude = BigInteger.Abs(value.Coefficient);
         var first = Math.Max(value.Width, scale == 0 ? 1 : 0);
         output.Write([(byte)(first + scale), (byte)scale]);
         for (int position = first, digits; position > -scale; position -= digits)
         {
             digits = GroupAt(position, scale);
             var below = value.FractionWords * Word + position - digits;
-            var (group, bytes) = (
-                (long)(magnitude / SqlDecimal.PowerOfTen(below) % SqlDecimal.PowerOfTen(digits)),
-                BytesForDigits[digits]
-            );
+            var group = (long)(magnitude / SqlDecimal.PowerOfTen(below) % SqlDecimal.PowerOfTen(digits));
+            var bytes = BytesForDigits[digits];
             output.WriteBigEndian(
                 (value.Sign < 0 ? ~group : group) ^ (position == first ? 1L << 8 * bytes - 1 : 0),
                 bytes

@@ -29,7 +29,9 @@ internal sealed class IndexDecoder(IReadOnlyList<ColumnInfo> columns) : RowDecod
 
     public override Datum[] Decode(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value)
     {
-        var (inKey, tail, parts) = (After(PrefixBytes, key), new ByteReader(value), default(ByteReader));
+        var inKey = After(PrefixBytes, key);
+        var tail = new ByteReader(value);
+        var parts = default(ByteReader);
         if (value.Length > MaxShortValueBytes)
             parts = new ByteReader(tail.Read(value.Length - 1 - tail.ReadByte()));
         var countsSpaces = parts.TrySkip(125) && parts.ReadByte() == 1;
@@ -40,12 +42,17 @@ internal sealed class IndexDecoder(IReadOnlyList<ColumnInfo> columns) : RowDecod
         var originals = parts.Rest.Span is [RowV2.Marker, ..] ? new RowV2(parts.Rest) : default;
         for (var i = 0; i < Row.Length; i++)
         {
-            var (id, type) = (Columns[i].ColumnId, Types[i]);
-            var stored =
-                id == PartitionColumn ? partition ?? TableIdOf(key)
-                : !inKey.IsAtEnd ? DatumCodec.Read(ref inKey)
-                : !handle.IsAtEnd ? DatumCodec.Read(ref handle)
-                : tail.ReadBigEndian();
+            var id = Columns[i].ColumnId;
+            var type = Types[i];
+            Datum stored;
+            if (id == PartitionColumn)
+                stored = partition ?? TableIdOf(key);
+            else if (!inKey.IsAtEnd)
+                stored = DatumCodec.Read(ref inKey);
+            else if (!handle.IsAtEnd)
+                stored = DatumCodec.Read(ref handle);
+            else
+                stored = tail.ReadBigEndian();
             Row[i] =
                 stored.Kind == Kind.String
                     ? Restore(stored, originals, id, type, countsSpaces)

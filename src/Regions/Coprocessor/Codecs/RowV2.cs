@@ -25,7 +25,8 @@ internal readonly ref struct RowV2
     public RowV2(ReadOnlyMemory<byte> bytes)
     {
         var header = ByteReader.Slice(bytes, 0, HeaderBytes).Span;
-        (_isLarge, _valueCount) = ((header[1] & 1) != 0, BinaryPrimitives.ReadUInt16LittleEndian(header[2..]));
+        _isLarge = (header[1] & 1) != 0;
+        _valueCount = BinaryPrimitives.ReadUInt16LittleEndian(header[2..]);
         var idBytes = (_valueCount + BinaryPrimitives.ReadUInt16LittleEndian(header[4..])) * (_isLarge ? 4 : 1);
         var directory = ByteReader.Slice(bytes, HeaderBytes, idBytes + _valueCount * (_isLarge ? 4 : 2)).Span;
         _ids = directory[..idBytes];

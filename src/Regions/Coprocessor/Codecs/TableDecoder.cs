@@ -71,9 +71,10 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
         var reader = place >= 0 ? After(PrefixBytes, key) : new ByteReader(column.DefaultVal.Memory);
         for (; place > 0; place--)
             DatumCodec.Read(ref reader);
-        return !reader.IsAtEnd ? DatumCodec.Read(ref reader)
-            : Types[index].IsNotNull
-                ? throw RefusalException.Malformed($"a row lacks column {column.ColumnId}, which is NOT NULL")
-            : Datum.Null;
+        if (!reader.IsAtEnd)
+            return DatumCodec.Read(ref reader);
+        if (Types[index].IsNotNull)
+            throw RefusalException.Malformed($"a row lacks column {column.ColumnId}, which is NOT NULL");
+        return Datum.Null;
     }
 }

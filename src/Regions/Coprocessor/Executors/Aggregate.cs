@@ -26,7 +26,10 @@ internal sealed class Aggregate
 
     private Aggregate(ExprType function, SqlType type, Expression argument, Session session)
     {
-        (_function, Type, _argumentType, _session) = (function, type, argument.Type, session);
+        _function = function;
+        Type = type;
+        _argumentType = argument.Type;
+        _session = session;
         _argument = argument.As(
             function == ExprType.Sum && argument.Constant is not null ? type.Kind : argument.Type.Kind,
             session
@@ -44,7 +47,8 @@ internal sealed class Aggregate
             throw RefusalException.Unsupported(
                 $"the aggregate {call.Tp} with DISTINCT, or with {call.Children.Count} arguments"
             );
-        var (type, argument) = (SqlType.Of(call.FieldType), Expression.Compile(child, columns, session));
+        var type = SqlType.Of(call.FieldType);
+        var argument = Expression.Compile(child, columns, session);
         return call.Tp switch
         {
             ExprType.Avg =>
@@ -70,7 +74,8 @@ internal sealed class Aggregate
         var value = _argument(row);
         if (value.IsNull && _function != ExprType.First)
             return 0;
-        var (isFirst, old) = (state.Count++ == 0, state.Value);
+        var isFirst = state.Count++ == 0;
+        var old = state.Value;
         switch (_function)
         {
             case ExprType.Sum when Type.Kind == Kind.Real:
@@ -83,10 +88,12 @@ internal sealed class Aggregate
                 state.Value = old.Decimal.Add(value.Decimal);
                 return 0;
             case ExprType.AggBitAnd or ExprType.AggBitOr or ExprType.AggBitXor when !isFirst:
-                state.Value =
-                    _function == ExprType.AggBitAnd ? old.Bits & value.Bits
-                    : _function == ExprType.AggBitOr ? old.Bits | value.Bits
-                    : old.Bits ^ value.Bits;
+                state.Value = _function switch
+                {
+                    ExprType.AggBitAnd => old.Bits & value.Bits,
+                    ExprType.AggBitOr => old.Bits | value.Bits,
+                    _ => old.Bits ^ value.Bits,
+                };
                 return 0;
             case not ExprType.Count when isFirst:
             case ExprType.Min when _order!(value, old) < 0:

@@ -53,7 +53,8 @@ internal sealed class AggregationStage(Aggregate[] aggregates, Expression[] grou
         _key.ResetWrittenCount();
         for (var i = 0; i < _values.Length; i++)
         {
-            var (value, start) = (_values[i] = _groupBy[i](row), _key.WrittenCount);
+            var value = _values[i] = _groupBy[i](row);
+            var start = _key.WrittenCount;
             if (!value.IsNull)
                 ChunkColumn.WriteValue(_key, value, groupBy[i].Type);
             Session.Spend(_key.WrittenCount - start);

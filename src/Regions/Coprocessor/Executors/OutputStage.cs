@@ -38,7 +38,8 @@ internal sealed class OutputStage(SqlType[] input, IReadOnlyList<uint> offsets, 
             MemoryBytes += 2 * bytes;
         }
 
-        if (++_rows == ChunkRows || _bytes >= ChunkBytes)
+        _rows++;
+        if (_rows == ChunkRows || _bytes >= ChunkBytes)
             EndChunk();
         return Produce(row);
     }
@@ -51,7 +52,8 @@ internal sealed class OutputStage(SqlType[] input, IReadOnlyList<uint> offsets, 
             column.MoveTo(_chunk);
         Chunks.Add(new Chunk { RowsData = ByteString.CopyFrom(_chunk.WrittenSpan) });
         _chunk.ResetWrittenCount();
-        (_rows, _bytes) = (0, 0);
+        _rows = 0;
+        _bytes = 0;
     }
 
     private int WriteDatum(Datum value, SqlType type)

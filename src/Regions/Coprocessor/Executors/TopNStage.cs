@@ -26,7 +26,8 @@ internal sealed class TopNStage : Stage
         [
             .. order.Select(item => (item.By.As(item.By.Type.Kind, session), OrderOf(item.By.Type), item.IsDescending)),
         ];
-        (_limit, _key) = (limit, new Datum[_order.Length]);
+        _limit = limit;
+        _key = new Datum[_order.Length];
         _rows = new(
             Comparer<(Datum[] Key, long Arrival)>.Create(
                 (a, b) => Compare(b.Key, a.Key) is not 0 and var keys ? keys : b.Arrival.CompareTo(a.Arrival)

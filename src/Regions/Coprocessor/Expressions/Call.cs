@@ -29,7 +29,8 @@ internal sealed record Call(SqlType Type, Expression[] Arguments, Session Sessio
     /// <inheritdoc cref="Map(Kind, Func{Datum, Datum})"/>
     public Evaluator Map(Kind first, Kind second, Func<Datum, Datum, Datum> function)
     {
-        var (left, right) = (Argument(0, first), Argument(1, second));
+        var left = Argument(0, first);
+        var right = Argument(1, second);
         return row =>
             (left(row), right(row)) is ({ IsNull: false } a, { IsNull: false } b) ? function(a, b) : Datum.Null;
     }
@@ -37,7 +38,9 @@ internal sealed record Call(SqlType Type, Expression[] Arguments, Session Sessio
     /// <inheritdoc cref="Map(Kind, Func{Datum, Datum})"/>
     public Evaluator Map(Kind first, Kind second, Kind third, Func<Datum, Datum, Datum, Datum> function)
     {
-        var (x, y, z) = (Argument(0, first), Argument(1, second), Argument(2, third));
+        var x = Argument(0, first);
+        var y = Argument(1, second);
+        var z = Argument(2, third);
         return row =>
             (x(row), y(row), z(row)) is ({ IsNull: false } a, { IsNull: false } b, { IsNull: false } c)
                 ? function(a, b, c)

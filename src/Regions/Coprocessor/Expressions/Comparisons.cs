@@ -49,14 +49,21 @@ internal static class Comparisons
 
     private static Evaluator NullSafeEqual(Call call, Kind kind)
     {
-        var (left, right, order) = (call.Argument(0, kind), call.Argument(1, kind), OrderOf(call, kind));
+        var left = call.Argument(0, kind);
+        var right = call.Argument(1, kind);
+        var order = OrderOf(call, kind);
         return row =>
-            (left(row), right(row)) is var (a, b) && (a.IsNull || b.IsNull ? a.IsNull == b.IsNull : order(a, b) == 0);
+        {
+            var a = left(row);
+            var b = right(row);
+            return a.IsNull || b.IsNull ? a.IsNull == b.IsNull : order(a, b) == 0;
+        };
     }
 
     private static Evaluator In(Call call, Kind kind)
     {
-        var (subject, order) = (call.Argument(0, kind), OrderOf(call, kind));
+        var subject = call.Argument(0, kind);
+        var order = OrderOf(call, kind);
         // Lists can have thousands of constants, so those are sorted. Strings are sorted by their keys, which order invalid text, too.
         var collation = kind == Kind.String ? Collation.Of(call.Type.CollationId) : null;
         var keyOrder = Comparer<Datum>.Create(Datum.OrderOf(kind, collationId: 0));
@@ -70,7 +77,8 @@ internal static class Comparisons
         return row =>
         {
             var value = subject(row);
-            var (isFound, isUnknown) = (!value.IsNull && keys.Contains(KeyOf(value)), value.IsNull);
+            var isFound = !value.IsNull && keys.Contains(KeyOf(value));
+            var isUnknown = value.IsNull;
             foreach (var other in others)
             {
                 var item = other(row);
@@ -86,7 +94,8 @@ internal static class Comparisons
 
     private static Evaluator Field(Call call, Kind kind, Comparison<Datum> order)
     {
-        var (subject, items) = (call.Argument(0, kind), call.Rest(1, kind));
+        var subject = call.Argument(0, kind);
+        var items = call.Rest(1, kind);
         return row =>
         {
             var value = subject(row);

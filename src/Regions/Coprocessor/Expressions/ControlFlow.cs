@@ -52,11 +52,20 @@ internal static class ControlFlow
     /// <param name="decisive">The value of one side that makes the other one irrelevant.</param>
     private static Evaluator Connect(Call call, bool decisive)
     {
-        var (left, right) = (call.Argument(0, Kind.Int), call.Argument(1, Kind.Int));
+        var left = call.Argument(0, Kind.Int);
+        var right = call.Argument(1, Kind.Int);
         return row =>
-            left(row) is var a && Decides(a) || right(row) is var b && Decides(b) ? decisive
-            : a.IsNull || b.IsNull ? Datum.Null
-            : !decisive;
+        {
+            var a = left(row);
+            if (Decides(a))
+                return decisive;
+            var b = right(row);
+            if (Decides(b))
+                return decisive;
+            if (a.IsNull || b.IsNull)
+                return Datum.Null;
+            return !decisive;
+        };
 
         bool Decides(Datum value) => !value.IsNull && value.Bits != 0 == decisive;
     }
@@ -95,5 +104,9 @@ internal static class ControlFlow
         };
 
     private static Evaluator WithFsp(Evaluator evaluate, int fsp) =>
-        row => evaluate(row) is var value && value.Kind == Kind.Time ? value.Time.As(value.Time.Type, fsp) : value;
+        row =>
+        {
+            var value = evaluate(row);
+            return value.Kind == Kind.Time ? value.Time.As(value.Time.Type, fsp) : value;
+        };
 }

@@ -41,7 +41,13 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
     public Evaluator As(Kind kind, Session session)
     {
         if (kind == Kind.String && Type.IsHybrid)
-            return row => Evaluate(row) is var value && value.Kind == Kind.Int ? Type.StringOf(value.Bits) : value;
+        {
+            return row =>
+            {
+                var value = Evaluate(row);
+                return value.Kind == Kind.Int ? Type.StringOf(value.Bits) : value;
+            };
+        }
         if (Constant is not { IsNull: false } constant || constant.Kind == kind)
             return Evaluate;
         // A literal such as 0x41 is a string, or the number with these bytes.
@@ -81,10 +87,10 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
             ExprType.String or ExprType.Bytes or ExprType.MysqlBit => reader.Rest,
             ExprType.MysqlDecimal => AsWritten(DecimalCodec.Read(ref reader), type),
             ExprType.MysqlDuration => new SqlDuration(reader.ReadSortable()),
-            ExprType.MysqlTime when SqlTime.Unpack(reader.ReadBigEndian(), type) is var time => type.Code
-            == ColumnType.Timestamp
-                ? Datum.OfUtcTime(time)
-                : time,
+            ExprType.MysqlTime when type.Code == ColumnType.Timestamp => Datum.OfUtcTime(
+                SqlTime.Unpack(reader.ReadBigEndian(), type)
+            ),
+            ExprType.MysqlTime => SqlTime.Unpack(reader.ReadBigEndian(), type),
             ExprType.TiDbvectorFloat32 => DatumCodec.ReadContent(ref reader, Kind.Vector),
             _ => throw RefusalException.Unsupported($"expressions of type {expr.Tp}"),
         };
@@ -94,8 +100,10 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
     private static SqlDecimal AsWritten(SqlDecimal number, SqlType type)
     {
         number = number with { Width = Math.Max(number.Width, number.FractionWords < SqlDecimal.MaxWords ? 1 : 0) };
-        return number.Scale < type.Scale ? number.Round(type.Scale)
-            : type.Scale < 0 ? number
-            : number with { DisplayScale = type.Scale };
+        if (number.Scale < type.Scale)
+            return number.Round(type.Scale);
+        if (type.Scale < 0)
+            return number;
+        return number with { DisplayScale = type.Scale };
     }
 }

@@ -26,11 +26,13 @@ internal static class JsonFunctions
 
     private static Evaluator Extract(Call call)
     {
-        var (document, texts) = (call.Argument(0, Kind.Json), call.Rest(1, Kind.String));
+        var document = call.Argument(0, Kind.Json);
+        var texts = call.Rest(1, Kind.String);
         var parsers = texts.Select((_, i) => PathAt(call, i + 1)).ToList();
         return row =>
         {
-            var (value, paths) = (document(row), Array.ConvertAll(texts, text => text(row)));
+            var value = document(row);
+            var paths = Array.ConvertAll(texts, text => text(row));
             if (value.IsNull || paths.Any(path => path.IsNull))
                 return Datum.Null;
             return Extract(value.Json, [.. paths.Zip(parsers, (path, parse) => parse(path))], call.Session);
@@ -64,10 +66,14 @@ internal static class JsonFunctions
             LengthOf(Extract(document.Json, [parse(path)], call.Session))
         );
 
-        static Datum LengthOf(Json? json) =>
-            json is null ? Datum.Null
-            : json.IsContainer ? json.Members.Length
-            : 1;
+        static Datum LengthOf(Json? json)
+        {
+            if (json is null)
+                return Datum.Null;
+            if (json.IsContainer)
+                return json.Members.Length;
+            return 1;
+        }
     }
 
     private static Evaluator Contains(Call call)

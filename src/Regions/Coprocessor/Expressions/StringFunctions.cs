@@ -73,9 +73,13 @@ internal static class StringFunctions
     {
         // GBK has its own capital letters.
         _ = Collation.Of(call[0].Type.CollationId);
-        return ReadAll(call, text =>
-            Utf8Text.Map(text.Bytes, rune => change(rune) is var other && IsNew(rune) || IsNew(other) ? rune : other)
-        );
+        return ReadAll(call, text => Utf8Text.Map(text.Bytes, ChangeOld));
+
+        Rune ChangeOld(Rune rune)
+        {
+            var other = change(rune);
+            return IsNew(rune) || IsNew(other) ? rune : other;
+        }
     }
 
     // .NET's invariant culture leaves out the mappings from other letters to ASCII.
@@ -106,13 +110,16 @@ internal static class StringFunctions
         row =>
         {
             var between = separator?.Invoke(row) ?? "";
-            var (output, count) = (new ArrayBufferWriter<byte>(), 0);
+            var output = new ArrayBufferWriter<byte>();
+            var count = 0;
             foreach (var part in parts)
             {
                 if (part(row) is not { IsNull: false } text || between.IsNull)
                     continue;
                 session.Spend(between.Bytes.Length + text.Bytes.Length);
-                output.Write(count++ == 0 ? [] : between.Bytes);
+                if (count > 0)
+                    output.Write(between.Bytes);
+                count++;
                 output.Write(text.Bytes);
             }
 
@@ -140,7 +147,8 @@ internal static class StringFunctions
 
     private static Evaluator Elt(Call call)
     {
-        var (position, items) = (call.Argument(0, Kind.Int), call.Rest(1, Kind.String));
+        var position = call.Argument(0, Kind.Int);
+        var items = call.Rest(1, Kind.String);
         return row =>
             position(row) is { IsNull: false, Bits: > 0 and var n } && n <= items.Length
                 ? items[n - 1](row)

@@ -60,8 +60,11 @@ internal static class TimeFunctions
             // TiDB and TiKV drop a % at the end. MySQL keeps it.
             if (format[i] != '%')
                 text.Append(format[i]);
-            else if (++i < format.Length)
+            else if (i + 1 < format.Length)
+            {
+                i++;
                 text.Append(FormatPart(time, format[i]));
+            }
         }
 
         return text.ToString();

@@ -23,7 +23,8 @@ internal sealed class DagJob : Job
 
     public DagJob(DAGRequest request)
     {
-        (_request, _session) = (request, new Session(request));
+        _request = request;
+        _session = new Session(request);
         (_decoder, IsDescending) = request.Executors switch
         {
             { Count: > MaxExecutors } => throw RefusalException.Malformed(

@@ -72,7 +72,9 @@ internal sealed class IndexStatisticsJob(AnalyzeIndexReq request) : Job
         if (_rows == 0 || IsLastBucketFull)
             _buckets.Add(new Bucket { LowerBound = value });
         var last = _buckets[^1];
-        (last.UpperBound, last.Repeats, last.Ndv) = (value, 0, last.Ndv + 1);
+        last.UpperBound = value;
+        last.Repeats = 0;
+        last.Ndv++;
     }
 
     private void EndValue()

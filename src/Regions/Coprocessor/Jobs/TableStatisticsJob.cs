@@ -30,11 +30,9 @@ internal sealed class TableStatisticsJob : Job
 
     public TableStatisticsJob(AnalyzeColumnsReq request, Random random)
     {
-        (_request, _random, _decoder) = (
-            request,
-            random,
-            new TableDecoder(request.ColumnsInfo, request.PrimaryColumnIds)
-        );
+        _request = request;
+        _random = random;
+        _decoder = new TableDecoder(request.ColumnsInfo, request.PrimaryColumnIds);
         _columns = new (int, int, ulong)[request.ColumnsInfo.Count];
         var groups = _columns
             .Select((_, i) => new long[] { i })
@@ -88,7 +86,8 @@ internal sealed class TableStatisticsJob : Job
         _encoded.ResetWrittenCount();
         for (var i = 0; i < row.Length; i++)
         {
-            var (type, start) = (_decoder.Types[i], _encoded.WrittenCount);
+            var type = _decoder.Types[i];
+            var start = _encoded.WrittenCount;
             _session.Spend(row[i].Size);
             DatumCodec.Write(_encoded, row[i], type, _session);
             var datum = _encoded.WrittenSpan[start..];

@@ -20,8 +20,8 @@ internal static class ByteWriter
         /// <summary>Writes the lowest bytes of a number.</summary>
         public void WriteBigEndian(long value, int bytes = sizeof(long))
         {
-            while (bytes-- > 0)
-                output.WriteByte((byte)(value >> 8 * bytes));
+            for (var i = bytes - 1; i >= 0; i--)
+                output.WriteByte((byte)(value >> 8 * i));
         }
 
         public void WriteZeros(int count)

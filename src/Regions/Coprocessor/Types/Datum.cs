@@ -29,8 +29,13 @@ internal readonly struct Datum
     /// <summary>The value itself or, for a part of an array, its offset and length.</summary>
     private readonly long _bits;
 
-    private Datum(Kind kind, long bits, object? reference = null, bool isUnsigned = false) =>
-        (Kind, _bits, _reference, IsUnsigned) = (kind, bits, reference, isUnsigned);
+    private Datum(Kind kind, long bits, object? reference = null, bool isUnsigned = false)
+    {
+        Kind = kind;
+        _bits = bits;
+        _reference = reference;
+        IsUnsigned = isUnsigned;
+    }
 
     public static Datum Null => default;
 
@@ -107,14 +112,15 @@ internal readonly struct Datum
             Kind.Int => (a, b) => a.Integer.CompareTo(b.Integer),
             Kind.Real => (a, b) => a.Real.CompareTo(b.Real),
             Kind.Decimal => (a, b) => a.Decimal.CompareTo(b.Decimal),
-            Kind.String when Collation.Of(collationId) is var collation => (a, b) =>
-                collation.Compare(a.Bytes, b.Bytes),
+            Kind.String => OrderOf(Collation.Of(collationId)),
             Kind.Time => (a, b) => a.Time.CompareTo(b.Time),
             Kind.Duration => (a, b) => a.Duration.Nanoseconds.CompareTo(b.Duration.Nanoseconds),
             Kind.Json => (a, b) => a.Json.CompareTo(b.Json),
             _ => (a, b) =>
                 MemoryMarshal.Cast<byte, float>(a.Bytes).SequenceCompareTo(MemoryMarshal.Cast<byte, float>(b.Bytes)),
         };
+
+    private static Comparison<Datum> OrderOf(Collation collation) => (a, b) => collation.Compare(a.Bytes, b.Bytes);
 
     /// <summary>Reads the bits of an integer with or without a sign. Other values stay as they are.</summary>
     public Datum WithSign(bool isUnsigned) => new(Kind, _bits, _reference, isUnsigned);

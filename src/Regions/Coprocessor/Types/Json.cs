@@ -59,10 +59,17 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
 
     public Int128 Integer => type == JsonType.Unsigned ? (ulong)Bits : Bits;
 
-    public double Real =>
-        type == JsonType.Double ? BitConverter.Int64BitsToDouble(Bits)
-        : type == JsonType.Unsigned ? (ulong)Bits
-        : Bits;
+    public double Real
+    {
+        get
+        {
+            if (type == JsonType.Double)
+                return BitConverter.Int64BitsToDouble(Bits);
+            if (type == JsonType.Unsigned)
+                return (ulong)Bits;
+            return Bits;
+        }
+    }
 
     /// <summary>The content of a string or an opaque value.</summary>
     public ReadOnlyMemory<byte> Bytes
@@ -108,11 +115,12 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
                 _ => 0,
             }
         );
+        if (type is JsonType.String or JsonType.Opaque)
+            reader.Read(reader.ReadVarint());
         var length = type switch
         {
             JsonType.Object or JsonType.Array => reader.ReadUInt32(),
-            JsonType.String or JsonType.Opaque when reader.Read(reader.ReadVarint()) is var _ => bytes.Length
-                - reader.Rest.Length,
+            JsonType.String or JsonType.Opaque => bytes.Length - reader.Rest.Length,
             JsonType.Literal => 1L,
             JsonType.Duration => 12,
             >= JsonType.Integer and <= JsonType.Timestamp => 8,
@@ -148,7 +156,8 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
     /// <param name="keys">The sorted keys of an object; null for an array.</param>
     public static Json OfMembers(ICollection<Json> values, ICollection<byte[]>? keys = null)
     {
-        var (entries, content) = (new ArrayBufferWriter<byte>(), new ArrayBufferWriter<byte>());
+        var entries = new ArrayBufferWriter<byte>();
+        var content = new ArrayBufferWriter<byte>();
         var start = HeaderBytes + values.Count * (ValueEntryBytes + (keys is null ? 0 : KeyEntryBytes));
         foreach (var key in keys ?? [])
         {

@@ -54,11 +54,16 @@ internal sealed partial class JsonPath
         ValuesOf(json).SelectMany(WithDescendants).Prepend(json);
 
     /// <returns>The index, negative if it counts from the end; null if it is too large.</returns>
-    private static long? ReadPosition(string text) =>
-        text == "last" ? -1
-        : !uint.TryParse(text.Split('-')[^1], CultureInfo.InvariantCulture, out var number) ? null
-        : text[0] == 'l' ? -1L - number
-        : number;
+    private static long? ReadPosition(string text)
+    {
+        if (text == "last")
+            return -1;
+        if (!uint.TryParse(text.Split('-')[^1], CultureInfo.InvariantCulture, out var number))
+            return null;
+        if (text[0] == 'l')
+            return -1L - number;
+        return number;
+    }
 
     private static IEnumerable<Json> Elements(Json json, long first, long last)
     {
@@ -66,7 +71,8 @@ internal sealed partial class JsonPath
         if (json.Type != JsonType.Array)
             return first == 0 && last >= -1 ? [json] : [];
         var count = json.Members.Length;
-        (first, last) = (first < 0 ? count + first : first, last < 0 ? count + last : Math.Min(last, count - 1));
+        first = first < 0 ? count + first : first;
+        last = last < 0 ? count + last : Math.Min(last, count - 1);
         // A range that begins before the array is empty in TiDB and TiKV. MySQL shortens it.
         return first < 0 || first > last ? [] : ValuesOf(json).Take((int)first..((int)last + 1));
     }

@@ -45,10 +45,14 @@ internal static class JsonText
 
     /// <summary>Returns the content of a JSON string. A text without quotes stays as it is.</summary>
     /// <exception cref="SqlException">The text has quotes, but is not valid.</exception>
-    public static ReadOnlyMemory<byte> Unquote(ReadOnlyMemory<byte> text) =>
-        text.Span is not [(byte)'"', .. var content, (byte)'"'] ? text
-        : IsValid(text) ? Unescape(content)
-        : throw Invalid();
+    public static ReadOnlyMemory<byte> Unquote(ReadOnlyMemory<byte> text)
+    {
+        if (text.Span is not [(byte)'"', .. var content, (byte)'"'])
+            return text;
+        if (IsValid(text))
+            return Unescape(content);
+        throw Invalid();
+    }
 
     public static string Format(Json json) => Append(new StringBuilder(), json).ToString();
 
@@ -65,9 +69,12 @@ internal static class JsonText
             JsonTokenType.StartObject => ReadObject(ref reader, session),
             JsonTokenType.StartArray => ReadArray(ref reader, session),
             JsonTokenType.String => Json.OfString(Unescape(reader.ValueSpan)),
-            JsonTokenType.Number => reader.TryGetInt64(out var signed) ? Json.Of(JsonType.Integer, signed)
-            : reader.TryGetUInt64(out var unsigned) ? Json.Of(JsonType.Unsigned, (long)unsigned)
-            : Json.Of(reader.GetDouble()),
+            JsonTokenType.Number when reader.TryGetInt64(out var signed) => Json.Of(JsonType.Integer, signed),
+            JsonTokenType.Number when reader.TryGetUInt64(out var unsigned) => Json.Of(
+                JsonType.Unsigned,
+                (long)unsigned
+            ),
+            JsonTokenType.Number => Json.Of(reader.GetDouble()),
             JsonTokenType.Null => Json.Null,
             _ => Json.Of(reader.GetBoolean()),
         };
@@ -106,11 +113,17 @@ internal static class JsonText
             var escaped = new StringBuilder();
             for (text = text[plain..]; text is [(byte)'\\', var letter, ..]; text = text[(letter == 'u' ? 6 : 2)..])
             {
-                escaped.Append(
-                    letter == 'u' ? (char)int.Parse(text[2..6], NumberStyles.HexNumber, CultureInfo.InvariantCulture)
-                    : "bfnrt"u8.IndexOf(letter) is >= 0 and var control ? "\b\f\n\r\t"[control]
-                    : (char)letter
-                );
+                var character = (char)letter switch
+                {
+                    'u' => (char)int.Parse(text[2..6], NumberStyles.HexNumber, CultureInfo.InvariantCulture),
+                    'b' => '\b',
+                    'f' => '\f',
+                    'n' => '\n',
+                    'r' => '\r',
+                    't' => '\t',
+                    _ => (char)letter,
+                };
+                escaped.Append(character);
             }
 
             output.Write(Encoding.UTF8.GetBytes(escaped.ToString()));

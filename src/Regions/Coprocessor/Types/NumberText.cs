@@ -12,10 +12,13 @@ internal static partial class NumberText
     {
         var digits = IntegerPrefix().Match(text).ValueSpan;
         isWhole = !digits.IsEmpty && digits.Length == text.Length;
-        return digits.IsEmpty ? 0
-            : Int128.TryParse(digits, CultureInfo.InvariantCulture, out var value) ? value
-            : digits[0] == '-' ? Int128.MinValue
-            : Int128.MaxValue;
+        if (digits.IsEmpty)
+            return 0;
+        if (Int128.TryParse(digits, CultureInfo.InvariantCulture, out var value))
+            return value;
+        if (digits[0] == '-')
+            return Int128.MinValue;
+        return Int128.MaxValue;
     }
 
     /// <param name="acceptsEmpty">True if an empty text is 0 without a warning.</param>
@@ -38,16 +41,24 @@ internal static partial class NumberText
         problem = SqlError.TruncatedWrongValue;
         if (DecimalPrefix().Match(text) is not { Success: true, Groups: var parts } match)
             return SqlDecimal.Zero;
-        var (integer, fraction, rest) = (parts["integer"].Value, parts["fraction"].Value, text[match.Length..]);
+        var integer = parts["integer"].Value;
+        var fraction = parts["fraction"].Value;
+        var rest = text[match.Length..];
         var room = (SqlDecimal.MaxWords - SqlDecimal.WordsOf(integer.Length)) * SqlDecimal.WordDigits;
         if (room < 0)
-            (integer, fraction, problem) = (integer[^SqlDecimal.MaxDigits..], "", SqlError.OutOfRange);
+        {
+            integer = integer[^SqlDecimal.MaxDigits..];
+            fraction = "";
+            problem = SqlError.OutOfRange;
+        }
         else if (fraction.Length > room)
             fraction = fraction[..room];
         else
             problem = null;
-        var (sign, digits) = (text[0] == '-' ? -1 : 1, integer + fraction);
-        var (exponent, isWhole) = (Int128.Zero, rest.Length == 0);
+        var sign = text[0] == '-' ? -1 : 1;
+        var digits = integer + fraction;
+        var exponent = Int128.Zero;
+        var isWhole = rest.Length == 0;
         if (rest is ['e' or 'E', ..])
             exponent = ParseInteger(rest[1..].TrimStart(' ', '\t'), out isWhole);
         if (!isWhole)
@@ -74,10 +85,12 @@ internal static partial class NumberText
         // A double that is cast to FLOAT can overflow. This is TiDB's text: TiKV writes "inf", and MySQL fails.
         if (T.IsInfinity(value))
             return T.IsNegative(value) ? "-Inf" : "+Inf";
-        var (sign, text) = (T.IsNegative(value) ? "-" : "", T.Abs(value).ToString("R", CultureInfo.InvariantCulture));
+        var sign = T.IsNegative(value) ? "-" : "";
+        var text = T.Abs(value).ToString("R", CultureInfo.InvariantCulture);
         if (text.Split('E') is not [var mantissa, var exponent])
             return sign + text;
-        var (digits, point) = (mantissa.Replace(".", ""), 1 + int.Parse(exponent, CultureInfo.InvariantCulture));
+        var digits = mantissa.Replace(".", "");
+        var point = 1 + int.Parse(exponent, CultureInfo.InvariantCulture);
         return sign
             + (
                 point <= 0
@@ -89,7 +102,8 @@ internal static partial class NumberText
     /// <param name="point">The number of digits before the point. It may lie outside of the digits.</param>
     private static SqlDecimal PlacePoint(int sign, string digits, int point, ref SqlError? problem)
     {
-        (point, digits) = (point - (digits.Length - digits.TrimStart('0').Length), digits.Trim('0'));
+        point -= digits.Length - digits.TrimStart('0').Length;
+        digits = digits.Trim('0');
         if (digits.Length == 0)
             return SqlDecimal.Zero;
         if (point > SqlDecimal.MaxDigits)

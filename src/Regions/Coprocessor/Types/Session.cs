@@ -37,7 +37,8 @@ internal sealed class Session(DAGRequest request)
 
     public void Warn(SqlError code, string message)
     {
-        if (WarningCount++ < MaxWarnings)
+        WarningCount++;
+        if (WarningCount <= MaxWarnings)
             Warnings.Add(new Error { Code = (int)code, Msg = message });
     }
 
@@ -76,7 +77,8 @@ internal sealed class Session(DAGRequest request)
     /// </summary>
     public void Spend(long work)
     {
-        if ((_work += work) > MaxWorkPerRow)
+        _work += work;
+        if (_work > MaxWorkPerRow)
             throw new RefusalException(
                 $"the expressions need too much memory or time for one row: {RefusalException.UseScansOnly}"
             );

@@ -108,18 +108,22 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
         var quotient = WithFractionWords(computed + divisor.FractionWords) / divisor.Coefficient;
         var width = Math.Max(0, DigitsOf(quotient) - computed * WordDigits);
         // MySQL reserves the quotient's words by looking only at the first word of each operand.
-        var (a, b) = (FirstWord(), divisor.FirstWord());
+        var a = FirstWord();
+        var b = divisor.FirstWord();
         var words = Math.Min(computed, MaxWords - (a.Position - b.Position + (a.Value >= b.Value ? 1 : 0)));
         isTruncated = Sign != 0 && words < wanted;
-        return Sign == 0 ? ZeroOf(displayScale)
-            : words < 0 ? throw SqlException.OutOfRange("DECIMAL", $"({this} / {divisor})")
-            : new(Shift(quotient, words - computed), words * WordDigits, displayScale, width);
+        if (Sign == 0)
+            return ZeroOf(displayScale);
+        if (words < 0)
+            throw SqlException.OutOfRange("DECIMAL", $"({this} / {divisor})");
+        return new(Shift(quotient, words - computed), words * WordDigits, displayScale, width);
     }
 
     /// <param name="divisor">Not zero.</param>
     public SqlDecimal Remainder(SqlDecimal divisor)
     {
-        var (scale, displayScale) = (Math.Max(Scale, divisor.Scale), Math.Max(DisplayScale, divisor.DisplayScale));
+        var scale = Math.Max(Scale, divisor.Scale);
+        var displayScale = Math.Max(DisplayScale, divisor.DisplayScale);
         var rest = new SqlDecimal(
             WithFractionWords(WordsOf(scale)) % divisor.WithFractionWords(WordsOf(scale)),
             scale,
@@ -149,9 +153,11 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     public int CompareTo(SqlDecimal? other)
     {
         var words = Math.Max(FractionWords, other!.FractionWords);
-        return IsNegative == other.IsNegative ? WithFractionWords(words).CompareTo(other.WithFractionWords(words))
-            : IsNegative ? -1
-            : 1;
+        if (IsNegative == other.IsNegative)
+            return WithFractionWords(words).CompareTo(other.WithFractionWords(words));
+        if (IsNegative)
+            return -1;
+        return 1;
     }
 
     public double ToDouble() => double.Parse(ToString(), CultureInfo.InvariantCulture);
@@ -174,10 +180,14 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
         return digits;
     }
 
-    private static BigInteger Shift(BigInteger value, int words) =>
-        words == 0 ? value
-        : words > 0 ? value * _powers[words * WordDigits]
-        : value / _powers[-words * WordDigits];
+    private static BigInteger Shift(BigInteger value, int words)
+    {
+        if (words == 0)
+            return value;
+        if (words > 0)
+            return value * _powers[words * WordDigits];
+        return value / _powers[-words * WordDigits];
+    }
 
     private BigInteger WithFractionWords(int words) => Shift(Coefficient, words - FractionWords);
 
@@ -191,7 +201,8 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     /// <param name="isDifference">True if the magnitudes are subtracted.</param>
     private SqlDecimal Combine(SqlDecimal other, bool isDifference)
     {
-        var (scale, displayScale) = (Math.Max(Scale, other.Scale), Math.Max(DisplayScale, other.DisplayScale));
+        var scale = Math.Max(Scale, other.Scale);
+        var displayScale = Math.Max(DisplayScale, other.DisplayScale);
         var fractionWords = WordsOf(scale);
         var sum = WithFractionWords(fractionWords) + other.WithFractionWords(fractionWords);
         if (isDifference && sum.IsZero)
@@ -205,9 +216,10 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
                 >= _powers[WordDigits] - 1
         )
             words++;
-        return words > MaxWords ? throw SqlException.OutOfRange("DECIMAL", $"({this} + {other})")
-            : words + fractionWords > MaxWords
-                ? throw new SqlException(SqlError.DataTruncated, $"Data truncated in '({this} + {other})'")
-            : new(sum, scale, displayScale, words * WordDigits);
+        if (words > MaxWords)
+            throw SqlException.OutOfRange("DECIMAL", $"({this} + {other})");
+        if (words + fractionWords > MaxWords)
+            throw new SqlException(SqlError.DataTruncated, $"Data truncated in '({this} + {other})'");
+        return new(sum, scale, displayScale, words * WordDigits);
     }
 }

@@ -29,10 +29,17 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
 
     public int Microsecond => Field(4, 20);
 
-    public ColumnType Type =>
-        Field(1, 3) == 7 ? ColumnType.Date
-        : Field(0, 1) == 1 ? ColumnType.Timestamp
-        : ColumnType.DateTime;
+    public ColumnType Type
+    {
+        get
+        {
+            if (Field(1, 3) == 7)
+                return ColumnType.Date;
+            if (Field(0, 1) == 1)
+                return ColumnType.Timestamp;
+            return ColumnType.DateTime;
+        }
+    }
 
     /// <summary>The number of fractional digits of the second.</summary>
     public int Fsp => Field(1, 3) % 7;
@@ -81,13 +88,14 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
     /// <param name="mode">The second argument of MySQL's <c>WEEK</c>.</param>
     public (int Year, int Week) WeekOf(long mode)
     {
-        var (beginsOnMonday, hasWeekZero) = ((mode & 1) != 0, (mode & 2) == 0);
+        var beginsOnMonday = (mode & 1) != 0;
+        var hasWeekZero = (mode & 2) == 0;
         var daysOfFirstWeek = (mode & 4) != 0 == beginsOnMonday ? 7 : 4;
-        var year =
-            hasWeekZero ? Year
-            : DayNumber < FirstWeekOf(Year) ? Year - 1
-            : DayNumber < FirstWeekOf(Year + 1) ? Year
-            : Year + 1;
+        var year = Year;
+        if (!hasWeekZero && DayNumber < FirstWeekOf(Year))
+            year--;
+        else if (!hasWeekZero && DayNumber >= FirstWeekOf(Year + 1))
+            year++;
         return (year, (DayNumber - FirstWeekOf(year) + 7) / 7);
 
         int FirstWeekOf(int year)
@@ -118,7 +126,8 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
     private SqlTime Add(TimeSpan offset)
     {
         var t = ToDateTime(DateTimeKind.Unspecified) + offset;
-        var (date, clock) = (t.Year << 9 | t.Month << 5 | t.Day, t.Hour << 12 | t.Minute << 6 | t.Second);
+        var date = t.Year << 9 | t.Month << 5 | t.Day;
+        var clock = t.Hour << 12 | t.Minute << 6 | t.Second;
         return new SqlTime((ulong)date << 41 | (ulong)clock << 24 | Bits & 0xFFFFFF);
     }
 }

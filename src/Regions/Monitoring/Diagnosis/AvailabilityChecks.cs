@@ -42,7 +42,9 @@ internal static class AvailabilityChecks
         if (outage.Silent.Count > 0)
             causes.Add($"PD gets no heartbeats from {Nodes(outage.Silent)}");
 
-        var (broken, endangered, related) = (new List<string>(), new List<string>(), new List<string>());
+        var broken = new List<string>();
+        var endangered = new List<string>();
+        var related = new List<string>();
         if (outage.PdLacksMajority || (isPdAway && outage.HasLostPdNode))
         {
             broken.Add(
@@ -62,10 +64,11 @@ internal static class AvailabilityChecks
         if (outage.RegionsWithLostVoter > 0 || outage.HasLostPdNode)
             related.Add(Checks.Redundancy);
 
-        var effect =
-            broken.Count > 0 ? $", so {List(broken)}"
-            : endangered.Count > 0 ? $", so one more failure could stop {List(endangered)}"
-            : "";
+        var effect = "";
+        if (broken.Count > 0)
+            effect = $", so {List(broken)}";
+        else if (endangered.Count > 0)
+            effect = $", so one more failure could stop {List(endangered)}";
         var finding = Found(
             broken.Count > 0 ? Severity.Critical : Severity.Warning,
             Checks.Nodes,
@@ -83,10 +86,12 @@ internal static class AvailabilityChecks
             outage.Absent.Count == 0
                 ? $"read the {(isOne ? "node's log" : "nodes' logs")}, and check the network"
                 : $"start the {(isOne ? "node" : "nodes")} again, or check the network";
-        var (what, section) =
-            outage.PdLacksMajority ? ("recover PD", "recover-pd-after-most-pd-nodes-are-lost")
-            : outage.RegionsWithoutMajority > 0 ? ("recover the regions", "recover-regions-that-lost-their-majority")
-            : (isOne ? "replace the node" : "replace the nodes", "replace-a-dead-node");
+        var (what, section) = outage switch
+        {
+            { PdLacksMajority: true } => ("recover PD", "recover-pd-after-most-pd-nodes-are-lost"),
+            { RegionsWithoutMajority: > 0 } => ("recover the regions", "recover-regions-that-lost-their-majority"),
+            _ => (isOne ? "replace the node" : "replace the nodes", "replace-a-dead-node"),
+        };
         return $"{first}. If the data is lost for good, {what} ({Operations}#{section})";
     }
 }

@@ -19,7 +19,8 @@ internal static class BackupChecks
 
     private static Finding? Check(BackupScheduleStatus status)
     {
-        var (schedule, name) = (status.Record, status.Record.Spec.Name);
+        var schedule = status.Record;
+        var name = status.Record.Spec.Name;
         var lastGood = schedule.LastGood is { StartedAt: var time }
             ? string.Create(
                 CultureInfo.InvariantCulture,
@@ -60,7 +61,8 @@ internal static class BackupChecks
 
     private static Finding? Check(FeedStatus feed)
     {
-        var (name, progress) = (feed.Record.Spec.Name, feed.Record.Progress);
+        var name = feed.Record.Spec.Name;
+        var progress = feed.Record.Progress;
         var minutes = feed.LagMillis / TimeSpan.MillisecondsPerMinute;
         var behind = $"{(minutes == 0 ? "less than a minute" : Count((ulong)minutes, "minute"))} behind";
         return feed.State switch

@@ -66,7 +66,8 @@ internal static class RedundancyChecks
     {
         var replicas = report.Replication.Replicas;
         var stores = report.Stores.Count(s => s.Condition != StoreCondition.Removing);
-        var (lacks, steps) = (new List<string>(), new List<string>());
+        var lacks = new List<string>();
+        var steps = new List<string>();
         if (replicas < SafeReplicas)
         {
             lacks.Add($"each region has only {Count(replicas, "replica")}");

@@ -25,7 +25,10 @@ internal static class Wording
     public static Finding Quoting(this Finding finding, params IEnumerable<string> messages)
     {
         if (messages.Where(m => m.Length > 0).Distinct().Select(Sentence).ToList() is [_, ..] quotes)
-            (finding.Remedy, finding.HasQuote) = ($"{string.Join(' ', quotes)} {finding.Remedy}".TrimEnd(), true);
+        {
+            finding.Remedy = $"{string.Join(' ', quotes)} {finding.Remedy}".TrimEnd();
+            finding.HasQuote = true;
+        }
         return finding;
     }
 

@@ -46,7 +46,8 @@ internal static class HeatGrid
             r.Record.ToMillis,
             r.Profile.Locate(borders)
         ));
-        var (first, end) = (borders.IndexOf(request.StartKey), borders.IndexAfter(request.EndKey));
+        var first = borders.IndexOf(request.StartKey);
+        var end = borders.IndexAfter(request.EndKey);
 
         var peaks = new double[end - first];
         foreach (var column in Columns(times, located, borders.Count))
@@ -75,12 +76,14 @@ internal static class HeatGrid
     /// <summary>Returns the value of each range, for one column after the other. All columns share one array.</summary>
     private static IEnumerable<double[]> Columns(List<long> times, List<Located> records, int ranges)
     {
-        var (sums, column) = (new RangeSums(ranges), new double[ranges]);
+        var sums = new RangeSums(ranges);
+        var column = new double[ranges];
         foreach (var (from, to) in times.Zip(times.Skip(1)))
         {
             foreach (var record in records)
             {
-                if (Math.Min(to, record.To) - Math.Max(from, record.From) is var overlap and > 0)
+                var overlap = Math.Min(to, record.To) - Math.Max(from, record.From);
+                if (overlap > 0)
                     sums.Add(record.Values, (double)overlap / (to - from));
             }
 

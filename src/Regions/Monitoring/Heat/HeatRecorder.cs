@@ -39,7 +39,8 @@ internal sealed class HeatRecorder
         _recordedUntil = to;
         // An idle store sorts nothing, however many regions it leads.
         var layout = new Lazy<Layout>(() => new Layout(readings));
-        if (HashLayout(readings) is var hash && hash != _layoutHash)
+        var hash = HashLayout(readings);
+        if (hash != _layoutHash)
         {
             _layoutHash = hash;
             _borders = layout.Value.Borders.EncodeWithin(MaxBordersBytes);
@@ -48,10 +49,13 @@ internal sealed class HeatRecorder
 
         foreach (var (metric, series) in _series)
         {
-            var ranges =
-                metric == HeatMetric.StoredBytes ? _sizes
-                : readings.Any(r => r[metric] > 0) ? layout.Value.Encode(metric, 1000.0 / (to - from))
-                : ByteString.Empty;
+            ByteString ranges;
+            if (metric == HeatMetric.StoredBytes)
+                ranges = _sizes;
+            else if (readings.Any(r => r[metric] > 0))
+                ranges = layout.Value.Encode(metric, 1000.0 / (to - from));
+            else
+                ranges = ByteString.Empty;
             series.Add(from, to, ranges, () => layout.Value.Borders);
         }
     }
@@ -120,7 +124,8 @@ internal sealed class HeatRecorder
 
         private static (ByteString Start, ByteString End) RangeOf(RegionReading reading)
         {
-            var (start, end) = (Shorten(reading.StartKey), Shorten(reading.EndKey));
+            var start = Shorten(reading.StartKey);
+            var end = Shorten(reading.EndKey);
             return start == end
                 ? (start, UnsafeByteOperations.UnsafeWrap(KeyRanges.EndOfPrefix(start.Span)))
                 : (start, end);

@@ -56,9 +56,11 @@ internal sealed class HeatSeries
 
     private static HeatRecord Merge(HeatRecord older, HeatRecord newer, KeyBorders regions)
     {
-        var (first, second) = (KeyProfile.Decode(older.Ranges), KeyProfile.Decode(newer.Ranges));
+        var first = KeyProfile.Decode(older.Ranges);
+        var second = KeyProfile.Decode(newer.Ranges);
         var borders = KeyBorders.Of([.. regions.Starts, .. first.Borders.Starts, .. second.Borders.Starts]);
-        var (sums, millis) = (new RangeSums(borders.Count), (double)(newer.ToMillis - older.FromMillis));
+        var sums = new RangeSums(borders.Count);
+        var millis = (double)(newer.ToMillis - older.FromMillis);
         sums.Add(first.Locate(borders), (older.ToMillis - older.FromMillis) / millis);
         sums.Add(second.Locate(borders), (newer.ToMillis - newer.FromMillis) / millis);
         return new HeatRecord

@@ -64,7 +64,8 @@ internal sealed class KeyBorders
 
     public HeatRanges Encode()
     {
-        var (ranges, previous) = (new HeatRanges(), ByteString.Empty);
+        var ranges = new HeatRanges();
+        var previous = ByteString.Empty;
         foreach (var start in _starts)
         {
             var shared = start.Span.CommonPrefixLength(previous.Span);

@@ -53,7 +53,8 @@ internal sealed class KeyProfile(KeyBorders borders, double[] values)
 
     private HeatRanges Encode(List<int> rowStarts)
     {
-        var (kept, totals) = (new List<int>(), new List<float>());
+        var kept = new List<int>();
+        var totals = new List<float>();
         for (var row = 0; row < rowStarts.Count; row++)
         {
             var total = 0.0;

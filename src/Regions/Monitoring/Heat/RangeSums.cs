@@ -31,7 +31,8 @@ internal sealed class RangeSums(int count)
     /// <summary>Writes the sum of each range, and begins anew.</summary>
     public double[] TakeInto(double[] sums)
     {
-        var (sum, covers) = (0.0, 0);
+        var sum = 0.0;
+        var covers = 0;
         for (var i = 0; i < count; i++)
         {
             covers += _coverSteps[i];

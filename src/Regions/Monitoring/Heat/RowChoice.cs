@@ -40,7 +40,8 @@ internal static class RowChoice
             before[i + 1] = before[i] + values[i];
         for (var i = 0; i < values.Length; i++)
         {
-            var (from, to) = (Math.Max(0, i - Neighbours), Math.Min(values.Length, i + Neighbours + 1));
+            var from = Math.Max(0, i - Neighbours);
+            var to = Math.Min(values.Length, i + Neighbours + 1);
             var ofNeighbours = (before[to] - before[from] - values[i]) / (to - from - 1);
             if (values[i] > 0 && values[i] >= HotFactor * Math.Min(ofNeighbours, before[^1] / rows))
                 yield return i;

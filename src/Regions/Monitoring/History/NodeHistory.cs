@@ -88,8 +88,10 @@ internal sealed class NodeHistory
         sum.CoprocessorRequests += next.CoprocessorRequests;
         sum.CoprocessorKeys += next.CoprocessorKeys;
         sum.CoprocessorP99Micros = Math.Max(sum.CoprocessorP99Micros, next.CoprocessorP99Micros);
-        (sum.UsedBytes, sum.AvailableBytes) = (next.UsedBytes, next.AvailableBytes);
-        (sum.Leaders, sum.MemoryBytes) = (next.Leaders, next.MemoryBytes);
+        sum.UsedBytes = next.UsedBytes;
+        sum.AvailableBytes = next.AvailableBytes;
+        sum.Leaders = next.Leaders;
+        sum.MemoryBytes = next.MemoryBytes;
     }
 
     private static long RoundUp(long value, long unit) => (value + unit - 1) / unit * unit;

@@ -31,7 +31,8 @@ internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
     public void OnSubmitted(RequestTimeline write)
     {
         ForgetAnswered();
-        if ((_submitted ??= []).Count < MaxTraced)
+        _submitted ??= [];
+        if (_submitted.Count < MaxTraced)
             _submitted.Add(write);
     }
 
@@ -65,10 +66,12 @@ internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
             if (
                 entry.Index > lastIndex
                 && ActivityContext.TryParse(entry.TraceParent, traceState: null, isRemote: true, out var parent)
-                && (_received ??= []).Count < MaxTraced
-                && !_received.Exists(e => e.Index == entry.Index && e.Parent == parent)
             )
-                _received.Add(new ReceivedEntry(entry.Index, parent, monitor.Time.GetTimestamp()));
+            {
+                _received ??= [];
+                if (_received.Count < MaxTraced && !_received.Exists(e => e.Index == entry.Index && e.Parent == parent))
+                    _received.Add(new ReceivedEntry(entry.Index, parent, monitor.Time.GetTimestamp()));
+            }
         }
     }
 

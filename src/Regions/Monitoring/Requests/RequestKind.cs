@@ -55,8 +55,13 @@ internal sealed class RequestKind
     private readonly Type _message;
     private readonly Func<IRegionRequest, (ByteString? Key, ulong StartTs)> _subject;
 
-    private RequestKind(Type message, string name, bool isWrite, Func<IRegionRequest, (ByteString?, ulong)> subject) =>
-        (_message, Name, IsWrite, _subject) = (message, name, isWrite, subject);
+    private RequestKind(Type message, string name, bool isWrite, Func<IRegionRequest, (ByteString?, ulong)> subject)
+    {
+        _message = message;
+        Name = name;
+        IsWrite = isWrite;
+        _subject = subject;
+    }
 
     public static IReadOnlyList<RequestKind> All => _all;
 

@@ -32,7 +32,9 @@ public sealed class RequestMonitor : IDisposable
         Action<SlowRequest, int> logSlow
     )
     {
-        (Node, _settings, Time) = (node, settings, time);
+        Node = node;
+        _settings = settings;
+        Time = time;
         _slowSeconds = settings.SlowThreshold.TotalSeconds;
         _slowLog = new SlowLog(time, logSlow);
         Metrics = new RequestMetrics(node);
@@ -78,7 +80,8 @@ public sealed class RequestMonitor : IDisposable
     {
         var (request, kind, timeline) = watched;
         timeline.End();
-        var (result, seconds) = (RequestResult.Of(response), timeline.Seconds);
+        var result = RequestResult.Of(response);
+        var seconds = timeline.Seconds;
         // A routed request counts on the node that routes it, but only its parts pass the stages of a region.
         if (request.Context?.Sender != RequestSender.RoutedPart)
         {

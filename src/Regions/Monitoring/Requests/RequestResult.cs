@@ -28,7 +28,9 @@ internal sealed class RequestResult
 
     private RequestResult(string name, bool isFailure)
     {
-        (Name, IsFailure, Index) = (name, isFailure, _all.Count);
+        Name = name;
+        IsFailure = isFailure;
+        Index = _all.Count;
         _all.Add(this);
     }
 

@@ -25,8 +25,13 @@ internal sealed class RequestTimeline
     private StageSums _sums;
 
     /// <param name="startedAt">The timestamp of <paramref name="time"/> at which the request entered the queue.</param>
-    public RequestTimeline(TimeProvider time, long startedAt, RequestTrace? trace = null) =>
-        (_time, _startedAt, _enteredAt, Trace) = (time, startedAt, startedAt, trace);
+    public RequestTimeline(TimeProvider time, long startedAt, RequestTrace? trace = null)
+    {
+        _time = time;
+        _startedAt = startedAt;
+        _enteredAt = startedAt;
+        Trace = trace;
+    }
 
     public RequestStage Stage { get; private set; }
 

@@ -85,7 +85,8 @@ internal sealed class RequestTrace
     public void End(TimeSpan duration, RequestResult result)
     {
         using var outside = OutsideOfSpans.Enter();
-        var (origin, start) = (_span.StartTimeUtc, TimeSpan.Zero);
+        var origin = _span.StartTimeUtc;
+        var start = TimeSpan.Zero;
         foreach (var (stage, end) in _stages)
         {
             _source

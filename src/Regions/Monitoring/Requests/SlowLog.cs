@@ -31,7 +31,9 @@ internal sealed class SlowLog(TimeProvider time, Action<SlowRequest, int> log)
                 return;
             }
 
-            (notLogged, _notLogged, _loggedAt) = (_notLogged, 0, time.GetTimestamp());
+            notLogged = _notLogged;
+            _notLogged = 0;
+            _loggedAt = time.GetTimestamp();
         }
 
         log(request, notLogged);

@@ -38,7 +38,8 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
         var passed = 0;
         for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
         {
-            if (IsFull(++passed))
+            passed++;
+            if (IsFull(passed))
                 return EndAt(cursor.Key, hasMore: true);
             var value = RawValue.Decode(mode, cursor.Key, cursor.Value);
             if (!value.IsExpiredAt(aliveAt))
@@ -52,7 +53,7 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
     {
         var view = new ReadView(request.Version, new Context(request.Context) { IsolationLevel = IsolationLevel.Si });
         using var scanner = new SnapshotScanner(snapshot, view, start.Span, end.Span, fillCache: false);
-        while (scanner.MoveNext(maxKeys: 1) != false)
+        while (scanner.MoveNext(maxKeys: 1) != ScanStep.End)
         {
             if (IsFull(scanner.KeysPassed))
                 return EndAt(scanner.Key, hasMore: true);
@@ -86,7 +87,7 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
         {
             if (scanner.Row.Error is { } error)
                 response.Locks.Add(error.Locked);
-        } while (scanner.KeysPassed < last && scanner.MoveNext(maxKeys: 1) != false);
+        } while (scanner.KeysPassed < last && scanner.MoveNext(maxKeys: 1) != ScanStep.End);
         return response;
     }
 

@@ -31,15 +31,18 @@ internal sealed class ExportRows(
 
     public override ulong ReadTs => request.Kind == KeyKind.Transactional ? request.Version : 0;
 
-    public static string? Check(ExportRowsRequest request, APIVersion mode) =>
-        BulkKeys.CheckSpace(request.Space, mode)
-        ?? BulkKeys.CheckRange(request.Space, request.StartKey, request.EndKey, mode)
-        ?? (
-            request.Context?.StaleRead == true ? "rows cannot be exported by a stale read"
-            : request.Kind == KeyKind.Transactional && (request.Version == 0 || request.SnapshotId != 0)
-                ? "transactional rows are exported at a timestamp, not from a pinned snapshot"
-            : null
-        );
+    public static string? Check(ExportRowsRequest request, APIVersion mode)
+    {
+        var problem = BulkKeys.CheckSpace(request.Space, mode)
+            ?? BulkKeys.CheckRange(request.Space, request.StartKey, request.EndKey, mode);
+        if (problem is not null)
+            return problem;
+        if (request.Context?.StaleRead == true)
+            return "rows cannot be exported by a stale read";
+        if (request.Kind == KeyKind.Transactional && (request.Version == 0 || request.SnapshotId != 0))
+            return "transactional rows are exported at a timestamp, not from a pinned snapshot";
+        return null;
+    }
 
     public override bool Covers(ByteString key) => RegionKeys.Contains(_start.Span, _end.Span, key.Span);
 

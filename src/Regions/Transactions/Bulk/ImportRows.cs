@@ -49,7 +49,7 @@ internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, R
     public static string? Check(ImportRowsRequest request, APIVersion mode) =>
         BulkKeys.CheckSpace(request.Space, mode)
         ?? (
-            request.CommitTs is var commitTs && commitTs > request.ImportId && commitTs <= long.MaxValue
+            request.CommitTs > request.ImportId && request.CommitTs <= long.MaxValue
                 ? null
                 : "the commit timestamp must be later than the import's id"
         );

@@ -47,18 +47,14 @@ internal sealed class PessimisticLock : TxnCommand
 
     public override TxnDecision Decide(MvccReader reader, Region region)
     {
-        if (_awaited is var (awaited, holder) && reader.ReadLock(awaited.Span) is null)
+        if (_awaited is { } awaited && reader.ReadLock(awaited.Key.Span) is null)
+        {
+            var (key, holder) = awaited;
+            var commitTs = reader.FindTransaction(key.Span, holder).CommitTs;
             return new TxnDecision.Answer(
-                Fail(
-                    KeyErrors.Released(
-                        awaited,
-                        _request.StartVersion,
-                        holder,
-                        reader.FindTransaction(awaited.Span, holder).CommitTs,
-                        _request.PrimaryLock
-                    )
-                )
+                Fail(KeyErrors.Released(key, _request.StartVersion, holder, commitTs, _request.PrimaryLock))
             );
+        }
         var writes = new TxnWrites();
         var response = new PessimisticLockResponse();
         for (var i = 0; i < _requestKeys.Length; i++)

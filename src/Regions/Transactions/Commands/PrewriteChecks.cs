@@ -86,11 +86,15 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         if (mutation.Op == Op.CheckNotExists)
             return new PrewriteFinding(PrewriteOutcome.Passed);
 
-        var lastChange =
-            mutation.Op != Op.Lock ? LastChange.Unknown
-            : isProtected ? found!.LastChange
-            : newest is { } write ? reader.LastChangeAfter(key.Span, write)
-            : LastChange.None;
+        LastChange lastChange;
+        if (mutation.Op != Op.Lock)
+            lastChange = LastChange.Unknown;
+        else if (isProtected)
+            lastChange = found!.LastChange;
+        else if (newest is { } write)
+            lastChange = reader.LastChangeAfter(key.Span, write);
+        else
+            lastChange = LastChange.None;
         return new PrewriteFinding(
             PrewriteOutcome.CanLock,
             Lock: NewLock(mutation, found, lastChange, newest?.CommitTs ?? 0),
@@ -198,7 +202,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     {
         for (
             CommittedWrite? found = newest;
-            found is var (commitTs, write) && commitTs > request.ForUpdateTs;
+            found is { CommitTs: var commitTs, Write: var write } && commitTs > request.ForUpdateTs;
             found = reader.SeekWrite(key.Span, commitTs - 1)
         )
         {

@@ -107,7 +107,8 @@ internal sealed class TxnRequest(IRegionRequest message, TxnCommand command, Tim
     {
         if (_next is null)
             return false;
-        (_command, _next) = (_next, null);
+        _command = _next;
+        _next = null;
         return true;
     }
 

@@ -56,7 +56,8 @@ internal sealed class CoprocessorRead : SnapshotRead
     public CoprocessorRead(Request request, TimeSpan deadline, RequestScope scope)
         : base(request, request.StartTs, deadline, scope)
     {
-        (_request, _keyspaceBytes) = (request, request.Context.ApiVersion == APIVersion.V2 ? TxnKeys.PrefixBytes : 0);
+        _request = request;
+        _keyspaceBytes = request.Context.ApiVersion == APIVersion.V2 ? TxnKeys.PrefixBytes : 0;
         var keys = new TxnKeys(request.Context, scope.Mode);
         _ranges =
         [
@@ -100,7 +101,7 @@ internal sealed class CoprocessorRead : SnapshotRead
     public override ByteString? PickKey(Random random) => _bounds?.Start;
 
     public override bool Covers(ByteString key) =>
-        _bounds is var (start, end) && RegionKeys.Contains(start.Span, end.Span, key.Span);
+        _bounds is { } bounds && RegionKeys.Contains(bounds.Start.Span, bounds.End.Span, key.Span);
 
     public override Error? CheckKeys(Region region) =>
         _bounds is not var (start, end)
@@ -180,13 +181,14 @@ internal sealed class CoprocessorRead : SnapshotRead
     }
 
     /// <summary>Recognizes the rows that TiDB has found in an index. A get is much cheaper than a scan of one key.</summary>
-    private bool IsOneKey(ByteString start, ByteString end) =>
-        _job!.KeyBytes > 0
-        && !start.IsEmpty
-        && start.Length == end.Length
-        && Decode(start.Span) is var key
-        && key.Length == _keyspaceBytes + _job.KeyBytes
-        && KeyRanges.EndOfPrefix(key.Span).SequenceEqual(Decode(end.Span).Span);
+    private bool IsOneKey(ByteString start, ByteString end)
+    {
+        if (_job!.KeyBytes <= 0 || start.IsEmpty || start.Length != end.Length)
+            return false;
+        var key = Decode(start.Span);
+        return key.Length == _keyspaceBytes + _job.KeyBytes
+            && KeyRanges.EndOfPrefix(key.Span).SequenceEqual(Decode(end.Span).Span);
+    }
 
     private Outcome Get(MvccReader reader, ByteString key)
     {
@@ -215,10 +217,14 @@ internal sealed class CoprocessorRead : SnapshotRead
             Cleared,
             appliedIndex
         );
-        while (scanner.MoveNext(maxKeys: 1) is var isAtRow and not false)
+        while (true)
         {
+            var step = scanner.MoveNext(maxKeys: 1);
+            if (step == ScanStep.End)
+                break;
             _scanned.TotalVersions++;
-            if (isAtRow == true && Take(scanner.Key, scanner.Row) is not Outcome.Continue and var outcome)
+            var outcome = step == ScanStep.Row ? Take(scanner.Key, scanner.Row) : Outcome.Continue;
+            if (outcome != Outcome.Continue)
                 return outcome;
             if (scanner.KeysPassed % KeysBetweenClockReadings != 0 || !isTimeUp())
                 continue;
@@ -253,18 +259,18 @@ internal sealed class CoprocessorRead : SnapshotRead
         if (row.Error is { } error)
         {
             // TiDB recognizes a conflict by these two words, and repeats the statement with a new timestamp.
-            (_response.Locked, _response.OtherError) = (
-                error.Locked,
-                error.Locked is null ? $"write conflict: {error.Retryable}" : ""
-            );
+            _response.Locked = error.Locked;
+            _response.OtherError = error.Locked is null ? $"write conflict: {error.Retryable}" : "";
             return Outcome.Failed;
         }
 
         _scanned.ProcessedVersions++;
         var wantsMore = _job!.Add(key[_keyspaceBytes..], row.Value!.Memory);
-        return !TryReserve(_job.MemoryBytes) ? Outcome.Failed
-            : wantsMore ? Outcome.Continue
-            : Outcome.ScanIsOver;
+        if (!TryReserve(_job.MemoryBytes))
+            return Outcome.Failed;
+        if (wantsMore)
+            return Outcome.Continue;
+        return Outcome.ScanIsOver;
     }
 
     /// <returns>The client's key, which is valid until the next call.</returns>

@@ -83,8 +83,11 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
     {
         var values = 0L;
         var nextClockReading = (long)KeysBetweenClockReadings;
-        while (page.Count < request.Limit && scanner.MoveNext(KeysBetweenClockReadings) is var isAtRow and not false)
+        while (page.Count < request.Limit)
         {
+            var step = scanner.MoveNext(KeysBetweenClockReadings);
+            if (step == ScanStep.End)
+                break;
             if (scanner.KeysPassed >= nextClockReading)
             {
                 nextClockReading = scanner.KeysPassed + KeysBetweenClockReadings;
@@ -95,7 +98,7 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
                 }
             }
 
-            if (isAtRow is null)
+            if (step == ScanStep.Paused)
                 continue;
             var row = scanner.Row;
             if (row.Error is { Locked: null })
@@ -104,8 +107,13 @@ internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScop
                 return false;
             }
 
-            if (row.Error is null && request.SampleStep > 1 && values++ % request.SampleStep != 0)
-                continue;
+            if (row.Error is null && request.SampleStep > 1)
+            {
+                var isSample = values % request.SampleStep == 0;
+                values++;
+                if (!isSample)
+                    continue;
+            }
             var pair = new KvPair { Key = UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(scanner.Key)) };
             if (row.Error is not null)
                 pair.Error = row.Error;

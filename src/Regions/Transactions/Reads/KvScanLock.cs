@@ -55,7 +55,8 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
                 )
             )
             {
-                if (++passed % LocksBetweenClockReadings == 0 && clock.Now >= Deadline)
+                passed++;
+                if (passed % LocksBetweenClockReadings == 0 && clock.Now >= Deadline)
                 {
                     Fail(RegionErrors.DeadlineExceeded());
                     return;

@@ -93,7 +93,8 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
         var passed = 0;
         for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())
         {
-            if (++passed % RecordsBetweenClockReadings == 0 && clock.Now >= Deadline)
+            passed++;
+            if (passed % RecordsBetweenClockReadings == 0 && clock.Now >= Deadline)
                 return null;
             if (WriteRecord.Decode(cursor.Key, cursor.Value).StartTs == request.StartTs)
                 return ByteString.CopyFrom(MvccKeys.RegionKeyOf(cursor.Key));
@@ -123,7 +124,8 @@ internal static class MvccInfos
         {
             var write = Describe(MvccKeys.TimestampOf(writes.Key), WriteRecord.Decode(writes.Key, writes.Value));
             info.Writes.Add(write);
-            if ((left -= write.CalculateSize() + RequestScope.PairOverheadBytes) < 0)
+            left -= write.CalculateSize() + RequestScope.PairOverheadBytes;
+            if (left < 0)
                 return null;
             if (!scope.TryReserveRow(write.CalculateSize()))
                 return info;
@@ -132,7 +134,8 @@ internal static class MvccInfos
         using var values = snapshot.OpenCursor(ColumnFamily.Default, key.Span, end);
         for (values.SeekToFirst(); values.Valid; values.Next())
         {
-            if ((left -= values.Value.Length + RequestScope.PairOverheadBytes) < 0)
+            left -= values.Value.Length + RequestScope.PairOverheadBytes;
+            if (left < 0)
                 return null;
             if (!scope.TryReserveRow(values.Value.Length))
                 return info;

@@ -69,7 +69,10 @@ internal sealed class RowScan(
                 IsCutShort = true;
                 NextRowBytes = bytes;
                 // The start of a reverse scan is exclusive, so continue from the last row that was returned.
-                ResumeKey = isReverse ? (pairs.Count > 0 ? pairs[^1].Key : ByteString.Empty) : RequestKey(cursor.Key);
+                if (isReverse)
+                    ResumeKey = pairs.Count > 0 ? pairs[^1].Key : ByteString.Empty;
+                else
+                    ResumeKey = RequestKey(cursor.Key);
                 MakeRoomForResumeKey(pairs, added, ref leftBytes);
                 return;
             }
@@ -97,7 +100,10 @@ internal sealed class RowScan(
             var bytes = last.Key.Length + last.Value.Length + RequestScope.PairOverheadBytes;
             leftBytes += bytes;
             NextRowBytes = bytes + ResumeKey.Length;
-            ResumeKey = isReverse ? (added > 1 ? pairs[^1].Key : ByteString.Empty) : last.Key;
+            if (isReverse)
+                ResumeKey = added > 1 ? pairs[^1].Key : ByteString.Empty;
+            else
+                ResumeKey = last.Key;
         }
     }
 

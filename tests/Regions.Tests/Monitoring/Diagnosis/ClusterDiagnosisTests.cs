@@ -74,7 +74,8 @@ public class ClusterDiagnosisTests
             "Backup schedule daily is overdue: it has never made a backup.",
             Single(Severity.Warning, "backups").Problem
         );
-        (status.Record.Failures, status.Record.LastError) = (2, "disk full");
+        status.Record.Failures = 2;
+        status.Record.LastError = "disk full";
         Assert.StartsWith("Disk full. PD keeps trying.", Single(Severity.Warning, "backups").Remedy);
         status.Record.IsPaused = true;
         Single(Severity.Note, "backups");
@@ -212,7 +213,8 @@ public class ClusterDiagnosisTests
     [Fact]
     public void Missing_replicas_are_one_warning_with_what_PD_waits_for()
     {
-        (_report.Replication.Incomplete, _report.Replication.WaitsFor) = (3, "no store has room");
+        _report.Replication.Incomplete = 3;
+        _report.Replication.WaitsFor = "no store has room";
         _report.Replication.Warnings.Add("3 of 30 regions have fewer replicas than they should: no store has room");
         Has(RegionProblem.MissingPeer, 3, 3);
         Assert.StartsWith(
@@ -225,10 +227,8 @@ public class ClusterDiagnosisTests
     [Fact]
     public void Empty_store_that_is_being_removed_is_reported_with_what_it_waits_for()
     {
-        (_report.Stores[0].Condition, _report.Stores[0].WaitsFor) = (
-            StoreCondition.Removing,
-            "its node is member 1 of the meta group"
-        );
+        _report.Stores[0].Condition = StoreCondition.Removing;
+        _report.Stores[0].WaitsFor = "its node is member 1 of the meta group";
         var finding = Single(Severity.Note, "regions");
         Assert.Contains("has no regions left", finding.Problem, StringComparison.Ordinal);
         Assert.StartsWith("Its node is member 1", finding.Remedy, StringComparison.Ordinal);
@@ -285,8 +285,10 @@ public class ClusterDiagnosisTests
     [Fact]
     public void Descriptors_memory_and_versions_are_checked_and_the_worst_finding_comes_first()
     {
-        (_report.Nodes[0].Resources.OpenFiles, _report.Nodes[0].Resources.OpenFilesLimit) = (600, 1024);
-        (_report.Nodes[1].Resources.MemoryBytes, _report.Nodes[1].Resources.MemoryLimitBytes) = (950 << 20, 1000 << 20);
+        _report.Nodes[0].Resources.OpenFiles = 600;
+        _report.Nodes[0].Resources.OpenFilesLimit = 1024;
+        _report.Nodes[1].Resources.MemoryBytes = 950 << 20;
+        _report.Nodes[1].Resources.MemoryLimitBytes = 1000 << 20;
         _report.Nodes[2].Version = "0.2.0";
         Has(RegionProblem.PendingPeer, 1, 1);
         Assert.Equal(["descriptors", "memory", "versions", "regions"], Diagnose().Select(f => f.Check));
@@ -383,7 +385,8 @@ public class ClusterDiagnosisTests
     [Fact]
     public void Slow_answer_is_not_taken_for_a_wrong_clock()
     {
-        (_report.Nodes[1].ClockOffsetMillis, _report.Nodes[1].RoundTripMillis) = (1200, 1400);
+        _report.Nodes[1].ClockOffsetMillis = 1200;
+        _report.Nodes[1].RoundTripMillis = 1400;
         Assert.Empty(Diagnose());
     }
 
@@ -458,7 +461,9 @@ public class ClusterDiagnosisTests
 
     private void LosePd()
     {
-        (_report.PdError, _report.Replication, _report.Regions) = ("it did not answer", null, null);
+        _report.PdError = "it did not answer";
+        _report.Replication = null;
+        _report.Regions = null;
         _report.Stores.Clear();
     }
 

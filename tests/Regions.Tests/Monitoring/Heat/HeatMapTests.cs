@@ -209,7 +209,8 @@ public class HeatMapTests
     /// <summary>Returns the values of the row that has exactly the range of a region.</summary>
     private static List<float> RowOf(HeatMap map, int region)
     {
-        var (row, columns) = (map.Keys.IndexOf(Key(region)), map.TimesMillis.Count - 1);
+        var row = map.Keys.IndexOf(Key(region));
+        var columns = map.TimesMillis.Count - 1;
         Assert.True(row >= 0 && map.Keys[row + 1] == Key(region + 1), $"region {region} has no row of its own");
         return [.. map.Values.Skip(row * columns).Take(columns)];
     }

@@ -16,14 +16,13 @@ public sealed class NodeHistoryTests
         _history.Add(Sample(2, value: 9));
         _history.Add(Sample(4, value: 3));
         var expected = Sample(4, value: 3);
-        (expected.Millis, expected.Reads, expected.Writes, expected.Errors, expected.CpuMicros) = (
-            4000,
-            12,
-            24,
-            36,
-            108
-        );
-        (expected.ReadP99Micros, expected.WriteP99Micros) = (36, 45);
+        expected.Millis = 4000;
+        expected.Reads = 12;
+        expected.Writes = 24;
+        expected.Errors = 36;
+        expected.CpuMicros = 108;
+        expected.ReadP99Micros = 36;
+        expected.WriteP99Micros = 45;
         Assert.Equal([expected], _history.Read(60, 4));
     }
 

@@ -35,7 +35,8 @@ public sealed class RequestTraceTests : IDisposable
     {
         using var leaderNode = NewMonitor("leader", ratio: 0);
         using var followerNode = NewMonitor("follower", ratio: 0);
-        var (leader, follower) = (new ReplicaMonitor(leaderNode, 8), new ReplicaMonitor(followerNode, 8));
+        var leader = new ReplicaMonitor(leaderNode, 8);
+        var follower = new ReplicaMonitor(followerNode, 8);
         var put = leaderNode.Begin(Put(Sampled), _time.GetTimestamp())!.Value;
         leader.OnSubmitted(put.Timeline);
         _time.Advance(1);

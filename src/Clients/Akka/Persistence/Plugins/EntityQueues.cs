@@ -13,7 +13,10 @@ internal sealed class EntityQueues
         var done = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
         Task earlier;
         lock (_newest)
-            (earlier, _newest[id]) = (_newest.GetValueOrDefault(id, Task.CompletedTask), done.Task);
+        {
+            earlier = _newest.GetValueOrDefault(id, Task.CompletedTask);
+            _newest[id] = done.Task;
+        }
         try
         {
             await earlier.ConfigureAwait(false);

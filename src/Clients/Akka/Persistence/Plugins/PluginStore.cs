@@ -28,7 +28,8 @@ internal sealed class PluginStore
     public PluginStore(ActorSystem system, Config plugin)
     {
         _client = PluginClients.Of(system).For(plugin);
-        (_transactions, _terminated) = (_client.Transactions, system.WhenTerminated);
+        _transactions = _client.Transactions;
+        _terminated = system.WhenTerminated;
         _log = Logging.GetLogger(system, "TiKvActors.Persistence");
         var keys = _keys = new KeyLayout(
             plugin.GetString("key-prefix")
@@ -79,7 +80,8 @@ internal sealed class PluginStore
             }
             catch (TikvException e) when ((e.IsTransient || e is UndeterminedException) && !_terminated.IsCompleted)
             {
-                var (now, due) = (Environment.TickCount64, Volatile.Read(ref _nextWarning));
+                var now = Environment.TickCount64;
+                var due = Volatile.Read(ref _nextWarning);
                 if (now >= due && Interlocked.CompareExchange(ref _nextWarning, now + WarningIntervalMs, due) == due)
                     _log.Warning("Recoveries and queries wait for the store: {0}", e.Message);
                 await Task.Delay(_retryInterval, cancellationToken).ConfigureAwait(false);

@@ -64,8 +64,9 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         {
             foreach (var (sequenceNr, row) in page)
             {
-                if (max-- <= 0)
+                if (max <= 0)
                     return;
+                max--;
                 recoveryCallback(Store.Codec.FromRow(persistenceId, sequenceNr, row));
             }
         }

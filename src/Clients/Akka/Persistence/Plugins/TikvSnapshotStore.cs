@@ -84,7 +84,8 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
         // Akka cleans up after a failed save. But saves are atomic, and one whose answer was lost may have replaced the only snapshot.
         if (ReferenceEquals(metadata, _failedSave))
             return Task.CompletedTask;
-        var (number, time) = (metadata.SequenceNr, metadata.Timestamp);
+        var number = metadata.SequenceNr;
+        var time = metadata.Timestamp;
         var criteria =
             time == DateTime.MinValue || time == DateTime.MaxValue
                 ? new SnapshotSelectionCriteria(number, DateTime.MaxValue, number)

@@ -59,7 +59,8 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
                 _watermarks.Clear();
             // A writer that this snapshot has missed commits after it, and so began within the window.
             _watermarks[index] = new Watermark(Math.Min(reached, snapshotTs - _commitWindow), head);
-            if (reached >= (began ??= snapshotTs))
+            began ??= snapshotTs;
+            if (reached >= began)
                 return head;
         }
     }
@@ -83,10 +84,8 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
         var pointers = new List<Pointer>();
         await foreach (var page in pages.ConfigureAwait(false))
         {
-            var (items, unread) = (
-                Pointers.Parser.ParseFrom(page.Value).Items,
-                KeyLayout.NumberOf(page.Key) - after - pointers.Count
-            );
+            var items = Pointers.Parser.ParseFrom(page.Value).Items;
+            var unread = KeyLayout.NumberOf(page.Key) - after - pointers.Count;
             if (unread > items.Count)
                 break;
             pointers.AddRange(items.TakeLast((int)unread));

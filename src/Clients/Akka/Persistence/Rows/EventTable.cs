@@ -30,14 +30,16 @@ internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys
         CancellationToken cancellationToken
     )
     {
-        var (events, bytes) = (new List<StoredEvent>(), 0);
+        var events = new List<StoredEvent>();
+        var bytes = 0;
         await foreach (
             var pair in Scan(snapshot, id, from, to, new() { Limit = EventsPerRead }, cancellationToken)
                 .ConfigureAwait(false)
         )
         {
             events.Add(new StoredEvent(KeyLayout.NumberOf(pair.Key), EventRow.Parser.ParseFrom(pair.Value)));
-            if ((bytes += pair.Value.Length) >= BytesPerRead)
+            bytes += pair.Value.Length;
+            if (bytes >= BytesPerRead)
                 break;
         }
 

@@ -8,14 +8,16 @@ internal static class Runs
     /// <summary>Splits items into runs that suit one call of the cluster. An item above the limit is a run of its own.</summary>
     public static IEnumerable<T[]> Of<T>(IEnumerable<T> items, Func<T, long> bytesOf)
     {
-        var (run, bytes) = (new List<T>(), 0L);
+        var run = new List<T>();
+        var bytes = 0L;
         foreach (var item in items)
         {
             var size = bytesOf(item);
             if (run.Count > 0 && (run.Count == MaxItems || bytes + size > MaxBytes))
             {
                 yield return [.. run];
-                (run, bytes) = ([], 0);
+                run = [];
+                bytes = 0;
             }
 
             run.Add(item);

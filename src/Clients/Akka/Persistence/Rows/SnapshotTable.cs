@@ -162,7 +162,8 @@ internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout k
     {
         if (range.To < Math.Max(0, range.From))
             return AsyncEnumerable.Empty<(long, SnapshotRow)>();
-        var (start, end) = (keys.Snapshot(id, range.From), KeyLayout.After(keys.Snapshot(id, range.To)));
+        var start = keys.Snapshot(id, range.From);
+        var end = KeyLayout.After(keys.Snapshot(id, range.To));
         return reader
             .ScanAsync(start, end, new ScanOptions { Reverse = true }, cancellationToken)
             .Select(pair => (KeyLayout.NumberOf(pair.Key), Row: SnapshotRow.Parser.ParseFrom(pair.Value)))

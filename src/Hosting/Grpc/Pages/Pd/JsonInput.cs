@@ -18,7 +18,8 @@ internal sealed class JsonInput
 
     private JsonInput(string name, JsonElement value)
     {
-        (Name, _value) = (name, value);
+        Name = name;
+        _value = value;
         _text = value.ValueKind == JsonValueKind.String ? value.GetString()! : "";
         _children = value.ValueKind switch
         {
@@ -68,10 +69,14 @@ internal sealed class JsonInput
     }
 
     /// <summary>Returns the names of the values that the page has not read.</summary>
-    public IEnumerable<string> Unread() =>
-        IsMissing ? []
-        : _isRead ? _children.SelectMany(c => c.Unread())
-        : [Name];
+    public IEnumerable<string> Unread()
+    {
+        if (IsMissing)
+            return [];
+        if (_isRead)
+            return _children.SelectMany(c => c.Unread());
+        return [Name];
+    }
 
     /// <summary>Marks fields as read that have no meaning in this request, together with the values in them.</summary>
     public void Skip(params string[] names)
@@ -96,10 +101,14 @@ internal sealed class JsonInput
         Kind == JsonValueKind.String || IsMissing ? _text : throw Invalid($"{Name} must be a string");
 
     /// <summary>Returns an optional whole number; 0 if it is missing.</summary>
-    public int Integer() =>
-        IsMissing ? 0
-        : Kind == JsonValueKind.Number && _value.TryGetInt32(out var number) ? number
-        : throw Invalid($"{Name} must be a whole number");
+    public int Integer()
+    {
+        if (IsMissing)
+            return 0;
+        if (Kind == JsonValueKind.Number && _value.TryGetInt32(out var number))
+            return number;
+        throw Invalid($"{Name} must be a whole number");
+    }
 
     /// <summary>Returns an optional switch; false if it is missing.</summary>
     public bool Flag() =>

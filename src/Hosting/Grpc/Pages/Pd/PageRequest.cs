@@ -32,7 +32,9 @@ internal sealed class PageRequest
 
     private PageRequest(HttpContext http, NodeActors actors, JsonInput body)
     {
-        (_http, Actors, _body) = (http, actors, body);
+        _http = http;
+        Actors = actors;
+        _body = body;
         _query = (http.Request.QueryString.Value ?? "")
             .TrimStart('?')
             .Split('&', StringSplitOptions.RemoveEmptyEntries)

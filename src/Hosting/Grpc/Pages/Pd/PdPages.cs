@@ -31,7 +31,11 @@ internal sealed class PdPages
     private readonly IEndpointRouteBuilder _routes;
     private readonly NodeActors _actors;
 
-    private PdPages(IEndpointRouteBuilder routes, NodeActors actors) => (_routes, _actors) = (routes, actors);
+    private PdPages(IEndpointRouteBuilder routes, NodeActors actors)
+    {
+        _routes = routes;
+        _actors = actors;
+    }
 
     public static void Map(IEndpointRouteBuilder routes, NodeActors actors)
     {

@@ -74,10 +74,8 @@ internal static class RegionPages
 
     private static async Task<object?> InRangeAsync(PageRequest page)
     {
-        var (start, end) = (
-            PageKeys.InFormat(page, page.QueryBytes("key")),
-            PageKeys.InFormat(page, page.QueryBytes("end_key"))
-        );
+        var start = PageKeys.InFormat(page, page.QueryBytes("key"));
+        var end = PageKeys.InFormat(page, page.QueryBytes("end_key"));
         return !end.IsEmpty && KeyRanges.Compare(start, end) > 0
             ? throw Invalid("end_key must not come before key")
             : Describe(await ScanAsync(page, new ListRegionsRequest { StartKey = start, EndKey = end }, Limit(page)));
@@ -86,10 +84,8 @@ internal static class RegionPages
     /// <summary>Adds up the regions of a range. TiDB estimates the size of a table by this.</summary>
     private static async Task<object?> StatisticsAsync(PageRequest page)
     {
-        var (start, end) = (
-            page.QueryBytes("start_key") ?? ByteString.Empty,
-            page.QueryBytes("end_key") ?? ByteString.Empty
-        );
+        var start = page.QueryBytes("start_key") ?? ByteString.Empty;
+        var end = page.QueryBytes("end_key") ?? ByteString.Empty;
         var regions = await ScanAsync(page, new ListRegionsRequest { StartKey = start, EndKey = end });
         if (page.QueryFlag("count"))
             return new { regions.Count };
@@ -111,10 +107,12 @@ internal static class RegionPages
     private static async Task<object?> InKeyspaceAsync(PageRequest page)
     {
         var id = new KeyspaceId((await KeyspacePages.FindByIdAsync(page)).Id);
-        var (found, limit) = (new List<RegionStatus>(), Limit(page));
+        var found = new List<RegionStatus>();
+        var limit = Limit(page);
         foreach (var keys in new KeySpace[] { new RawKeySpace(APIVersion.V2, id), new TxnKeySpace(APIVersion.V2, id) })
         {
-            var (start, end) = (keys.ToRegionKey(keys.ToRequestStart([])), keys.ToRegionKey(keys.ToRequestEnd([])));
+            var start = keys.ToRegionKey(keys.ToRequestStart([]));
+            var end = keys.ToRegionKey(keys.ToRequestEnd([]));
             found.AddRange(await ScanAsync(page, new ListRegionsRequest { StartKey = start, EndKey = end }, limit));
         }
 
@@ -153,7 +151,8 @@ internal static class RegionPages
     private static async Task<object?> HolesAsync(PageRequest page)
     {
         var regions = (await ScanAsync(page, new ListRegionsRequest())).ConvertAll(r => r.Region);
-        var (ends, starts) = (regions.Select(r => r.EndKey), regions.Select(r => r.StartKey));
+        var ends = regions.Select(r => r.EndKey);
+        var starts = regions.Select(r => r.StartKey);
         return ends.Prepend(ByteString.Empty)
             .Zip(starts.Append(ByteString.Empty))
             .Where(gap => KeyRanges.Compare(gap.First, gap.Second) < 0 || (gap.Second.IsEmpty && !gap.First.IsEmpty))
@@ -186,7 +185,8 @@ internal static class RegionPages
         int limit = int.MaxValue
     )
     {
-        var (found, start) = (new List<RegionStatus>(), request.StartKey);
+        var found = new List<RegionStatus>();
+        var start = request.StartKey;
         while (true)
         {
             var answer = await page.AskAsync<ListRegionsResponse>(
@@ -210,7 +210,8 @@ internal static class RegionPages
 
     private static object Describe(RegionStatus status)
     {
-        var (region, statistics) = (status.Region, status.Statistics);
+        var region = status.Region;
+        var statistics = status.Statistics;
         return new
         {
             region.Id,

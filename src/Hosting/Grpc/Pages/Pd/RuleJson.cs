@@ -68,6 +68,7 @@ internal static class RuleJson
         body.AcceptUnset("is_witness");
         // TiKV's PD adds these to the rules that it shows. They are not parameters.
         body.Skip("version", "create_timestamp");
+        var role = body["role"].Text();
         return new PlacementRule
         {
             Group = GroupId(body["group_id"], group),
@@ -76,10 +77,9 @@ internal static class RuleJson
             Override = body["override"].Flag(),
             StartKey = PageKeys.FromHex(body["start_key"].Text()),
             EndKey = PageKeys.FromHex(body["end_key"].Text()),
-            RoleName =
-                body["role"].Text() is var role && PlacementRule.RoleNames.Contains(role)
-                    ? role
-                    : throw PageErrors.Invalid($"role must be one of {string.Join(", ", PlacementRule.RoleNames)}"),
+            RoleName = PlacementRule.RoleNames.Contains(role)
+                ? role
+                : throw PageErrors.Invalid($"role must be one of {string.Join(", ", PlacementRule.RoleNames)}"),
             Count = (uint)Math.Min(body["count"].Number(), int.MaxValue),
             Constraints = { body["label_constraints"].Items().Select(ParseConstraint) },
             LocationLabels = { body["location_labels"].Items().Select(label => label.Text()) },

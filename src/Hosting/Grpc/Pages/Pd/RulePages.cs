@@ -119,10 +119,8 @@ internal static class RulePages
     /// <summary>Says whether the regions of a range follow their rules, as TiDB's SHOW PLACEMENT asks.</summary>
     private static async Task<object?> ReplicatedAsync(PageRequest page)
     {
-        var (start, end) = (
-            PageKeys.FromHex(page.Query("startKey") ?? ""),
-            PageKeys.FromHex(page.Query("endKey") ?? "")
-        );
+        var start = PageKeys.FromHex(page.Query("startKey") ?? "");
+        var end = PageKeys.FromHex(page.Query("endKey") ?? "");
         RegionProblem[] problems =
         [
             RegionProblem.MissingPeer,
@@ -191,7 +189,8 @@ internal static class RulePages
 
     private static IEnumerable<PlacementRuleChanged> ParseAction(JsonInput body, ListPlacementRulesResponse known)
     {
-        var (id, isPrefix) = (body["id"].Text(), body["delete_by_id_prefix"].Flag());
+        var id = body["id"].Text();
+        var isPrefix = body["delete_by_id_prefix"].Flag();
         switch (body["action"].Text())
         {
             case "" or "add":

@@ -33,7 +33,8 @@ internal static class SafePointPages
     private static async Task<object?> SafePointsAsync(PageRequest page)
     {
         var response = await page.AskAsync<GetGCStateResponse>(new GetGCStateRequest());
-        var (state, now) = (response.GcState, (long)response.NowMillis / 1000);
+        var state = response.GcState;
+        var now = (long)response.NowMillis / 1000;
         var worker = new GCBarrierInfo
         {
             BarrierId = "gc_worker",

@@ -48,9 +48,12 @@ internal static class SchedulerPages
         return new
         {
             Name = FullName(scheduler),
-            Status = scheduler.PausedMillis > 0 ? "paused"
-            : scheduler.RunningOperators > 0 ? "scheduling"
-            : "normal",
+            Status = scheduler switch
+            {
+                { PausedMillis: > 0 } => "paused",
+                { RunningOperators: > 0 } => "scheduling",
+                _ => "normal",
+            },
             Summary = scheduler.Finding,
             Timestamp = TimeProvider.System.GetUtcNow().ToUnixTimeSeconds(),
         };
@@ -72,11 +75,14 @@ internal static class SchedulerPages
         return settings;
     }
 
-    private static Task<object?> AddStoreAsync(PageRequest page) =>
-        page.Body["store_id"].IsMissing ? throw Invalid("the only setting of a scheduler is store_id")
-        : page.Body["name"].Text() is { Length: > 0 } name && name != page.Route("name")
-            ? throw Invalid("the path and the body name different schedulers")
-        : AddAsync(page, page.Route("name"));
+    private static Task<object?> AddStoreAsync(PageRequest page)
+    {
+        if (page.Body["store_id"].IsMissing)
+            throw Invalid("the only setting of a scheduler is store_id");
+        if (page.Body["name"].Text() is { Length: > 0 } name && name != page.Route("name"))
+            throw Invalid("the path and the body name different schedulers");
+        return AddAsync(page, page.Route("name"));
+    }
 
     private static async Task<object?> AddAsync(PageRequest page, string name)
     {

@@ -99,7 +99,8 @@ internal static class StorePages
 
     private static async Task<object?> WithLabelAsync(PageRequest page)
     {
-        var (key, value) = (Pattern("name"), Pattern("value"));
+        var key = Pattern("name");
+        var value = Pattern("value");
         return await DescribeAsync(
             page,
             (await ListAsync(page)).Where(s => s.Store.Labels.Any(l => key.IsMatch(l.Key) && value.IsMatch(l.Value)))
@@ -156,7 +157,8 @@ internal static class StorePages
     private static async Task<object> DescribeAsync(PageRequest page, StoreStatus status)
     {
         var store = status.Store.ForClients();
-        var (settings, stats) = (await SettingPages.ReadAsync(page, store.Id), await StatsAsync(page, store.Id));
+        var settings = await SettingPages.ReadAsync(page, store.Id);
+        var stats = await StatsAsync(page, store.Id);
         var lastHeartbeat = TimeProvider.System.GetUtcNow() - TimeSpan.FromMilliseconds(status.SilentMillis);
         DateTimeOffset? start = stats is { StartTime: > 0 }
             ? DateTimeOffset.FromUnixTimeSeconds(stats.StartTime)
