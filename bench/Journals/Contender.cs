@@ -10,7 +10,9 @@ using Microsoft.Extensions.Hosting;
 
 namespace TiKvActors.Journals;
 
-/// <summary>An actor system with one of the journals. An event has 100 bytes, and begins with the time at which it was sent.</summary>
+/// <summary>
+/// An actor system with one of the journals. An event has 100 bytes, and begins with the time at which it was sent.
+/// </summary>
 internal sealed class Contender(IHost host, string readJournal) : IAsyncDisposable
 {
     private static readonly TimeSpan _duration = TimeSpan.FromSeconds(5);
@@ -51,7 +53,9 @@ internal sealed class Contender(IHost host, string readJournal) : IAsyncDisposab
         return counts.Sum() / watch.Elapsed.TotalSeconds;
     }
 
-    /// <summary>Returns the 99th percentile of the milliseconds from a command to the arrival of its event in a live query.</summary>
+    /// <summary>
+    /// Returns the 99th percentile of the milliseconds from a command to the arrival of its event in a live query.
+    /// </summary>
     public async Task<double> FollowAsync()
     {
         const int count = 3000,

@@ -38,11 +38,15 @@ internal enum PdWork
     Scheduling,
     Queries,
 
-    /// <summary>Decoding of requests and encoding of answers and events. Other threads than that of PD's actor do it.</summary>
+    /// <summary>
+    /// Decoding of requests and encoding of answers and events. Other threads than that of PD's actor do it.
+    /// </summary>
     Encoding,
 }
 
-/// <summary>How evenly something is spread over the stores: the lowest and the highest value, in proportion to the mean.</summary>
+/// <summary>
+/// How evenly something is spread over the stores: the lowest and the highest value, in proportion to the mean.
+/// </summary>
 internal readonly record struct Spread(double Lowest, double Highest)
 {
     public double Deviation => Math.Max(1 - Lowest, Highest - 1);
@@ -52,9 +56,10 @@ internal readonly record struct Spread(double Lowest, double Highest)
 }
 
 /// <summary>
-/// The real <see cref="PdState"/> with simulated stores, in virtual time. Each region has three voters. The stores carry out PD's steps by
-/// the regions' own rules: a change of peers takes some milliseconds, and a new peer has to receive a snapshot. Messages to and from PD are
-/// encoded, as between two nodes. The same options always lead to the same history.
+/// The real <see cref="PdState"/> with simulated stores, in virtual time. Each region has three voters. The stores
+/// carry out PD's steps by the regions' own rules: a change of peers takes some milliseconds, and a new peer has to
+/// receive a snapshot. Messages to and from PD are encoded, as between two nodes. The same options always lead to the
+/// same history.
 /// </summary>
 internal sealed class LargeCluster
 {
@@ -138,10 +143,16 @@ internal sealed class LargeCluster
 
     public TimeSpan Now { get; private set; } = TimeSpan.FromHours(1);
 
-    /// <summary>How many new peers PD has placed on stores, and how many of them went to a store that the region had left before.</summary>
+    /// <summary>
+    /// How many new peers PD has placed on stores, and how many of them went to a store that the region had left
+    /// before.
+    /// </summary>
     public (long All, long Back) PeerMoves { get; private set; }
 
-    /// <summary>How many leaders have moved at PD's request, and how many of them went to a store that had led the region before.</summary>
+    /// <summary>
+    /// How many leaders have moved at PD's request, and how many of them went to a store that had led the region
+    /// before.
+    /// </summary>
     public (long All, long Back) LeaderMoves { get; private set; }
 
     /// <summary>The number of heartbeats of unchanged regions.</summary>

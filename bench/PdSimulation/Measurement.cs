@@ -2,7 +2,9 @@ using System.Globalization;
 
 namespace TiKvActors.PdSimulation;
 
-/// <summary>Measures a cluster that is in balance, then adds stores until it is in balance again. Prints the figures.</summary>
+/// <summary>
+/// Measures a cluster that is in balance, then adds stores until it is in balance again. Prints the figures.
+/// </summary>
 internal sealed class Measurement(LargeCluster cluster, int regions)
 {
     /// <summary>The cluster counts as balanced if each store has its share of leaders and data within 5 %.</summary>

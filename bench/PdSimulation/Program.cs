@@ -1,5 +1,5 @@
-// Measures PD with many regions in virtual time: CPU time, memory, and how it balances the cluster after stores were added. bench/README.md
-// has the command and the latest results.
+// Measures PD with many regions in virtual time: CPU time, memory, and how it balances the cluster after stores were
+// added. bench/README.md has the command and the latest results.
 using System.CommandLine;
 using TiKvActors.PdSimulation;
 using TiKvActors.Placement.Tables;

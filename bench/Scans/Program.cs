@@ -9,8 +9,8 @@ using TiKvActors.Storage.Engines;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Stores;
 
-// Measures what a transactional scan costs a store, on one thread: it reads the rows from the engine and serializes responses of 10,000
-// pairs. README.md has the command and the latest results.
+// Measures what a transactional scan costs a store, on one thread: it reads the rows from the engine and serializes
+// responses of 10,000 pairs. README.md has the command and the latest results.
 const int PageKeys = 10_000;
 const int Gets = 200_000;
 const int ValueBytes = 100;

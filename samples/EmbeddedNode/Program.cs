@@ -1,4 +1,5 @@
-// An Akka.Hosting application with a node in its own process. Two entities, which live with their data, exchange a Hyperion message.
+// An Akka.Hosting application with a node in its own process. Two entities, which live with their data, exchange a
+// Hyperion message.
 //     dotnet run --project samples/EmbeddedNode
 
 using System.Text;

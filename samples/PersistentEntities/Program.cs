@@ -1,4 +1,5 @@
-// One of three nodes of a bank, with sharded persistent accounts, a projection, and no other database. README.md shows how to run it.
+// One of three nodes of a bank, with sharded persistent accounts, a projection, and no other database. README.md shows
+// how to run it.
 using Akka.Actor;
 using Akka.Cluster.Hosting;
 using Akka.Cluster.Sharding;

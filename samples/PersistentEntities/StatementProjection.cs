@@ -7,8 +7,8 @@ using TiKvActors.Client.Locks;
 using TiKvActors.Persistence;
 
 /// <summary>
-/// Appends each deposit to its account's statement, exactly once: the statements and the offset change in one transaction. The election
-/// only keeps the three nodes from doing the same work.
+/// Appends each deposit to its account's statement, exactly once: the statements and the offset change in one
+/// transaction. The election only keeps the three nodes from doing the same work.
 /// </summary>
 internal sealed class StatementProjection(
     ActorSystem system,

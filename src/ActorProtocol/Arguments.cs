@@ -3,7 +3,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.ActorProtocol;
 
-/// <summary>Checks the arguments of requests against <see cref="RequestLimits"/>, and throws <see cref="ArgumentException"/>.</summary>
+/// <summary>
+/// Checks the arguments of requests against <see cref="RequestLimits"/>, and throws <see cref="ArgumentException"/>.
+/// </summary>
 internal static class Arguments
 {
     /// <summary>The number of pairs that a scan asks for, unless the caller gives one.</summary>

@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Serialization;
 namespace TiKvActors.ActorProtocol;
 
 /// <summary>
-/// The Akka serializer for all messages that nodes and their clients send or persist. <see cref="TikvActorProtocol.Config"/> registers it.
-/// Thread-safe.
+/// The Akka serializer for all messages that nodes and their clients send or persist.
+/// <see cref="TikvActorProtocol.Config"/> registers it. Thread-safe.
 /// </summary>
 /// <param name="system">The actor system that creates the serializer.</param>
 public class ProtocolSerializer(ExtendedActorSystem system) : SerializerWithStringManifest(system)
@@ -27,7 +27,9 @@ public class ProtocolSerializer(ExtendedActorSystem system) : SerializerWithStri
     public sealed override byte[] ToBinary(object obj) => ((IMessage)obj).ToByteArray();
 
     /// <summary>Parses the message that a manifest names.</summary>
-    /// <exception cref="SerializationException">The manifest is unknown, or the bytes are not such a message.</exception>
+    /// <exception cref="SerializationException">
+    /// The manifest is unknown, or the bytes are not such a message.
+    /// </exception>
     public sealed override object FromBinary(byte[] bytes, string manifest)
     {
         try

@@ -5,13 +5,14 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.ActorProtocol;
 
 /// <summary>
-/// Builds requests for the raw keys of one keyspace, to be sent to <see cref="TikvActorProtocol.Raw"/>. Immutable and thread-safe.
+/// Builds requests for the raw keys of one keyspace, to be sent to <see cref="TikvActorProtocol.Raw"/>. Immutable and
+/// thread-safe.
 /// </summary>
 /// <remarks>
-/// A request <c>XRequest</c> is answered with an <c>XResponse</c>. It has failed if the response's <c>RegionError</c> is set, its
-/// <c>Error</c> is not empty, or one of its pairs has an <c>Error</c>. A write may have happened if it gets no response, or
-/// <c>RegionError.UndeterminedResult</c>. Keys have 1 to 8,192 bytes, and a key with its value at most 8 MiB. Remoting drops a request that
-/// exceeds the application's <c>akka.remote.dot-netty.tcp.maximum-frame-size</c>.
+/// A request <c>XRequest</c> is answered with an <c>XResponse</c>. It has failed if the response's <c>RegionError</c>
+/// is set, its <c>Error</c> is not empty, or one of its pairs has an <c>Error</c>. A write may have happened if it gets
+/// no response, or <c>RegionError.UndeterminedResult</c>. Keys have 1 to 8,192 bytes, and a key with its value at most
+/// 8 MiB. Remoting drops a request that exceeds the application's <c>akka.remote.dot-netty.tcp.maximum-frame-size</c>.
 /// </remarks>
 public sealed class RawRequests
 {
@@ -20,7 +21,9 @@ public sealed class RawRequests
     /// <summary>Creates a builder for a keyspace.</summary>
     /// <param name="keyspace">The keyspace's id; 0 is the keyspace DEFAULT.</param>
     /// <param name="apiMode">The cluster's API mode. Nodes refuse requests of another mode.</param>
-    /// <exception cref="ArgumentException">The mode is unknown or has no keyspaces, or the id needs more than three bytes.</exception>
+    /// <exception cref="ArgumentException">
+    /// The mode is unknown or has no keyspaces, or the id needs more than three bytes.
+    /// </exception>
     public RawRequests(uint keyspace = 0, APIVersion apiMode = APIVersion.V2)
     {
         if (apiMode is not (APIVersion.V1 or APIVersion.V1Ttl or APIVersion.V2))
@@ -31,8 +34,9 @@ public sealed class RawRequests
     }
 
     /// <summary>
-    /// The size of the largest response, in bytes. 0 means 100,000, which fits Akka's default frame. Keep it some kilobytes below the
-    /// application's <c>maximum-frame-size</c>. A scan stops at this size, and other reads that exceed it fail.
+    /// The size of the largest response, in bytes. 0 means 100,000, which fits Akka's default frame. Keep it some
+    /// kilobytes below the application's <c>maximum-frame-size</c>. A scan stops at this size, and other reads that
+    /// exceed it fail.
     /// </summary>
     public uint MaxResponseBytes { get; init; }
 
@@ -40,7 +44,9 @@ public sealed class RawRequests
     /// <exception cref="ArgumentException">The key is empty or too long.</exception>
     public RawGetRequest Get(RequestBytes key) => new() { Context = NewContext(), Key = Encode(Arguments.Key(key)) };
 
-    /// <summary>Builds a request that reads several keys. The response has pairs for those that exist: see <see cref="KeyOf"/>.</summary>
+    /// <summary>
+    /// Builds a request that reads several keys. The response has pairs for those that exist: see <see cref="KeyOf"/>.
+    /// </summary>
     /// <exception cref="ArgumentException">There are no keys, or one is empty or too long.</exception>
     public RawBatchGetRequest BatchGet(params IEnumerable<RequestBytes> keys) =>
         new() { Context = NewContext(), Keys = { Arguments.Keys(keys).Select(Encode) } };
@@ -51,7 +57,9 @@ public sealed class RawRequests
         new() { Context = NewContext(), Key = Encode(Arguments.Key(key)) };
 
     /// <summary>Builds a request that writes a key.</summary>
-    /// <param name="ttl">The time until the key expires, rounded up to seconds; null for never. API mode V1 refuses it.</param>
+    /// <param name="ttl">
+    /// The time until the key expires, rounded up to seconds; null for never. API mode V1 refuses it.
+    /// </param>
     /// <exception cref="ArgumentException">The key, the value or the time is outside of its limits.</exception>
     public RawPutRequest Put(RequestBytes key, RequestBytes value, TimeSpan? ttl = null)
     {
@@ -65,9 +73,13 @@ public sealed class RawRequests
         };
     }
 
-    /// <summary>Builds a request that writes several keys. It is not atomic: after an error, some keys may have been written.</summary>
+    /// <summary>
+    /// Builds a request that writes several keys. It is not atomic: after an error, some keys may have been written.
+    /// </summary>
     /// <param name="ttl">The time until the keys expire, as in <see cref="Put"/>.</param>
-    /// <exception cref="ArgumentException">There are no pairs, or a key, a value or the time is outside of its limits.</exception>
+    /// <exception cref="ArgumentException">
+    /// There are no pairs, or a key, a value or the time is outside of its limits.
+    /// </exception>
     public RawBatchPutRequest BatchPut(
         IEnumerable<(RequestBytes Key, RequestBytes Value)> pairs,
         TimeSpan? ttl = null
@@ -82,7 +94,9 @@ public sealed class RawRequests
             Ttls = { Arguments.TtlSeconds(ttl) },
         };
 
-    /// <summary>Builds a request that writes a key only if it has the expected value. The response says whether it did.</summary>
+    /// <summary>
+    /// Builds a request that writes a key only if it has the expected value. The response says whether it did.
+    /// </summary>
     /// <inheritdoc cref="Put"/>
     public RawCASRequest CompareAndSwap(
         RequestBytes key,
@@ -97,7 +111,9 @@ public sealed class RawRequests
         return request;
     }
 
-    /// <summary>Builds a request that writes a key only if it doesn't exist. The response says whether it did.</summary>
+    /// <summary>
+    /// Builds a request that writes a key only if it doesn't exist. The response says whether it did.
+    /// </summary>
     /// <inheritdoc cref="Put"/>
     public RawCASRequest PutIfAbsent(RequestBytes key, RequestBytes value, TimeSpan? ttl = null)
     {
@@ -117,12 +133,16 @@ public sealed class RawRequests
     public RawDeleteRequest Delete(RequestBytes key) =>
         new() { Context = NewContext(), Key = Encode(Arguments.Key(key)) };
 
-    /// <summary>Builds a request that deletes several keys. It is not atomic: after an error, some keys may have been deleted.</summary>
+    /// <summary>
+    /// Builds a request that deletes several keys. It is not atomic: after an error, some keys may have been deleted.
+    /// </summary>
     /// <exception cref="ArgumentException">There are no keys, or one is empty or too long.</exception>
     public RawBatchDeleteRequest BatchDelete(params IEnumerable<RequestBytes> keys) =>
         new() { Context = NewContext(), Keys = { Arguments.Keys(keys).Select(Encode) } };
 
-    /// <summary>Builds a request that deletes a range. It is not atomic: after an error, a part may have been deleted.</summary>
+    /// <summary>
+    /// Builds a request that deletes a range. It is not atomic: after an error, a part may have been deleted.
+    /// </summary>
     /// <param name="start">The first key; empty for the start of the keyspace.</param>
     /// <param name="end">The first key after the range; empty for the end of the keyspace.</param>
     /// <exception cref="ArgumentException">A bound is too long, or the start is after the end.</exception>
@@ -137,13 +157,17 @@ public sealed class RawRequests
         };
     }
 
-    /// <summary>Builds a request that reads a range. See <see cref="KeyOf"/> and <see cref="ContinueScan"/> for the response.</summary>
+    /// <summary>
+    /// Builds a request that reads a range. See <see cref="KeyOf"/> and <see cref="ContinueScan"/> for the response.
+    /// </summary>
     /// <param name="start">The lowest key, also in reverse; empty for the start of the keyspace.</param>
     /// <param name="end">The first key above the range; empty for the end of the keyspace.</param>
     /// <param name="limit">The maximum number of pairs.</param>
     /// <param name="reverse">Whether the highest key comes first.</param>
     /// <param name="keysOnly">Whether to leave the values out.</param>
-    /// <exception cref="ArgumentException">A bound is too long, the start is after the end, or the limit is not positive.</exception>
+    /// <exception cref="ArgumentException">
+    /// A bound is too long, the start is after the end, or the limit is not positive.
+    /// </exception>
     public RawScanRequest Scan(
         RequestBytes start,
         RequestBytes end,
@@ -166,7 +190,9 @@ public sealed class RawRequests
         };
     }
 
-    /// <summary>Builds a request that reads the keys with a prefix. The other parameters are those of <see cref="Scan"/>.</summary>
+    /// <summary>
+    /// Builds a request that reads the keys with a prefix. The other parameters are those of <see cref="Scan"/>.
+    /// </summary>
     /// <exception cref="ArgumentException">The prefix is too long, or the limit is not positive.</exception>
     public RawScanRequest ScanPrefix(
         RequestBytes prefix,
@@ -175,7 +201,9 @@ public sealed class RawRequests
         bool keysOnly = false
     ) => Scan(prefix, KeyRanges.EndOfPrefix(prefix.Span), limit, reverse, keysOnly);
 
-    /// <summary>Builds the request for the rest of a scan whose response has reached <see cref="MaxResponseBytes"/>.</summary>
+    /// <summary>
+    /// Builds the request for the rest of a scan whose response has reached <see cref="MaxResponseBytes"/>.
+    /// </summary>
     /// <returns>Null if the scan has failed, or has reached its limit or the end of its range.</returns>
     public RawScanRequest? ContinueScan(RawScanRequest request, RawScanResponse response)
     {

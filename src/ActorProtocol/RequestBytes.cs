@@ -4,8 +4,8 @@ using Google.Protobuf;
 namespace TiKvActors.ActorProtocol;
 
 /// <summary>
-/// A key or value of a request. Strings (as UTF-8), UTF-8 literals, arrays and other bytes convert to it. The conversion copies bytes that
-/// can change, because messages must be immutable. The default value is empty.
+/// A key or value of a request. Strings (as UTF-8), UTF-8 literals, arrays and other bytes convert to it. The
+/// conversion copies bytes that can change, because messages must be immutable. The default value is empty.
 /// </summary>
 public readonly struct RequestBytes
 {

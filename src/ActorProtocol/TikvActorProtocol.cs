@@ -10,7 +10,8 @@ namespace TiKvActors.ActorProtocol;
 /// <summary>Lets an actor system that is not a node send requests to nodes. Thread-safe.</summary>
 public sealed class TikvActorProtocol : IExtension
 {
-    // Nodes register their serializer under another name, so this configuration can't replace it, or the checks that it runs.
+    // Nodes register their serializer under another name, so this configuration can't replace it, or the checks that it
+    // runs.
     private const string Alias = "tikvactors-client";
     private const string NodeSystemName = "tikv";
 
@@ -19,12 +20,14 @@ public sealed class TikvActorProtocol : IExtension
     private TikvActorProtocol(ExtendedActorSystem system) => _system = system;
 
     /// <summary>
-    /// The configuration to add to the application's own, before or after it. It registers <see cref="ProtocolSerializer"/> for the classes
-    /// of this protocol's messages, and sets nothing else.
+    /// The configuration to add to the application's own, before or after it. It registers
+    /// <see cref="ProtocolSerializer"/> for the classes of this protocol's messages, and sets nothing else.
     /// </summary>
     public static Config Config { get; } = CreateConfig();
 
-    /// <summary>Returns the protocol's extension of an actor system. The first call checks the system's settings.</summary>
+    /// <summary>
+    /// Returns the protocol's extension of an actor system. The first call checks the system's settings.
+    /// </summary>
     /// <exception cref="ConfigurationException">
     /// The system lacks <see cref="Config"/> or remoting, or another of its serializers has the identifier 1000.
     /// </exception>
@@ -35,20 +38,26 @@ public sealed class TikvActorProtocol : IExtension
     }
 
     /// <summary>
-    /// Selects the actor that answers <see cref="RawRequests"/>. Any node with a store will do, because it passes requests on to the
-    /// leaders of their keys. A node that is down gives no answer.
+    /// Selects the actor that answers <see cref="RawRequests"/>. Any node with a store will do, because it passes
+    /// requests on to the leaders of their keys. A node that is down gives no answer.
     /// </summary>
-    /// <param name="node">host:port of the node's actor protocol, exactly as the node advertises it, such as <c>127.0.0.1:2551</c>.</param>
+    /// <param name="node">
+    /// host:port of the node's actor protocol, exactly as the node advertises it, such as <c>127.0.0.1:2551</c>.
+    /// </param>
     /// <param name="systemName">The name of the nodes' actor systems.</param>
     /// <exception cref="ArgumentException">The address is not host:port.</exception>
     public ActorSelection Raw(string node, string systemName = NodeSystemName) => Select(node, systemName, "kv");
 
-    /// <summary>Selects the actor that answers <see cref="TxnRequests"/>. Any node will do. A node that is down gives no answer.</summary>
+    /// <summary>
+    /// Selects the actor that answers <see cref="TxnRequests"/>. Any node will do. A node that is down gives no answer.
+    /// </summary>
     /// <inheritdoc cref="Raw"/>
     public ActorSelection Transactions(string node, string systemName = NodeSystemName) =>
         Select(node, systemName, "txn");
 
-    /// <summary>Selects the actor that takes <see cref="WatchRequests"/>. Any node will do. A node that is down gives no answer.</summary>
+    /// <summary>
+    /// Selects the actor that takes <see cref="WatchRequests"/>. Any node will do. A node that is down gives no answer.
+    /// </summary>
     /// <inheritdoc cref="Raw"/>
     public ActorSelection Watches(string node, string systemName = NodeSystemName) => Select(node, systemName, "watch");
 
@@ -70,7 +79,8 @@ public sealed class TikvActorProtocol : IExtension
             );
     }
 
-    // Each class is bound by itself. Akka.Remote binds Google.Protobuf.IMessage, and among matching interfaces Akka picks any.
+    // Each class is bound by itself. Akka.Remote binds Google.Protobuf.IMessage, and among matching interfaces Akka
+    // picks any.
     private static Config CreateConfig()
     {
         var bindings = Manifests.All.Select(row => $"\"{NameOf(row.Message.ClrType)}\" = {Alias}");
@@ -99,7 +109,8 @@ public sealed class TikvActorProtocol : IExtension
                 "the actor system can't reach nodes: set akka.actor.provider to remote or cluster"
             );
 
-        // If two serializers have the same identifier, Akka silently passes the incoming messages of both to one of them.
+        // If two serializers have the same identifier, Akka silently passes the incoming messages of both to one of
+        // them.
         var bound = system
             .Settings.Config.GetConfig("akka.actor.serialization-bindings")
             .AsEnumerable()

@@ -5,14 +5,14 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.ActorProtocol;
 
 /// <summary>
-/// Builds the requests of one transaction, to be sent to <see cref="TikvActorProtocol.Transactions"/>. It remembers the session's name, and
-/// counts the writes for the commit. Not thread-safe: keep it in one actor.
+/// Builds the requests of one transaction, to be sent to <see cref="TikvActorProtocol.Transactions"/>. It remembers the
+/// session's name, and counts the writes for the commit. Not thread-safe: keep it in one actor.
 /// </summary>
 /// <remarks>
-/// Send <see cref="Begin"/> first, pass every response to <see cref="Observe"/>, and send every write that you build exactly once.
-/// Otherwise the commit rolls back. Once the session has begun, requests need not wait for responses. Transactions use the default
-/// keyspace. Keys have 1 to 8,192 bytes, and a key with its value at most 8 MiB. Remoting drops a request that exceeds the application's
-/// <c>akka.remote.dot-netty.tcp.maximum-frame-size</c>.
+/// Send <see cref="Begin"/> first, pass every response to <see cref="Observe"/>, and send every write that you build
+/// exactly once. Otherwise the commit rolls back. Once the session has begun, requests need not wait for responses.
+/// Transactions use the default keyspace. Keys have 1 to 8,192 bytes, and a key with its value at most 8 MiB. Remoting
+/// drops a request that exceeds the application's <c>akka.remote.dot-netty.tcp.maximum-frame-size</c>.
 /// </remarks>
 public sealed class TxnRequests
 {
@@ -24,12 +24,15 @@ public sealed class TxnRequests
     /// <summary>The primary key that a response has named.</summary>
     private ByteString? _primaryKey;
 
-    /// <summary>The first key of the first write, which becomes the primary key. Null if that write may have been refused.</summary>
+    /// <summary>
+    /// The first key of the first write, which becomes the primary key. Null if that write may have been refused.
+    /// </summary>
     private ByteString? _firstKey;
 
     /// <summary>
-    /// The size of the largest response, in bytes. 0 means 100,000, which fits Akka's default frame. Keep it some kilobytes below the
-    /// application's <c>maximum-frame-size</c>. A scan stops at this size, and other reads that exceed it fail.
+    /// The size of the largest response, in bytes. 0 means 100,000, which fits Akka's default frame. Keep it some
+    /// kilobytes below the application's <c>maximum-frame-size</c>. A scan stops at this size, and other reads that
+    /// exceed it fail.
     /// </summary>
     public uint MaxResponseBytes { get; init; }
 
@@ -56,8 +59,12 @@ public sealed class TxnRequests
                 "the transaction has already begun: use a new TxnRequests for each transaction"
             );
 
-    /// <summary>Takes note of a response: of the session's name, the primary key, and locks that were refused.</summary>
-    /// <returns>False if the response belongs to another session, such as that of an earlier transaction. It is ignored then.</returns>
+    /// <summary>
+    /// Takes note of a response: of the session's name, the primary key, and locks that were refused.
+    /// </summary>
+    /// <returns>
+    /// False if the response belongs to another session, such as that of an earlier transaction. It is ignored then.
+    /// </returns>
     public bool Observe(ITxnSessionResponse response)
     {
         ArgumentNullException.ThrowIfNull(response);
@@ -96,10 +103,14 @@ public sealed class TxnRequests
     public TxnGetRequest Get(params IEnumerable<RequestBytes> keys) =>
         new() { Session = Session, Keys = { Arguments.Keys(keys) } };
 
-    /// <summary>Builds a request that reads the first page of a range. See <see cref="ContinueScan"/> for the next one.</summary>
+    /// <summary>
+    /// Builds a request that reads the first page of a range. See <see cref="ContinueScan"/> for the next one.
+    /// </summary>
     /// <inheritdoc cref="RawRequests.Scan" path="/param[@name!='limit']"/>
     /// <param name="pageSize">The maximum number of pairs in one response.</param>
-    /// <exception cref="ArgumentException">A bound is too long, the start is after the end, or the size is not positive.</exception>
+    /// <exception cref="ArgumentException">
+    /// A bound is too long, the start is after the end, or the size is not positive.
+    /// </exception>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
     public TxnScanRequest Scan(
         RequestBytes start,
@@ -121,7 +132,9 @@ public sealed class TxnRequests
         };
     }
 
-    /// <summary>Builds a request that reads the keys with a prefix. The other parameters are those of <see cref="Scan"/>.</summary>
+    /// <summary>
+    /// Builds a request that reads the keys with a prefix. The other parameters are those of <see cref="Scan"/>.
+    /// </summary>
     /// <exception cref="ArgumentException">The prefix is too long, or the size is not positive.</exception>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
     public TxnScanRequest ScanPrefix(
@@ -154,14 +167,16 @@ public sealed class TxnRequests
     public TxnPutRequest Put(RequestBytes key, RequestBytes value) => Write([(key, value)], insert: false);
 
     /// <summary>Builds a request that writes several keys, and counts it as a write.</summary>
-    /// <exception cref="ArgumentException">There are no pairs, or a key or a value is outside of its limits.</exception>
+    /// <exception cref="ArgumentException">
+    /// There are no pairs, or a key or a value is outside of its limits.
+    /// </exception>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
     public TxnPutRequest Put(params IEnumerable<(RequestBytes Key, RequestBytes Value)> pairs) =>
         Write(pairs, insert: false);
 
     /// <summary>
-    /// Builds a request that writes a new key, and counts it as a write. If the key exists, this request or the commit fails with
-    /// <c>AlreadyExists</c>.
+    /// Builds a request that writes a new key, and counts it as a write. If the key exists, this request or the commit
+    /// fails with <c>AlreadyExists</c>.
     /// </summary>
     /// <inheritdoc cref="Put(RequestBytes, RequestBytes)"/>
     public TxnPutRequest Insert(RequestBytes key, RequestBytes value) => Write([(key, value)], insert: true);
@@ -176,11 +191,15 @@ public sealed class TxnRequests
     }
 
     /// <summary>
-    /// Builds a request that reads keys and keeps other transactions from changing them, like SELECT FOR UPDATE. It counts as a write,
-    /// unless <see cref="Observe"/> sees it refused.
+    /// Builds a request that reads keys and keeps other transactions from changing them, like SELECT FOR UPDATE. It
+    /// counts as a write, unless <see cref="Observe"/> sees it refused.
     /// </summary>
-    /// <param name="wait">How long to wait for other transactions' locks. Zero: not at all. Null: as long as a call may take.</param>
-    /// <exception cref="ArgumentException">There are no keys, one is empty or too long, or the time is negative.</exception>
+    /// <param name="wait">
+    /// How long to wait for other transactions' locks. Zero: not at all. Null: as long as a call may take.
+    /// </param>
+    /// <exception cref="ArgumentException">
+    /// There are no keys, one is empty or too long, or the time is negative.
+    /// </exception>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
     public TxnLockRequest Lock(IEnumerable<RequestBytes> keys, TimeSpan? wait = null)
     {
@@ -200,7 +219,9 @@ public sealed class TxnRequests
         return request;
     }
 
-    /// <summary>Builds the request that commits all writes that were built. If it gets no response, send <see cref="Outcome"/>.</summary>
+    /// <summary>
+    /// Builds the request that commits all writes that were built. If it gets no response, send <see cref="Outcome"/>.
+    /// </summary>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
     public TxnCommitRequest Commit() => new() { Session = Session, Writes = _writes };
 
@@ -208,16 +229,19 @@ public sealed class TxnRequests
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
     public TxnRollbackRequest Rollback() => new() { Session = Session };
 
-    /// <summary>Builds a request that only keeps the session open. It rolls back after 10 s of silence (tikv.txn.owner-lease).</summary>
+    /// <summary>
+    /// Builds a request that only keeps the session open. It rolls back after 10 s of silence (tikv.txn.owner-lease).
+    /// </summary>
     /// <exception cref="InvalidOperationException">The transaction has not begun.</exception>
     public TxnKeepAliveRequest KeepAlive() => new() { Session = Session };
 
     /// <summary>
-    /// Builds the request for the outcome of a commit that got no response, or the error <c>Undetermined</c>. The answer is final: a
-    /// transaction that was not committed by then never will be.
+    /// Builds the request for the outcome of a commit that got no response, or the error <c>Undetermined</c>. The
+    /// answer is final: a transaction that was not committed by then never will be.
     /// </summary>
     /// <exception cref="InvalidOperationException">
-    /// The primary key is unknown: the transaction has no writes, or a lock was refused and no other write was answered.
+    /// The primary key is unknown: the transaction has no writes, or a lock was refused and no other write was
+    /// answered.
     /// </exception>
     public TxnOutcomeRequest Outcome() =>
         new()

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.ActorProtocol;
 
 /// <summary>
-/// Builds the requests of watches, to be sent to <see cref="TikvActorProtocol.Watches"/>. Each subscription gets a new id. Set its further
-/// options before you send it. Thread-safe.
+/// Builds the requests of watches, to be sent to <see cref="TikvActorProtocol.Watches"/>. Each subscription gets a new
+/// id. Set its further options before you send it. Thread-safe.
 /// </summary>
 public static class WatchRequests
 {
@@ -19,7 +19,9 @@ public static class WatchRequests
     /// <exception cref="ArgumentException">The prefix is too long.</exception>
     public static SubscribeRequest Prefix(RequestBytes prefix) => Range(prefix, KeyRanges.EndOfPrefix(prefix.Span));
 
-    /// <summary>Builds the subscription to the keys from a start up to an exclusive end. An empty bound means no limit.</summary>
+    /// <summary>
+    /// Builds the subscription to the keys from a start up to an exclusive end. An empty bound means no limit.
+    /// </summary>
     /// <exception cref="ArgumentException">The range is inverted, or a bound is too long.</exception>
     public static SubscribeRequest Range(RequestBytes start, RequestBytes end)
     {

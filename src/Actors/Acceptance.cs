@@ -1,7 +1,9 @@
 namespace TiKvActors.Actors;
 
 /// <summary>Whether the cluster has accepted a part of this node: its store, or its member of the meta group.</summary>
-/// <param name="Refusal">Why the cluster refuses it. Empty if it is accepted, or if the cluster has not answered yet.</param>
+/// <param name="Refusal">
+/// Why the cluster refuses it. Empty if it is accepted, or if the cluster has not answered yet.
+/// </param>
 internal sealed record Acceptance(bool IsGiven, string Refusal)
 {
     public static readonly Acceptance Given = new(true, "");

@@ -1,8 +1,8 @@
 namespace TiKvActors.Actors;
 
 /// <summary>
-/// Limits the number and the total size of the requests that a node has accepted and not yet answered, over all regions. This also limits
-/// the mailboxes and queues behind the gateway. Thread-safe.
+/// Limits the number and the total size of the requests that a node has accepted and not yet answered, over all
+/// regions. This also limits the mailboxes and queues behind the gateway. Thread-safe.
 /// </summary>
 internal sealed class Admission(int limit, long byteLimit = long.MaxValue)
 {

@@ -3,8 +3,8 @@ using Akka.Actor.Setup;
 namespace TiKvActors.Actors;
 
 /// <summary>
-/// The addresses at which clients reach a node's gRPC ports. They are part of the setup of the node's actor system, because the node
-/// registers them with PD. Without them the node serves no clients.
+/// The addresses at which clients reach a node's gRPC ports. They are part of the setup of the node's actor system,
+/// because the node registers them with PD. Without them the node serves no clients.
 /// </summary>
 /// <param name="pd">host:port of PD's port.</param>
 /// <param name="store">host:port of the store's port.</param>

@@ -5,12 +5,14 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors;
 
 /// <summary>
-/// The cluster version as this node knows it. It says which features the node may use, and keeps out messages that need a version that
-/// the node has not recorded in its directory (docs/internals/adr/0015-cluster-version.md). Thread-safe.
+/// The cluster version as this node knows it. It says which features the node may use, and keeps out messages that need
+/// a version that the node has not recorded in its directory (docs/internals/adr/0015-cluster-version.md). Thread-safe.
 /// </summary>
 public sealed class ClusterVersionGate : IExtension
 {
-    /// <summary>Published on the event stream each time the node hears of a version that it supports and has yet to record.</summary>
+    /// <summary>
+    /// Published on the event stream each time the node hears of a version that it supports and has yet to record.
+    /// </summary>
     internal sealed record Heard(uint Version);
 
     private readonly TaskCompletionSource<string> _refused = new(TaskCreationOptions.RunContinuationsAsynchronously);
@@ -30,12 +32,14 @@ public sealed class ClusterVersionGate : IExtension
     }
 
     /// <summary>
-    /// The highest cluster version whose features the node may use; 0 if it knows none yet. It never falls. A node that keeps data has
-    /// recorded it durably.
+    /// The highest cluster version whose features the node may use; 0 if it knows none yet. It never falls. A node that
+    /// keeps data has recorded it durably.
     /// </summary>
     public uint Current => _current;
 
-    /// <summary>Completes with the reason and the remedy if the program is too old or too new for the cluster.</summary>
+    /// <summary>
+    /// Completes with the reason and the remedy if the program is too old or too new for the cluster.
+    /// </summary>
     internal Task<string> Refused => _refused.Task;
 
     internal bool KeepsData { get; }
@@ -50,8 +54,8 @@ public sealed class ClusterVersionGate : IExtension
     public static ClusterVersionGate Get(ActorSystem system) => system.WithExtension<ClusterVersionGate, Provider>();
 
     /// <summary>
-    /// Returns whether the node may process a message from a node of its cluster. If not, the node records the version or ends. The sender
-    /// has to repeat the message.
+    /// Returns whether the node may process a message from a node of its cluster. If not, the node records the version
+    /// or ends. The sender has to repeat the message.
     /// </summary>
     /// <param name="version">The cluster version that the sender knows. It may be lower than the cluster's.</param>
     internal bool Accepts(uint version)
@@ -74,7 +78,9 @@ public sealed class ClusterVersionGate : IExtension
             Raise(version);
     }
 
-    /// <summary>Returns whether the program supports the cluster's version. If not, completes <see cref="Refused"/>.</summary>
+    /// <summary>
+    /// Returns whether the program supports the cluster's version. If not, completes <see cref="Refused"/>.
+    /// </summary>
     internal bool Check(uint version)
     {
         if (_program.WhyUnsupported(version, "the cluster") is not { } why)
@@ -84,7 +90,9 @@ public sealed class ClusterVersionGate : IExtension
         return false;
     }
 
-    /// <summary>Turns the features of a version on. If the node keeps data, its directory must have recorded the version.</summary>
+    /// <summary>
+    /// Turns the features of a version on. If the node keeps data, its directory must have recorded the version.
+    /// </summary>
     internal void Raise(uint version)
     {
         lock (_gate)

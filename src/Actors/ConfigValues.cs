@@ -6,7 +6,9 @@ namespace TiKvActors.Actors;
 /// <summary>Lists the settings of a configuration for people.</summary>
 public static class ConfigValues
 {
-    /// <summary>Returns the value in force of each setting under <c>akka</c> and <c>tikv</c>, by its path. Secrets are included.</summary>
+    /// <summary>
+    /// Returns the value in force of each setting under <c>akka</c> and <c>tikv</c>, by its path. Secrets are included.
+    /// </summary>
     public static SortedDictionary<string, string> Of(Config config)
     {
         var values = new SortedDictionary<string, string>(StringComparer.Ordinal);

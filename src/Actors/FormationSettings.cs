@@ -10,8 +10,8 @@ namespace TiKvActors.Actors;
 /// How long a system may count itself as a member although the voters don't confirm it. Then it has to restart.
 /// </param>
 /// <param name="QuarantineTimeout">
-/// How long a system without a majority of the voters waits for a running voter that it has quarantined to restart. Then it
-/// restarts itself.
+/// How long a system without a majority of the voters waits for a running voter that it has quarantined to restart.
+/// Then it restarts itself.
 /// </param>
 internal sealed record FormationSettings(
     TimeSpan RetryInterval,

@@ -4,8 +4,8 @@ using Akka.Event;
 namespace TiKvActors.Actors;
 
 /// <summary>
-/// Creates logging adapters that follow changes of the log level. Akka's own adapters keep the level that they were created with. Asking
-/// whether a level is enabled still only compares a field.
+/// Creates logging adapters that follow changes of the log level. Akka's own adapters keep the level that they were
+/// created with. Asking whether a level is enabled still only compares a field.
 /// </summary>
 internal static class LiveLog
 {

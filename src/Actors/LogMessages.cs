@@ -5,8 +5,8 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Actors;
 
 /// <summary>
-/// Every log event of this project, with a stable id: TKA1xx nodes, TKA2xx regions, TKA3xx traffic between stores, TKA4xx PD, TKA5xx
-/// requests, TKA6xx the Akka cluster.
+/// Every log event of this project, with a stable id: TKA1xx nodes, TKA2xx regions, TKA3xx traffic between stores,
+/// TKA4xx PD, TKA5xx requests, TKA6xx the Akka cluster.
 /// </summary>
 internal static class LogMessages
 {
@@ -63,7 +63,9 @@ internal static class LogMessages
     public static void LogLevelChanged(this ILoggingAdapter log, string level) =>
         log.Info("TKA178 An administrator has set the log level to {Level}", level);
 
-    /// <summary>Logs no warning, because a busy machine or a contended lock makes requests slow without anything being wrong.</summary>
+    /// <summary>
+    /// Logs no warning, because a busy machine or a contended lock makes requests slow without anything being wrong.
+    /// </summary>
     public static void SlowRequest(this ILoggingAdapter log, Protocol.SlowRequest request, int notLogged) =>
         log.Info(
             "TKA503 Slow {Request} in region {RegionId}: {Milliseconds} ms, mostly in {Stage} ({Stages}), result {Result}, "

@@ -8,7 +8,9 @@ namespace TiKvActors.Actors;
 /// <summary>Tracks the connections of an actor system to other nodes. Thread-safe.</summary>
 internal sealed class NodeConnections : IExtension
 {
-    /// <param name="Loss">Cancelled when the connection is lost. Null while remoting drops all messages to the node.</param>
+    /// <param name="Loss">
+    /// Cancelled when the connection is lost. Null while remoting drops all messages to the node.
+    /// </param>
     /// <param name="OpensAt">When remoting tries to connect again.</param>
     private sealed record State(CancellationTokenSource? Loss, TimeSpan OpensAt);
 
@@ -25,10 +27,12 @@ internal sealed class NodeConnections : IExtension
 
     public static NodeConnections Get(ActorSystem system) => system.WithExtension<NodeConnections, Provider>();
 
-    /// <param name="address">host:port of a node in the cluster. It is remembered, so don't pass other addresses.</param>
+    /// <param name="address">
+    /// host:port of a node in the cluster. It is remembered, so don't pass other addresses.
+    /// </param>
     /// <returns>
-    /// A token that is cancelled when the connection to the node ends or can't be made: messages sent from now on will not be answered
-    /// then. Null if the connection has just been lost, so that a message would not arrive.
+    /// A token that is cancelled when the connection to the node ends or can't be made: messages sent from now on will
+    /// not be answered then. Null if the connection has just been lost, so that a message would not arrive.
     /// </returns>
     public CancellationToken? LossOf(string address)
     {
@@ -68,18 +72,20 @@ internal sealed class NodeConnections : IExtension
     }
 
     /// <summary>
-    /// <c>/system/tikv-connections</c>: logs once that a node can't be reached, and once that it is reached again. Remoting itself would
-    /// log every attempt, twice a second (<c>akka.remote.log-remote-lifecycle-events</c>).
+    /// <c>/system/tikv-connections</c>: logs once that a node can't be reached, and once that it is reached again.
+    /// Remoting itself would log every attempt, twice a second (<c>akka.remote.log-remote-lifecycle-events</c>).
     /// </summary>
     private sealed class Watcher(NodeConnections connections) : UntypedActor
     {
         /// <summary>
-        /// The limit of remembered addresses, some of which are of clients that never return. Beyond it all are forgotten, and each may be
-        /// logged once more.
+        /// The limit of remembered addresses, some of which are of clients that never return. Beyond it all are
+        /// forgotten, and each may be logged once more.
         /// </summary>
         private const int MaxUnreachable = 1024;
 
-        /// <summary>One failed attempt is normal when nodes start together, so only the second one in a row is logged.</summary>
+        /// <summary>
+        /// One failed attempt is normal when nodes start together, so only the second one in a row is logged.
+        /// </summary>
         private const int FailuresToLog = 2;
 
         private readonly ILoggingAdapter _log = LiveLog.Of(Context);

@@ -3,7 +3,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors;
 
 /// <summary>
-/// The cluster that this node's data directory belongs to, as recorded by the store and the meta group's member in it. Thread-safe.
+/// The cluster that this node's data directory belongs to, as recorded by the store and the meta group's member in it.
+/// Thread-safe.
 /// </summary>
 internal sealed class NodeIdentity
 {
@@ -20,7 +21,9 @@ internal sealed class NodeIdentity
     /// <summary>The node's identity; null until the directory has been read. Must not be modified.</summary>
     public ClusterIdentity? Current => _current;
 
-    /// <summary>The addresses in the first configuration of the node's meta group; empty if the node isn't a member of one.</summary>
+    /// <summary>
+    /// The addresses in the first configuration of the node's meta group; empty if the node isn't a member of one.
+    /// </summary>
     public IReadOnlyList<string> Founders => _founders;
 
     /// <summary>
@@ -29,8 +32,13 @@ internal sealed class NodeIdentity
     /// </summary>
     public ulong GroupId => Interlocked.Read(ref _groupId);
 
-    /// <summary>Sets the meta group. Called when the directory has been read, and when its member has been admitted to the group.</summary>
-    /// <param name="groupId">The id of the group; 0 if the node has no member, or the member has not been admitted.</param>
+    /// <summary>
+    /// Sets the meta group. Called when the directory has been read, and when its member has been admitted to the
+    /// group.
+    /// </summary>
+    /// <param name="groupId">
+    /// The id of the group; 0 if the node has no member, or the member has not been admitted.
+    /// </param>
     public void SetGroup(ulong groupId, IReadOnlyList<string> founders)
     {
         lock (_gate)

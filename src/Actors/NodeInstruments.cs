@@ -7,8 +7,8 @@ namespace TiKvActors.Actors;
 internal readonly record struct Sample(double Value, params (string Name, string Value)[] Labels);
 
 /// <summary>
-/// Publishes metrics of one node in the meter <c>TiKvActors</c>, until it is disposed. Values are read only when they are exported, on the
-/// exporter's thread. Each gets the label <c>node</c>. Thread-safe.
+/// Publishes metrics of one node in the meter <c>TiKvActors</c>, until it is disposed. Values are read only when they
+/// are exported, on the exporter's thread. Each gets the label <c>node</c>. Thread-safe.
 /// </summary>
 /// <param name="address">host:port of the node's actor protocol.</param>
 internal sealed class NodeInstruments(string address) : IDisposable
@@ -16,8 +16,8 @@ internal sealed class NodeInstruments(string address) : IDisposable
     private sealed class Readers : ConcurrentDictionary<NodeInstruments, Func<IEnumerable<Sample>>>;
 
     /// <summary>
-    /// The nodes of a process share one meter and its instruments. OpenTelemetry joins instruments of the same name, and would end the
-    /// metrics of all nodes when one of them disposed a meter of its own.
+    /// The nodes of a process share one meter and its instruments. OpenTelemetry joins instruments of the same name,
+    /// and would end the metrics of all nodes when one of them disposed a meter of its own.
     /// </summary>
     private static readonly Meter _meter = new(Telemetry.MeterName);
 
@@ -32,7 +32,9 @@ internal sealed class NodeInstruments(string address) : IDisposable
     public void Gauge(string name, string description, Func<IEnumerable<Sample>> read) =>
         Add(name, description, read, isCounter: false);
 
-    /// <summary>Publishes a value that only grows, apart from restarts. Prometheus' exporter appends <c>_total</c> to its name.</summary>
+    /// <summary>
+    /// Publishes a value that only grows, apart from restarts. Prometheus' exporter appends <c>_total</c> to its name.
+    /// </summary>
     public void Counter(string name, string description, Func<double> read) =>
         Counter(name, description, () => [new Sample(read())]);
 
@@ -40,7 +42,9 @@ internal sealed class NodeInstruments(string address) : IDisposable
     public void Counter(string name, string description, Func<IEnumerable<Sample>> read) =>
         Add(name, description, read, isCounter: true);
 
-    /// <summary>Publishes a counter whose name in TiKV or PD doesn't end in <c>_total</c>. Only a gauge keeps such a name.</summary>
+    /// <summary>
+    /// Publishes a counter whose name in TiKV or PD doesn't end in <c>_total</c>. Only a gauge keeps such a name.
+    /// </summary>
     public void CounterWithoutSuffix(string name, string description, Func<IEnumerable<Sample>> read) =>
         Gauge(name, description, read);
 

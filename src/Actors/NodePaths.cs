@@ -15,15 +15,17 @@ internal static class NodePaths
     public const string MonitorName = "monitor";
 
     /// <summary>
-    /// The name of an actor below the system guardian. It exists before the node's own actors, while the engines are closed, and on nodes
-    /// without any.
+    /// The name of an actor below the system guardian. It exists before the node's own actors, while the engines are
+    /// closed, and on nodes without any.
     /// </summary>
     public const string MembershipName = "tikv-membership";
 
     /// <summary>The name of another actor below the system guardian.</summary>
     public const string ShardMovesName = "tikv-sharding";
 
-    /// <summary>Returns the path of an actor of another node, which has the same system name and protocol as this one.</summary>
+    /// <summary>
+    /// Returns the path of an actor of another node, which has the same system name and protocol as this one.
+    /// </summary>
     public static string UserActor(ActorSystem system, string address, string name) =>
         $"{Root(system, address)}/user/tikv/{name}";
 

@@ -7,8 +7,8 @@ using TiKvActors.Regions.Monitoring.History;
 namespace TiKvActors.Actors;
 
 /// <summary>
-/// What a node remembers about itself: its history, its events, and a changed log level. A host that restarts the node's actor system keeps
-/// them by passing the same instance as a setup to each system. Thread-safe.
+/// What a node remembers about itself: its history, its events, and a changed log level. A host that restarts the
+/// node's actor system keeps them by passing the same instance as a setup to each system. Thread-safe.
 /// </summary>
 public sealed class NodeRecords : Setup, IExtension
 {
@@ -21,7 +21,9 @@ public sealed class NodeRecords : Setup, IExtension
 
     internal EventLog Events { get; } = new(TimeProvider.System);
 
-    /// <summary>The level that an administrator has chosen; null for the configured one. Only the node's monitor uses it.</summary>
+    /// <summary>
+    /// The level that an administrator has chosen; null for the configured one. Only the node's monitor uses it.
+    /// </summary>
     internal LogLevel? ChosenLogLevel { get; set; }
 
     internal static NodeRecords Get(ActorSystem system) => system.WithExtension<NodeRecords, Provider>();

@@ -6,12 +6,14 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors;
 
 /// <summary>
-/// Runs PD as an Akka cluster singleton. <c>/user/tikv/pd-singleton</c> exists on the nodes with the role <c>pd</c>; the oldest of these
-/// nodes runs PD. <c>/user/tikv/pd</c> exists on all nodes and forwards requests to PD, which answers the sender directly. Two PDs can run
-/// at the same time for a while; the journal makes that safe by rejecting the older one's events.
+/// Runs PD as an Akka cluster singleton. <c>/user/tikv/pd-singleton</c> exists on the nodes with the role <c>pd</c>;
+/// the oldest of these nodes runs PD. <c>/user/tikv/pd</c> exists on all nodes and forwards requests to PD, which
+/// answers the sender directly. Two PDs can run at the same time for a while; the journal makes that safe by rejecting
+/// the older one's events.
 /// <para>
-/// The PD nodes of each site have another singleton, below <c>/user/tikv/pd-singleton-site</c>. If the cluster prefers sites, the meta
-/// group's leader chooses one of these to run PD instead (docs/internals/adr/0013-sites.md). An empty site stands for all PD nodes.
+/// The PD nodes of each site have another singleton, below <c>/user/tikv/pd-singleton-site</c>. If the cluster prefers
+/// sites, the meta group's leader chooses one of these to run PD instead (docs/internals/adr/0013-sites.md). An empty
+/// site stands for all PD nodes.
 /// </para>
 /// </summary>
 internal static class PdSingleton
@@ -20,9 +22,9 @@ internal static class PdSingleton
     private const string SingletonName = "pd";
 
     /// <summary>
-    /// How long PD's successor waits after PD's node was removed from the cluster. It doesn't need to wait, because the old PD can't
-    /// persist events any more (docs/internals/adr/0004-timestamps.md). But zero would mean the default, which is
-    /// <c>akka.cluster.split-brain-resolver.stable-after</c>.
+    /// How long PD's successor waits after PD's node was removed from the cluster. It doesn't need to wait, because the
+    /// old PD can't persist events any more (docs/internals/adr/0004-timestamps.md). But zero would mean the default,
+    /// which is <c>akka.cluster.split-brain-resolver.stable-after</c>.
     /// </summary>
     private static readonly TimeSpan _removalMargin = TimeSpan.FromMilliseconds(1);
 
@@ -50,7 +52,9 @@ internal static class PdSingleton
             ClusterSingletonProxySettings.Create(system).WithRole(RoleOf(site)).WithSingletonName(SingletonName)
         );
 
-    /// <summary>Returns the node on which a site's singleton runs or is about to start; null if there is none.</summary>
+    /// <summary>
+    /// Returns the node on which a site's singleton runs or is about to start; null if there is none.
+    /// </summary>
     public static Member? NodeOf(string site, ClusterEvent.CurrentClusterState state) =>
         state
             .Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(RoleOf(site)))

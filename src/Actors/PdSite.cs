@@ -2,7 +2,9 @@ using Akka.Actor;
 
 namespace TiKvActors.Actors;
 
-/// <summary>The site in which PD serves, as this node has last heard from the meta group's leader. Thread-safe.</summary>
+/// <summary>
+/// The site in which PD serves, as this node has last heard from the meta group's leader. Thread-safe.
+/// </summary>
 internal sealed class PdSite : IExtension
 {
     private volatile string _current = "";

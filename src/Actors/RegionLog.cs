@@ -8,7 +8,9 @@ using Kind = TiKvActors.Protocol.NodeEvent.Types.Kind;
 namespace TiKvActors.Actors;
 
 /// <summary>Logs the events of regions.</summary>
-/// <param name="events">Records elections, splits and merges, each on one node only. Null for callers that are no peer.</param>
+/// <param name="events">
+/// Records elections, splits and merges, each on one node only. Null for callers that are no peer.
+/// </param>
 /// <param name="storeId">The id of the peer's store, or of its member of the meta group.</param>
 internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ulong storeId = 0) : IRegionEvents
 {

@@ -4,8 +4,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Actors;
 
 /// <summary>
-/// Logs messages that may be about a region or about the meta group. Each format has <c>Region {RegionId}</c> as its first placeholder. For
-/// the meta group, whose id means nothing to a reader, its name replaces those words.
+/// Logs messages that may be about a region or about the meta group. Each format has <c>Region {RegionId}</c> as its
+/// first placeholder. For the meta group, whose id means nothing to a reader, its name replaces those words.
 /// </summary>
 internal static class RegionLogging
 {

@@ -4,7 +4,8 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Actors;
 
 /// <summary>
-/// Runs jobs that wait for the disk, one after the other, on a dispatcher of its own. Sends each result to the sender of the job.
+/// Runs jobs that wait for the disk, one after the other, on a dispatcher of its own. Sends each result to the sender
+/// of the job.
 /// </summary>
 internal sealed class SlowWorker : UntypedActor
 {

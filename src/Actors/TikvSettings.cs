@@ -75,7 +75,8 @@ public sealed partial record TikvSettings
     internal MetaSettings Meta { get; private init; } = null!;
 
     /// <summary>
-    /// Returns the embedded reference.conf of this and all lower layers. An actor system that runs a node needs it as a fallback.
+    /// Returns the embedded reference.conf of this and all lower layers. An actor system that runs a node needs it as a
+    /// fallback.
     /// </summary>
     public static Config Reference() =>
         ConfigurationFactory
@@ -87,7 +88,9 @@ public sealed partial record TikvSettings
             .WithFallback(ClusterSingleton.DefaultConfig())
             .WithFallback(DistributedPubSub.DefaultConfig());
 
-    /// <exception cref="ArgumentException">A value is missing or out of its range; the message names the key.</exception>
+    /// <exception cref="ArgumentException">
+    /// A value is missing or out of its range; the message names the key.
+    /// </exception>
     public static TikvSettings From(Config system)
     {
         var config = system.WithFallback(Reference()).GetConfig("tikv");
@@ -313,7 +316,8 @@ public sealed partial record TikvSettings
         };
 
     /// <summary>
-    /// Snapshots delay clients mostly by the CPU time that they take, so the default depends on the number of cores (bench/README.md).
+    /// Snapshots delay clients mostly by the CPU time that they take, so the default depends on the number of cores
+    /// (bench/README.md).
     /// </summary>
     private static int ReadSnapshotRate(Config config) =>
         NotNegativeBytes(config, "snapshot.max-rate") is > 0 and var rate
@@ -338,7 +342,8 @@ public sealed partial record TikvSettings
                 MaxInflightBytes = Bytes(raft, "max-inflight-size"),
                 MaxDeferredBytes = NotNegativeBytes(raft, "max-deferred-size"),
                 MaxCachedLogBytes = Bytes(raft, "cached-log-size"),
-                // The configured limit applies to keys and values. Leave room for their encoding and for the command around them.
+                // The configured limit applies to keys and values. Leave room for their encoding and for the command
+                // around them.
                 MaxEntryBytes = maxEntry + (maxEntry / 8) + Protocol.RequestLimits.MaxEntryOverheadBytes,
                 MaxPendingBytes = 2L * Bytes(region, "max-pending-size"),
             },
@@ -485,8 +490,8 @@ public sealed partial record TikvSettings
 }
 
 /// <param name="Members">
-/// The members of the meta group when it was created, with their addresses. For a node that is to be added: itself, and some members that
-/// it asks. Empty if the node doesn't use the group.
+/// The members of the meta group when it was created, with their addresses. For a node that is to be added: itself, and
+/// some members that it asks. Empty if the node doesn't use the group.
 /// </param>
 /// <param name="DataDirectory">Empty on a system without a store.</param>
 internal sealed record MetaSettings(

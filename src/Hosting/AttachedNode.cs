@@ -10,8 +10,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// Ties a node to an actor system of Akka.Hosting. The node starts when it is first asked for, so actors that were added earlier in the
-/// builder can use it, too. Thread-safe.
+/// Ties a node to an actor system of Akka.Hosting. The node starts when it is first asked for, so actors that were
+/// added earlier in the builder can use it, too. Thread-safe.
 /// </summary>
 internal static class AttachedNode
 {

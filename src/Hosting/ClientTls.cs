@@ -8,8 +8,8 @@ namespace TiKvActors.Hosting;
 internal static class ClientTls
 {
     /// <summary>
-    /// Returns the TLS settings with which a client on the same machine can use the server's ports. The client uses the server's
-    /// certificate as its own.
+    /// Returns the TLS settings with which a client on the same machine can use the server's ports. The client uses the
+    /// server's certificate as its own.
     /// </summary>
     /// <returns>Null if the server has no TLS.</returns>
     public static TikvTlsOptions? ForClients(this TlsSettings? server) =>
@@ -22,7 +22,9 @@ internal static class ClientTls
                 KeyFile = server.KeyFile,
             };
 
-    /// <summary>Returns an HTTP handler's callback that opens connections with the current contents of a client's files.</summary>
+    /// <summary>
+    /// Returns an HTTP handler's callback that opens connections with the current contents of a client's files.
+    /// </summary>
     /// <exception cref="InvalidRequestException">A certificate or key cannot be read.</exception>
     public static Func<SocketsHttpConnectionContext, CancellationToken, ValueTask<Stream>> ForHttp(
         this TikvTlsOptions client

@@ -2,7 +2,9 @@ using System.Text.RegularExpressions;
 
 namespace TiKvActors.Hosting;
 
-/// <summary>Finds errors that Akka.NET's HOCON parser silently accepts: brackets that don't match, and strings without an end.</summary>
+/// <summary>
+/// Finds errors that Akka.NET's HOCON parser silently accepts: brackets that don't match, and strings without an end.
+/// </summary>
 internal static partial class HoconSyntax
 {
     /// <exception cref="FormatException">The text has such an error; the message names the line.</exception>
@@ -31,8 +33,8 @@ internal static partial class HoconSyntax
         new($"line {text.AsSpan(0, at.Index).Count('\n') + 1}: {at.Value} {what}");
 
     /// <summary>
-    /// Matches whole strings and comments, so that brackets in them don't count; brackets; and a quote that doesn't begin a
-    /// complete string.
+    /// Matches whole strings and comments, so that brackets in them don't count; brackets; and a quote that doesn't
+    /// begin a complete string.
     /// </summary>
     [GeneratedRegex(
         """

@@ -11,8 +11,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// Prints a node's log as one JSON object per line (<c>tikv.monitoring.log-format</c>). It replaces Akka's printer for standard output, so
-/// it also gets what an actor system logs while it starts and stops. Thread-safe.
+/// Prints a node's log as one JSON object per line (<c>tikv.monitoring.log-format</c>). It replaces Akka's printer for
+/// standard output, so it also gets what an actor system logs while it starts and stops. Thread-safe.
 /// </summary>
 internal sealed class JsonLogger : MinimalLogger
 {
@@ -24,7 +24,9 @@ internal sealed class JsonLogger : MinimalLogger
         Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
     };
 
-    /// <summary>The node whose actor system this thread is creating. Akka passes no arguments to the constructor.</summary>
+    /// <summary>
+    /// The node whose actor system this thread is creating. Akka passes no arguments to the constructor.
+    /// </summary>
     [ThreadStatic]
     private static string? _starting;
 

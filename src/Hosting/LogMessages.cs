@@ -4,7 +4,9 @@ using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 
 namespace TiKvActors.Hosting;
 
-/// <summary>The log events of this project, each with a stable id: TKA1xx for nodes, TKA8xx for transaction sessions.</summary>
+/// <summary>
+/// The log events of this project, each with a stable id: TKA1xx for nodes, TKA8xx for transaction sessions.
+/// </summary>
 internal static partial class LogMessages
 {
     private const string NameAwaitedText = "TKA166 Waiting to start the actor system: {Reason}";

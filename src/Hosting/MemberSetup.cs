@@ -9,8 +9,12 @@ using TiKvActors.Actors.Nodes;
 
 namespace TiKvActors.Hosting;
 
-/// <summary>Makes an actor system of Akka.Hosting a node itself (<see cref="TikvAkkaExtensions.WithTikvMembership"/>).</summary>
-/// <param name="serializers">The setup with the serializers that the application has given so far; null if it has given none.</param>
+/// <summary>
+/// Makes an actor system of Akka.Hosting a node itself (<see cref="TikvAkkaExtensions.WithTikvMembership"/>).
+/// </summary>
+/// <param name="serializers">
+/// The setup with the serializers that the application has given so far; null if it has given none.
+/// </param>
 internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers)
 {
     /// <summary>The settings and sections that later calls of the builder must not change.</summary>
@@ -34,7 +38,9 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
         "akka.cluster.split-brain-resolver.keep-majority.role",
     ];
 
-    /// <summary>Puts the node's configuration before what the builder has so far, except for its settings under <c>tikv</c>.</summary>
+    /// <summary>
+    /// Puts the node's configuration before what the builder has so far, except for its settings under <c>tikv</c>.
+    /// </summary>
     /// <exception cref="ConfigurationException">An option is missing, malformed or out of range.</exception>
     public static MemberSetup Configure(AkkaConfigurationBuilder builder, TikvNodeOptions options)
     {
@@ -58,7 +64,9 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
         return new MemberSetup(plan, serializers);
     }
 
-    /// <exception cref="ConfigurationException">The system can't be a member, for example because of its name.</exception>
+    /// <exception cref="ConfigurationException">
+    /// The system can't be a member, for example because of its name.
+    /// </exception>
     public Task<TikvHost> StartAsync(ActorSystem system)
     {
         CheckUnchanged(plan.Config, system);
@@ -71,8 +79,8 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
     }
 
     /// <summary>
-    /// Checks the settings in the only code that runs before Akka creates its serializers and opens its port. If one of Akka's own
-    /// serializers came back, Akka would only report a missing constructor.
+    /// Checks the settings in the only code that runs before Akka creates its serializers and opens its port. If one of
+    /// Akka's own serializers came back, Akka would only report a missing constructor.
     /// </summary>
     /// <returns>The new setup if it also creates serializers of the application; otherwise null.</returns>
     private static SerializationSetup? AddSerializerCheck(AkkaConfigurationBuilder builder, Config config)

@@ -8,8 +8,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// Calls the backup library for PD. Each call opens what it needs, so an idle node has no client and doesn't load the library, and each
-/// attempt reads the key and the credentials again. Thread-safe.
+/// Calls the backup library for PD. Each call opens what it needs, so an idle node has no client and doesn't load the
+/// library, and each attempt reads the key and the credentials again. Thread-safe.
 /// </summary>
 internal sealed class NodeBackupClient(Func<TikvClient> createClient) : IBackupClient
 {

@@ -11,7 +11,9 @@ internal sealed class NodeLifecycle(TikvService node) : IHostedLifecycleService,
 
     public Task StartingAsync(CancellationToken cancellationToken) => node.StartAsync().WaitAsync(cancellationToken);
 
-    /// <summary>Starts the node on a host that knows no <see cref="IHostedLifecycleService"/>. Disposal stops it there.</summary>
+    /// <summary>
+    /// Starts the node on a host that knows no <see cref="IHostedLifecycleService"/>. Disposal stops it there.
+    /// </summary>
     public Task StartAsync(CancellationToken cancellationToken) => StartingAsync(cancellationToken);
 
     public Task StartedAsync(CancellationToken cancellationToken) => Task.CompletedTask;

@@ -12,8 +12,8 @@ using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// Writes the log of a node's actor system to an <see cref="ILogger"/>. Akka.Hosting's logger would use the same category as for the
-/// application's own actors, and no event ids.
+/// Writes the log of a node's actor system to an <see cref="ILogger"/>. Akka.Hosting's logger would use the same
+/// category as for the application's own actors, and no event ids.
 /// </summary>
 internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMessageQueueSemantics>
 {
@@ -25,7 +25,9 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
     private const string IdPrefix = "TKA";
     private const int IdDigits = 3;
 
-    /// <summary>The ids of routine steps: regions start, elect leaders and split, and the node forms its Akka cluster.</summary>
+    /// <summary>
+    /// The ids of routine steps: regions start, elect leaders and split, and the node forms its Akka cluster.
+    /// </summary>
     private static readonly int[] _routineIds = [106, 201, 206, 602, 603];
 
     private readonly ILogger _own = Context.System.Settings.Setup.Get<Target>().Value.Loggers.CreateLogger(Category);
@@ -34,7 +36,9 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
         .Value.Loggers.CreateLogger(AkkaCategory);
     private readonly LogFilterEvaluator _filter = Context.System.Settings.LogFilter;
 
-    /// <summary>Returns the settings with which an actor system logs through this class, and only what the logger wants.</summary>
+    /// <summary>
+    /// Returns the settings with which an actor system logs through this class, and only what the logger wants.
+    /// </summary>
     public static Config ConfigFor(ILogger log)
     {
         string level;
@@ -49,7 +53,9 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
         );
     }
 
-    /// <summary>Returns a setup that refuses to make the log more verbose than the logger allows: it would drop the messages.</summary>
+    /// <summary>
+    /// Returns a setup that refuses to make the log more verbose than the logger allows: it would drop the messages.
+    /// </summary>
     public static LogLevelGuard GuardFor(ILogger log) =>
         new(level =>
             log.IsEnabled(LevelOf(level))
@@ -93,7 +99,10 @@ internal sealed class NodeLogger : UntypedActor, IRequiresMessageQueue<ILoggerMe
             ? id
             : 0;
 
-    /// <summary>Returns whether a message would only clutter an application's log. The application's own actors keep their level.</summary>
+    /// <summary>
+    /// Returns whether a message would only clutter an application's log. The application's own actors keep their
+    /// level.
+    /// </summary>
     private static bool IsRoutine(LogEvent entry, int id) =>
         id == 0 ? entry.LogClass?.Namespace?.Split('.')[0] == "Akka" : _routineIds.Contains(id);
 

@@ -7,8 +7,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// Resolves the host names of a node before its actor system starts. Where containers come and go, a node often starts before its name
-/// exists, or while the name still has the address of an earlier container.
+/// Resolves the host names of a node before its actor system starts. Where containers come and go, a node often starts
+/// before its name exists, or while the name still has the address of an earlier container.
 /// </summary>
 internal static class NodeNames
 {
@@ -18,8 +18,12 @@ internal static class NodeNames
     private static readonly TimeSpan _retryInterval = TimeSpan.FromMilliseconds(500);
     private static readonly TimeSpan _reportInterval = TimeSpan.FromSeconds(5);
 
-    /// <summary>Waits, without a time limit, until each name resolves to an address on which this machine can listen.</summary>
-    /// <param name="hosts">The hosts on which the node listens. IP addresses, paths of Unix sockets and empty strings are skipped.</param>
+    /// <summary>
+    /// Waits, without a time limit, until each name resolves to an address on which this machine can listen.
+    /// </summary>
+    /// <param name="hosts">
+    /// The hosts on which the node listens. IP addresses, paths of Unix sockets and empty strings are skipped.
+    /// </param>
     /// <param name="report">Told what is missing: at once, and then every five seconds.</param>
     /// <exception cref="ConfigurationException">A host is malformed, so it would never resolve.</exception>
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
@@ -65,8 +69,9 @@ internal static class NodeNames
         );
 
     /// <summary>
-    /// Chooses whether the actor protocol resolves names to IPv4 or to IPv6 addresses, unless the configuration does. Akka can't use both.
-    /// The first name that has only one kind decides: the node's own, or that of a PD node. Otherwise the node's own address does.
+    /// Chooses whether the actor protocol resolves names to IPv4 or to IPv6 addresses, unless the configuration does.
+    /// Akka can't use both. The first name that has only one kind decides: the node's own, or that of a PD node.
+    /// Otherwise the node's own address does.
     /// </summary>
     internal static async Task<Config> WithAddressFamilyAsync(Config config)
     {

@@ -19,7 +19,9 @@ internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, Grpc
     );
 
     /// <summary>Adds what TLS, the ports for clients and the node's reports need.</summary>
-    /// <exception cref="ConfigurationException">A setting is out of range, or a port would have no TLS where it needs it.</exception>
+    /// <exception cref="ConfigurationException">
+    /// A setting is out of range, or a port would have no TLS where it needs it.
+    /// </exception>
     public static NodePlan Of(Config config, IEnumerable<Setup> setups)
     {
         if (setups.OfType<SerializationSetup>().Count() > 1)

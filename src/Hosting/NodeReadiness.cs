@@ -15,21 +15,26 @@ namespace TiKvActors.Hosting;
 /// </param>
 internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKnown, bool Accepted)
 {
-    /// <summary>The reasons why PD refuses the store, or the meta group the member. Empty if there is none, or no response yet.</summary>
+    /// <summary>
+    /// The reasons why PD refuses the store, or the meta group the member. Empty if there is none, or no response yet.
+    /// </summary>
     public IReadOnlyList<string> Refusals { get; init; } = [];
 
     /// <summary>
-    /// The reason why the node can neither join an existing cluster nor form a new one at the moment; empty if there is none.
+    /// The reason why the node can neither join an existing cluster nor form a new one at the moment; empty if there is
+    /// none.
     /// </summary>
     public string Obstacle { get; init; } = "";
 
     /// <summary>
-    /// What the node's replicas have yet to catch up with since it started; empty if there is nothing. Checked only if nothing else is
-    /// missing. The node serves clients meanwhile, but the cluster can't spare another node yet.
+    /// What the node's replicas have yet to catch up with since it started; empty if there is nothing. Checked only if
+    /// nothing else is missing. The node serves clients meanwhile, but the cluster can't spare another node yet.
     /// </summary>
     public string CatchingUp { get; init; } = "";
 
-    /// <summary>Failures and shortages that keep the node from serving, such as a lack of memory or of file descriptors.</summary>
+    /// <summary>
+    /// Failures and shortages that keep the node from serving, such as a lack of memory or of file descriptors.
+    /// </summary>
     public IReadOnlyList<string> Outages { get; init; } = [];
 
     private static readonly TimeSpan _pdTimeout = TimeSpan.FromSeconds(1);
@@ -65,12 +70,14 @@ internal sealed record NodeReadiness(bool StorageOpen, bool MemberUp, bool PdKno
             ).OfType<string>()
         );
 
-    /// <summary>Risks for the cluster that exist although the node is ready, for example data that only one store has.</summary>
+    /// <summary>
+    /// Risks for the cluster that exist although the node is ready, for example data that only one store has.
+    /// </summary>
     public IReadOnlyList<string> Warnings { get; init; } = [];
 
     /// <summary>
-    /// Determines the current state of a node. If the node is a member, asks PD, which takes up to one second per request. Until its
-    /// replicas have caught up, also asks the other stores.
+    /// Determines the current state of a node. If the node is a member, asks PD, which takes up to one second per
+    /// request. Until its replicas have caught up, also asks the other stores.
     /// </summary>
     public static async Task<NodeReadiness> OfAsync(TikvHost host)
     {

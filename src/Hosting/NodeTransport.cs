@@ -10,8 +10,9 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// The transport of a client in a node's process. Requests for the node's own store go straight to its actors; all others go by gRPC. The
-/// client may be older than the node, so its only endpoint is a placeholder for a PD port that the node finds. Thread-safe.
+/// The transport of a client in a node's process. Requests for the node's own store go straight to its actors; all
+/// others go by gRPC. The client may be older than the node, so its only endpoint is a placeholder for a PD port that
+/// the node finds. Thread-safe.
 /// </summary>
 /// <param name="ports">Returns the node's ports; null until they are open.</param>
 internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> ports) : ITransport
@@ -115,7 +116,9 @@ internal sealed class NodeTransport(TikvClientOptions options, Func<GrpcNode?> p
         }
     }
 
-    /// <summary>Returns the first of the PD ports that the node knows, or the one after the port that failed last.</summary>
+    /// <summary>
+    /// Returns the first of the PD ports that the node knows, or the one after the port that failed last.
+    /// </summary>
     private async Task<string> FindPdAsync(CallAttempt attempt)
     {
         var node = ports() ?? throw Unavailable("the node is still starting");

@@ -21,7 +21,9 @@ internal static class StrictHocon
         return ConfigurationFactory.ParseString(text, include);
     }
 
-    /// <exception cref="FormatException">A name under <c>tikv</c> is not in <paramref name="known"/>, or has no value.</exception>
+    /// <exception cref="FormatException">
+    /// A name under <c>tikv</c> is not in <paramref name="known"/>, or has no value.
+    /// </exception>
     public static Config WithKnownNames(Config config, Config known)
     {
         if (config.GetValue("tikv") is { } ours)

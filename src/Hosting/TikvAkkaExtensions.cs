@@ -11,18 +11,21 @@ namespace TiKvActors.Hosting;
 public static class TikvAkkaExtensions
 {
     /// <summary>
-    /// Adds a node, which runs in a second actor system. The application's serializers, cluster and journal stay as they are. The node
-    /// starts with the application's actor system, and stops after the host's services. It logs to the category <c>TiKvActors.Node</c>, and
-    /// has the health checks <c>tikv-node</c> and <c>tikv</c>. <see cref="GetTikv"/> returns the node and its client.
+    /// Adds a node, which runs in a second actor system. The application's serializers, cluster and journal stay as
+    /// they are. The node starts with the application's actor system, and stops after the host's services. It logs to
+    /// the category <c>TiKvActors.Node</c>, and has the health checks <c>tikv-node</c> and <c>tikv</c>.
+    /// <see cref="GetTikv"/> returns the node and its client.
     /// </summary>
     /// <param name="builder">The builder of the application's actor system.</param>
     /// <param name="configure">Sets the node's options.</param>
     /// <returns><paramref name="builder"/>.</returns>
     /// <remarks>
-    /// Akka.Hosting runs the builder when the application's services are complete, so this method can't add the client to them. To inject
-    /// the client, call <see cref="TikvServices">AddTiKvActors</see> instead.
+    /// Akka.Hosting runs the builder when the application's services are complete, so this method can't add the client
+    /// to them. To inject the client, call <see cref="TikvServices">AddTiKvActors</see> instead.
     /// </remarks>
-    /// <exception cref="ConfigurationException">An option is invalid, or the application already has a node.</exception>
+    /// <exception cref="ConfigurationException">
+    /// An option is invalid, or the application already has a node.
+    /// </exception>
     public static AkkaConfigurationBuilder WithTikv(
         this AkkaConfigurationBuilder builder,
         Action<TikvNodeOptions> configure
@@ -36,7 +39,8 @@ public static class TikvAkkaExtensions
     /// <inheritdoc cref="WithTikv(AkkaConfigurationBuilder, Action{TikvNodeOptions})"/>
     /// <param name="builder">The builder of the application's actor system.</param>
     /// <param name="configuration">
-    /// A section whose keys are the properties of <see cref="TikvNodeOptions"/>. An unknown key is an error. A list replaces the default.
+    /// A section whose keys are the properties of <see cref="TikvNodeOptions"/>. An unknown key is an error. A list
+    /// replaces the default.
     /// </param>
     /// <param name="configure">Changes the options after the section has been read.</param>
     public static AkkaConfigurationBuilder WithTikv(
@@ -46,16 +50,22 @@ public static class TikvAkkaExtensions
     ) => builder.WithTikv(TikvNodeOptions.Reading(configuration, configure));
 
     /// <summary>
-    /// Makes the application's own actor system a node, and a member of the store's Akka cluster. This is the advanced way; most
-    /// applications want <see cref="WithTikv(AkkaConfigurationBuilder, Action{TikvNodeOptions})"/>. The system must be named <c>tikv</c>,
-    /// and gets the store's settings for remoting, clustering and serialization. If other nodes remove it from the cluster, it logs the
-    /// reason and stops the host.
+    /// Makes the application's own actor system a node, and a member of the store's Akka cluster. This is the advanced
+    /// way; most applications want <see cref="WithTikv(AkkaConfigurationBuilder, Action{TikvNodeOptions})"/>. The
+    /// system must be named <c>tikv</c>, and gets the store's settings for remoting, clustering and serialization. If
+    /// other nodes remove it from the cluster, it logs the reason and stops the host.
     /// </summary>
     /// <param name="builder">The builder of the application's actor system.</param>
-    /// <param name="configure">Sets the node's options, which include the address and the roles of the actor system.</param>
+    /// <param name="configure">
+    /// Sets the node's options, which include the address and the roles of the actor system.
+    /// </param>
     /// <returns><paramref name="builder"/>.</returns>
-    /// <remarks>The start of the host fails if the system has another name or seed nodes, or if a later call overrides the node.</remarks>
-    /// <exception cref="ConfigurationException">An option is invalid, or the application already has a node.</exception>
+    /// <remarks>
+    /// The start of the host fails if the system has another name or seed nodes, or if a later call overrides the node.
+    /// </remarks>
+    /// <exception cref="ConfigurationException">
+    /// An option is invalid, or the application already has a node.
+    /// </exception>
     public static AkkaConfigurationBuilder WithTikvMembership(
         this AkkaConfigurationBuilder builder,
         Action<TikvNodeOptions> configure

@@ -19,8 +19,9 @@ using TiKvActors.Storage;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// Runs a node in this process. The node is an actor system. If that can no longer be a member of its cluster, for example because other
-/// nodes removed it while the process was paused, this class restarts it with the same directory and address. Thread-safe.
+/// Runs a node in this process. The node is an actor system. If that can no longer be a member of its cluster, for
+/// example because other nodes removed it while the process was paused, this class restarts it with the same directory
+/// and address. Thread-safe.
 /// </summary>
 internal sealed class TikvHost : IAsyncDisposable
 {
@@ -59,13 +60,14 @@ internal sealed class TikvHost : IAsyncDisposable
     public ActorSystem System => _system;
 
     /// <summary>
-    /// Completes when the node has stopped for good. It completes without an exception after <see cref="StopAsync"/>, and if the actor
-    /// system has shut down by itself, for example because an administrator made the node leave the cluster.
+    /// Completes when the node has stopped for good. It completes without an exception after <see cref="StopAsync"/>,
+    /// and if the actor system has shut down by itself, for example because an administrator made the node leave the
+    /// cluster.
     /// </summary>
     /// <exception cref="StorageException">
-    /// The store's files are damaged, the store was removed from its cluster, the directory belongs to another cluster, the program
-    /// is too old or too new for the cluster, or the process must be restarted (<see cref="TikvExtension.Broken"/>). The node stays
-    /// stopped.
+    /// The store's files are damaged, the store was removed from its cluster, the directory belongs to another cluster,
+    /// the program is too old or too new for the cluster, or the process must be restarted
+    /// (<see cref="TikvExtension.Broken"/>). The node stays stopped.
     /// </exception>
     public Task Ended { get; private set; } = Task.CompletedTask;
 
@@ -73,15 +75,19 @@ internal sealed class TikvHost : IAsyncDisposable
     public event Action<RestartReason>? Restarting;
 
     /// <summary>
-    /// The ports for clients; null if the node has none (<c>tikv.grpc.enabled</c>). They stay open while the actor system restarts.
+    /// The ports for clients; null if the node has none (<c>tikv.grpc.enabled</c>). They stay open while the actor
+    /// system restarts.
     /// </summary>
     public GrpcNode? Clients => _clients;
 
     /// <summary>Starts the node's actor system. Its host names must resolve: see <see cref="NodeNames"/>.</summary>
     /// <param name="config">The result of <see cref="TikvNodeOptions.ToConfig"/>.</param>
-    /// <param name="restarted">Called after each restart of the actor system. If it fails, the node ends with its exception.</param>
+    /// <param name="restarted">
+    /// Called after each restart of the actor system. If it fails, the node ends with its exception.
+    /// </param>
     /// <returns>
-    /// The node, once its engines are open. Other nodes may still be missing, and the node may not be a member of the cluster yet.
+    /// The node, once its engines are open. Other nodes may still be missing, and the node may not be a member of the
+    /// cluster yet.
     /// </returns>
     /// <exception cref="StorageException">The data directory cannot be used.</exception>
     /// <exception cref="ConfigurationException">
@@ -100,14 +106,19 @@ internal sealed class TikvHost : IAsyncDisposable
         });
 
     /// <summary>
-    /// Starts a node in an application's actor system, which was created from <paramref name="plan"/>. That system can't be restarted, so
-    /// the node terminates it instead, and <see cref="Ended"/> fails with an <see cref="InvalidOperationException"/>.
+    /// Starts a node in an application's actor system, which was created from <paramref name="plan"/>. That system
+    /// can't be restarted, so the node terminates it instead, and <see cref="Ended"/> fails with an
+    /// <see cref="InvalidOperationException"/>.
     /// </summary>
     public static Task<TikvHost> StartInAsync(ActorSystem system, NodePlan plan) =>
         OpenAsync(() => Task.FromResult(new TikvHost(system, plan, ownsSystem: false, restarted: null)));
 
-    /// <summary>Stops the node gracefully: first transfers its leaderships to other nodes, then leaves the cluster.</summary>
-    /// <param name="handsOver">False if the whole cluster stops. The node then stops without transferring its leaderships.</param>
+    /// <summary>
+    /// Stops the node gracefully: first transfers its leaderships to other nodes, then leaves the cluster.
+    /// </summary>
+    /// <param name="handsOver">
+    /// False if the whole cluster stops. The node then stops without transferring its leaderships.
+    /// </param>
     /// <returns><see cref="Ended"/>.</returns>
     public Task StopAsync(bool handsOver = true)
     {
@@ -116,7 +127,9 @@ internal sealed class TikvHost : IAsyncDisposable
         return Ended;
     }
 
-    /// <summary>Stops the node like <see cref="StopAsync"/>, but does not throw the exception of <see cref="Ended"/>.</summary>
+    /// <summary>
+    /// Stops the node like <see cref="StopAsync"/>, but does not throw the exception of <see cref="Ended"/>.
+    /// </summary>
     public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync().ConfigureAwait(false);
@@ -153,7 +166,8 @@ internal sealed class TikvHost : IAsyncDisposable
         StartAccessKeeper();
         if (!_plan.Grpc.Enabled)
             return;
-        // Building the web servers takes most of a second. On the thread pool, that would hold up the actors that form the cluster.
+        // Building the web servers takes most of a second. On the thread pool, that would hold up the actors that form
+        // the cluster.
         _clients = await Task
             .Factory.StartNew(
                 () => GrpcNode.StartAsync(() => _system, _plan.Grpc, Access),

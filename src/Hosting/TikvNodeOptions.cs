@@ -14,7 +14,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// The options of a node. They are checked when the application starts, and later changes have no effect. Not thread-safe.
+/// The options of a node. They are checked when the application starts, and later changes have no effect. Not
+/// thread-safe.
 /// </summary>
 public sealed record TikvNodeOptions
 {
@@ -25,77 +26,92 @@ public sealed record TikvNodeOptions
 
     private static readonly Lazy<Config> _known = new(() => new TikvNodeOptions().ToConfig());
 
-    /// <summary>The node's <see cref="TikvRoles"/>: pd and store together (the default), only one of them, or client.</summary>
+    /// <summary>
+    /// The node's <see cref="TikvRoles"/>: pd and store together (the default), only one of them, or client.
+    /// </summary>
     public IReadOnlyCollection<string> Roles { get; set; } = [TikvRoles.Pd, TikvRoles.Store];
 
-    /// <summary>The directory of the node's data. Required except for clients. It is created if it doesn't exist.</summary>
+    /// <summary>
+    /// The directory of the node's data. Required except for clients. It is created if it doesn't exist.
+    /// </summary>
     public string? DataDirectory { get; set; }
 
     /// <summary>
-    /// The name or address under which other nodes and clients reach this node, and on which it listens. An IPv6 address needs no brackets.
-    /// The node waits until a name resolves to an address of this machine.
+    /// The name or address under which other nodes and clients reach this node, and on which it listens. An IPv6
+    /// address needs no brackets. The node waits until a name resolves to an address of this machine.
     /// </summary>
     public string Host { get; set; } = "127.0.0.1";
 
     /// <summary>
-    /// The port of the actor protocol, which nodes use among themselves. 0: any free port; allowed only for the role client.
+    /// The port of the actor protocol, which nodes use among themselves. 0: any free port; allowed only for the role
+    /// client.
     /// </summary>
     public int Port { get; set; } = 2551;
 
-    /// <summary>The port that other nodes connect to, if it differs from <see cref="Port"/>, for example behind a port mapping.</summary>
+    /// <summary>
+    /// The port that other nodes connect to, if it differs from <see cref="Port"/>, for example behind a port mapping.
+    /// </summary>
     public int? PublicPort { get; set; }
 
     /// <summary>
-    /// The PD nodes as <c>id@host:port</c>, the same list on all nodes (<c>tikv.meta.members</c>). If it is empty, the list in
-    /// <see cref="Settings"/> applies. If there is none either, a node with the role pd is the only PD node, with id 1.
+    /// The PD nodes as <c>id@host:port</c>, the same list on all nodes (<c>tikv.meta.members</c>). If it is empty, the
+    /// list in <see cref="Settings"/> applies. If there is none either, a node with the role pd is the only PD node,
+    /// with id 1.
     /// </summary>
     public IReadOnlyList<string> Members { get; set; } = [];
 
     /// <summary>
-    /// The site of the node and of its client, such as a data centre: letters, digits and -_./. It becomes the label zone in
-    /// <c>tikv.store.labels</c>. Null: that label says, if there is one.
+    /// The site of the node and of its client, such as a data centre: letters, digits and -_./. It becomes the label
+    /// zone in <c>tikv.store.labels</c>. Null: that label says, if there is one.
     /// </summary>
     public string? Site { get; set; }
 
-    /// <summary>The API mode of the cluster: v2, v1 or v1ttl. Null: the mode of the existing cluster, or v2 for a new one.</summary>
+    /// <summary>
+    /// The API mode of the cluster: v2, v1 or v1ttl. Null: the mode of the existing cluster, or v2 for a new one.
+    /// </summary>
     public string? ApiMode { get; set; }
 
     /// <summary>
-    /// The number of stores with which a new cluster starts. Each of them gets a replica of the first region. Null: the number of PD nodes,
-    /// but at most three.
+    /// The number of stores with which a new cluster starts. Each of them gets a replica of the first region. Null: the
+    /// number of PD nodes, but at most three.
     /// </summary>
     public int? InitialStores { get; set; }
 
     /// <summary>
-    /// Whether the node opens ports for clients. Only the command line sets this: the node of an application always needs them, so it is
-    /// neither public nor read from a configuration. Null: as <c>tikv.grpc.enabled</c> says.
+    /// Whether the node opens ports for clients. Only the command line sets this: the node of an application always
+    /// needs them, so it is neither public nor read from a configuration. Null: as <c>tikv.grpc.enabled</c> says.
     /// </summary>
     internal bool? ServesClients { get; set; }
 
     /// <summary>
-    /// A number that is added to the ports for clients (<c>tikv.grpc</c>), so that nodes on one machine have different ports. If
-    /// <see cref="Port"/> is 0, the node also chooses free ports for clients, unless <see cref="Settings"/> sets them.
+    /// A number that is added to the ports for clients (<c>tikv.grpc</c>), so that nodes on one machine have different
+    /// ports. If <see cref="Port"/> is 0, the node also chooses free ports for clients, unless <see cref="Settings"/>
+    /// sets them.
     /// </summary>
     public int ClientPortOffset { get; set; }
 
     /// <summary>
-    /// The name or address that clients use to reach this node, if it differs from <see cref="Host"/> (<c>tikv.grpc.advertised-host</c>).
+    /// The name or address that clients use to reach this node, if it differs from <see cref="Host"/>
+    /// (<c>tikv.grpc.advertised-host</c>).
     /// </summary>
     public string? AdvertisedHost { get; set; }
 
     /// <summary>
-    /// Further settings in HOCON, for example <c>tikv.resources.share = 0.25</c>. They override the defaults, and the other properties of
-    /// this class override them. Every name must begin with <c>tikv</c> or <c>akka</c>. An unknown name under <c>tikv</c> is an error.
+    /// Further settings in HOCON, for example <c>tikv.resources.share = 0.25</c>. They override the defaults, and the
+    /// other properties of this class override them. Every name must begin with <c>tikv</c> or <c>akka</c>. An unknown
+    /// name under <c>tikv</c> is an error.
     /// </summary>
     public string? Settings { get; set; }
 
     /// <summary>
-    /// The options of the client that comes with the node. Leave its endpoints empty: it finds PD through the node. Unless they are set, it
-    /// uses the node's certificates and the application's loggers.
+    /// The options of the client that comes with the node. Leave its endpoints empty: it finds PD through the node.
+    /// Unless they are set, it uses the node's certificates and the application's loggers.
     /// </summary>
     public TikvClientOptions Client { get; set; } = new();
 
-    /// <summary>Further setups of the node's actor system, for example serializers for the messages of entities.</summary>
+    /// <summary>
+    /// Further setups of the node's actor system, for example serializers for the messages of entities.
+    /// </summary>
     public IList<Setup> Setups { get; } = [];
 
     /// <summary>Settings that are parsed already. <see cref="Settings"/> overrides them.</summary>
@@ -106,10 +122,13 @@ public sealed record TikvNodeOptions
 
     internal List<Func<ActorSystem, ITikvClient, Task>> ActorStarters { get; } = [];
 
-    /// <summary>Starts actors of the application in the node's actor system, for example entities that live with their data.</summary>
+    /// <summary>
+    /// Starts actors of the application in the node's actor system, for example entities that live with their data.
+    /// </summary>
     /// <param name="start">
-    /// Gets the node's actor system and its client. Runs on the thread pool when the node starts, and again whenever the node has replaced
-    /// its actor system. The node may not have joined its cluster yet. An exception stops the application.
+    /// Gets the node's actor system and its client. Runs on the thread pool when the node starts, and again whenever
+    /// the node has replaced its actor system. The node may not have joined its cluster yet. An exception stops the
+    /// application.
     /// </param>
     /// <returns>These options.</returns>
     public TikvNodeOptions WithActors(Func<ActorSystem, ITikvClient, Task> start)
@@ -155,8 +174,12 @@ public sealed record TikvNodeOptions
         }
     }
 
-    /// <summary>Checks the options of a node in an application, and returns the configuration of its actor system.</summary>
-    /// <exception cref="ConfigurationException">An option is missing, malformed or out of range; the message names it.</exception>
+    /// <summary>
+    /// Checks the options of a node in an application, and returns the configuration of its actor system.
+    /// </summary>
+    /// <exception cref="ConfigurationException">
+    /// An option is missing, malformed or out of range; the message names it.
+    /// </exception>
     internal Config ToCheckedConfig()
     {
         try

@@ -3,7 +3,9 @@ namespace TiKvActors.Hosting;
 /// <summary>The roles of cluster members (<c>akka.cluster.roles</c>).</summary>
 public static class TikvRoles
 {
-    /// <summary>The node may run PD. If the cluster is partitioned, the side with the most nodes of this role survives.</summary>
+    /// <summary>
+    /// The node may run PD. If the cluster is partitioned, the side with the most nodes of this role survives.
+    /// </summary>
     public const string Pd = "pd";
 
     /// <summary>The node has a store.</summary>

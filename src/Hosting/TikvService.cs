@@ -11,8 +11,9 @@ using TiKvActors.Hosting.Grpc.Web;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// The node of an application. It starts and stops with the application's host. If it ends by itself, because its files are damaged or an
-/// administrator made it leave the cluster, it logs the reason and stops the host. After a failure, the exit code is 1. Thread-safe.
+/// The node of an application. It starts and stops with the application's host. If it ends by itself, because its files
+/// are damaged or an administrator made it leave the cluster, it logs the reason and stops the host. After a failure,
+/// the exit code is 1. Thread-safe.
 /// </summary>
 public sealed class TikvService
 {
@@ -32,7 +33,9 @@ public sealed class TikvService
     private Task _watching = Task.CompletedTask;
 
     /// <param name="lifetime">The application to stop when the node ends; null if there is none.</param>
-    /// <param name="startHost">Starts the node in the application's actor system. Null: the node gets an actor system of its own.</param>
+    /// <param name="startHost">
+    /// Starts the node in the application's actor system. Null: the node gets an actor system of its own.
+    /// </param>
     /// <exception cref="ConfigurationException">An option is missing, malformed or out of range.</exception>
     internal TikvService(
         TikvNodeOptions options,
@@ -60,14 +63,16 @@ public sealed class TikvService
     }
 
     /// <summary>
-    /// The client of the node's cluster. Its calls wait, within their timeouts, until the cluster serves. Calls to regions that this node
-    /// leads don't use the network. A call before the start of the host starts the node. The node disposes of the client when it stops.
+    /// The client of the node's cluster. Its calls wait, within their timeouts, until the cluster serves. Calls to
+    /// regions that this node leads don't use the network. A call before the start of the host starts the node. The
+    /// node disposes of the client when it stops.
     /// </summary>
     public TikvClient Client { get; }
 
     /// <summary>
-    /// The node's current actor system. Don't keep it or its actors: the node replaces it when other nodes have removed it from the
-    /// cluster, for example after a long pause. <see cref="TikvNodeOptions.WithActors"/> starts actors in each one.
+    /// The node's current actor system. Don't keep it or its actors: the node replaces it when other nodes have removed
+    /// it from the cluster, for example after a long pause. <see cref="TikvNodeOptions.WithActors"/> starts actors in
+    /// each one.
     /// </summary>
     /// <exception cref="InvalidOperationException">The node has not started yet.</exception>
     public ActorSystem System => Host.System;
@@ -76,11 +81,14 @@ public sealed class TikvService
     internal TikvHost Host => _host ?? throw new InvalidOperationException("the node has not started yet");
 
     /// <summary>
-    /// Waits until the node is a member of its cluster and serves clients. After a restart, that includes the time that its replicas need
-    /// to catch up. A new cluster needs all of its PD nodes. Starts the node if the host has not started yet.
+    /// Waits until the node is a member of its cluster and serves clients. After a restart, that includes the time that
+    /// its replicas need to catch up. A new cluster needs all of its PD nodes. Starts the node if the host has not
+    /// started yet.
     /// </summary>
     /// <param name="cancellationToken">Ends the wait, which has no time limit of its own.</param>
-    /// <exception cref="Storage.StorageException">The node's files are damaged, or belong to another cluster.</exception>
+    /// <exception cref="Storage.StorageException">
+    /// The node's files are damaged, or belong to another cluster.
+    /// </exception>
     /// <exception cref="InvalidOperationException">The node has stopped.</exception>
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
     public async Task ReadyAsync(CancellationToken cancellationToken = default)
@@ -116,7 +124,9 @@ public sealed class TikvService
         return "";
     }
 
-    /// <summary>Starts the node once, as soon as its host name resolves. Completes when its storage and its ports are open.</summary>
+    /// <summary>
+    /// Starts the node once, as soon as its host name resolves. Completes when its storage and its ports are open.
+    /// </summary>
     internal Task StartAsync()
     {
         lock (_gate)
@@ -127,7 +137,9 @@ public sealed class TikvService
         }
     }
 
-    /// <summary>Transfers the node's leaderships, stops its entities, closes the client, and leaves the cluster. Never fails.</summary>
+    /// <summary>
+    /// Transfers the node's leaderships, stops its entities, closes the client, and leaves the cluster. Never fails.
+    /// </summary>
     /// <inheritdoc cref="TikvHost.StopAsync" path="/param"/>
     internal Task StopAsync(bool handsOver = true)
     {
@@ -135,7 +147,9 @@ public sealed class TikvService
             return _stopped ??= Task.Run(() => StopNodeAsync(handsOver));
     }
 
-    /// <summary>Returns the node's ports to its client. Starts the node if the client is used before the host has started.</summary>
+    /// <summary>
+    /// Returns the node's ports to its client. Starts the node if the client is used before the host has started.
+    /// </summary>
     /// <returns>Null while the node is starting.</returns>
     /// <exception cref="ConnectionFailedException">The node has failed to start.</exception>
     private GrpcNode? FindPorts() =>
@@ -188,7 +202,9 @@ public sealed class TikvService
         }
     }
 
-    /// <summary>Runs the application's functions. A stop doesn't wait for them: they may be waiting for a cluster that is down.</summary>
+    /// <summary>
+    /// Runs the application's functions. A stop doesn't wait for them: they may be waiting for a cluster that is down.
+    /// </summary>
     private async Task StartActorsAsync()
     {
         foreach (var start in _options.ActorStarters)
@@ -201,13 +217,15 @@ public sealed class TikvService
     private async Task StopNodeAsync(bool handsOver)
     {
         await _stopping.CancelAsync().ConfigureAwait(false);
-        // Task.WhenAny waits without throwing. A failed start is reported to the caller of StartAsync, and a later failure is logged.
+        // Task.WhenAny waits without throwing. A failed start is reported to the caller of StartAsync, and a later
+        // failure is logged.
         await Task.WhenAny(_started ?? Task.CompletedTask).ConfigureAwait(false);
         if (_host is { } host)
         {
             if (!handsOver)
                 StopEntities(host.System);
-            // Close the client after the entities have stopped, but before the ports close: it must still remove its last commits' locks.
+            // Close the client after the entities have stopped, but before the ports close: it must still remove its
+            // last commits' locks.
             CoordinatedShutdown
                 .Get(host.System)
                 .AddTask(CoordinatedShutdown.PhaseClusterLeave, "tikv-client", CloseClientAsync);

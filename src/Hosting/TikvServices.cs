@@ -13,12 +13,15 @@ namespace TiKvActors.Hosting;
 public static class TikvServices
 {
     /// <summary>
-    /// Adds a node, which runs in an actor system of its own. It starts before the application's services, and stops after them. Also adds
-    /// <see cref="TikvService"/>, the node's client (<see cref="ITikvClient"/> and <see cref="TikvClient"/>), and health checks for both.
-    /// The node logs to the category <c>TiKvActors.Node</c>. If its client is used before the host starts, the node starts then.
+    /// Adds a node, which runs in an actor system of its own. It starts before the application's services, and stops
+    /// after them. Also adds <see cref="TikvService"/>, the node's client (<see cref="ITikvClient"/> and
+    /// <see cref="TikvClient"/>), and health checks for both. The node logs to the category <c>TiKvActors.Node</c>. If
+    /// its client is used before the host starts, the node starts then.
     /// </summary>
     /// <param name="services">The application's services.</param>
-    /// <param name="configure">Sets the node's options. <c>services.Configure&lt;TikvNodeOptions&gt;</c> can change them later.</param>
+    /// <param name="configure">
+    /// Sets the node's options. <c>services.Configure&lt;TikvNodeOptions&gt;</c> can change them later.
+    /// </param>
     /// <returns><paramref name="services"/>.</returns>
     /// <remarks>Invalid options make the start of the host fail, with a message that names the option.</remarks>
     /// <exception cref="ConfigurationException">The application already has a node.</exception>
@@ -28,7 +31,8 @@ public static class TikvServices
         ArgumentNullException.ThrowIfNull(configure);
         if (services.Any(service => service.ServiceType == typeof(TikvService)))
             throw new ConfigurationException(AttachedNode.SecondNode);
-        // The node is created together with its lifecycle, so disposing of the services stops it even if the host never starts.
+        // The node is created together with its lifecycle, so disposing of the services stops it even if the host never
+        // starts.
         services
             .Configure(configure)
             .AddLogging()
@@ -56,7 +60,8 @@ public static class TikvServices
     /// <inheritdoc cref="AddTiKvActors(IServiceCollection, Action{TikvNodeOptions})"/>
     /// <param name="services">The application's services.</param>
     /// <param name="configuration">
-    /// A section whose keys are the properties of <see cref="TikvNodeOptions"/>. An unknown key is an error. A list replaces the default.
+    /// A section whose keys are the properties of <see cref="TikvNodeOptions"/>. An unknown key is an error. A list
+    /// replaces the default.
     /// </param>
     /// <param name="configure">Changes the options after the section has been read.</param>
     public static IServiceCollection AddTiKvActors(

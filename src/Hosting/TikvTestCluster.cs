@@ -9,8 +9,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// A throw-away cluster for tests. It runs in the test's process, on free ports of 127.0.0.1, with its data in a temporary directory. A
-/// start takes a few seconds, so let tests share a cluster. Thread-safe.
+/// A throw-away cluster for tests. It runs in the test's process, on free ports of 127.0.0.1, with its data in a
+/// temporary directory. A start takes a few seconds, so let tests share a cluster. Thread-safe.
 /// </summary>
 /// <example>
 /// <code>
@@ -45,12 +45,16 @@ public sealed class TikvTestCluster : IAsyncDisposable
 
     /// <summary>Starts a cluster, and waits until all of its nodes are ready.</summary>
     /// <param name="options">Null for a cluster of one node.</param>
-    /// <param name="cancellationToken">Ends the wait, which has no time limit of its own, and removes the cluster.</param>
+    /// <param name="cancellationToken">
+    /// Ends the wait, which has no time limit of its own, and removes the cluster.
+    /// </param>
     /// <returns>The cluster. The caller must dispose of it.</returns>
     /// <exception cref="ArgumentOutOfRangeException">The number of nodes is not positive.</exception>
     /// <exception cref="ConfigurationException">An option of a node is invalid.</exception>
     /// <exception cref="Storage.StorageException">The temporary directory cannot be used.</exception>
-    /// <exception cref="ServerErrorException">A keyspace cannot be created, for example because its name is invalid.</exception>
+    /// <exception cref="ServerErrorException">
+    /// A keyspace cannot be created, for example because its name is invalid.
+    /// </exception>
     /// <exception cref="OperationCanceledException">The token was cancelled.</exception>
     public static async Task<TikvTestCluster> StartAsync(
         TikvTestClusterOptions? options = null,

@@ -6,10 +6,11 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Placement;
 
 /// <summary>
-/// Finds deadlocks among the transactions of all regions. Regions repeat their lock waits, so a new detector soon knows all of them, and a
-/// wait that is no longer repeated is forgotten. A key is locked by one transaction at a time, so the last reported owner of a key applies
-/// to all waits for that key. An ended wait can stay known for a moment. It may then close a cycle that no longer exists, which costs one
-/// transaction a needless restart. Does no I/O; not thread-safe.
+/// Finds deadlocks among the transactions of all regions. Regions repeat their lock waits, so a new detector soon knows
+/// all of them, and a wait that is no longer repeated is forgotten. A key is locked by one transaction at a time, so
+/// the last reported owner of a key applies to all waits for that key. An ended wait can stay known for a moment. It
+/// may then close a cycle that no longer exists, which costs one transaction a needless restart. Does no I/O; not
+/// thread-safe.
 /// </summary>
 internal sealed class DeadlockDetector(TimeSpan lifetime)
 {
@@ -25,8 +26,8 @@ internal sealed class DeadlockDetector(TimeSpan lifetime)
     public int Waits => _byTxn.Values.Sum(w => w.Count);
 
     /// <param name="hasKeyspaces">
-    /// True keeps each cycle within one keyspace. Otherwise a client that borrows the timestamps of another keyspace's transactions could
-    /// abort them, and would learn their keys from the cycle.
+    /// True keeps each cycle within one keyspace. Otherwise a client that borrows the timestamps of another keyspace's
+    /// transactions could abort them, and would learn their keys from the cycle.
     /// </param>
     public IEnumerable<ClosedCycle> Report(
         IEnumerable<WaitForEntry> ended,

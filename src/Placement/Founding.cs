@@ -7,7 +7,9 @@ namespace TiKvActors.Placement;
 /// <summary>Creates the first events of a cluster, and checks its API mode.</summary>
 internal static class Founding
 {
-    /// <param name="version">The oldest cluster version that the founder supports. PD raises it once all nodes have reported.</param>
+    /// <param name="version">
+    /// The oldest cluster version that the founder supports. PD raises it once all nodes have reported.
+    /// </param>
     public static IReadOnlyList<IMessage> New(PdConfig config, ulong clusterId, uint version = ClusterVersions.First)
     {
         var identity = new ClusterIdentityDecided { ClusterId = clusterId, ApiVersion = ModeOf(config) };

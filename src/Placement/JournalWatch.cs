@@ -1,8 +1,9 @@
 namespace TiKvActors.Placement;
 
 /// <summary>
-/// Remembers since when a node has known the last event of PD's journal. A lease for timestamps began before its event was stored, so a new
-/// incarnation of PD doesn't have to wait for all of it (docs/internals/adr/0004-timestamps.md). Thread-safe.
+/// Remembers since when a node has known the last event of PD's journal. A lease for timestamps began before its event
+/// was stored, so a new incarnation of PD doesn't have to wait for all of it (docs/internals/adr/0004-timestamps.md).
+/// Thread-safe.
 /// </summary>
 /// <param name="clock">The monotonic clock that PD on this node uses, too.</param>
 internal sealed class JournalWatch(Func<TimeSpan> clock)
@@ -20,7 +21,8 @@ internal sealed class JournalWatch(Func<TimeSpan> clock)
     }
 
     /// <summary>
-    /// Returns a time at which the journal certainly contained this event. This is now if the node has last seen another event.
+    /// Returns a time at which the journal certainly contained this event. This is now if the node has last seen
+    /// another event.
     /// </summary>
     public TimeSpan StoredBy(long number)
     {

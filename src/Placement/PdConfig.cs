@@ -5,7 +5,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Placement;
 
 /// <param name="InitialStores">
-/// The number of stores that have to register before the first region is created. The region gets one voter on each of them.
+/// The number of stores that have to register before the first region is created. The region gets one voter on each of
+/// them.
 /// </param>
 /// <param name="ApiVersion">Null: the cluster's existing API mode, or v2 for a new cluster.</param>
 /// <param name="IdWindow">The number of ids that one journal event reserves.</param>
@@ -27,12 +28,16 @@ internal sealed record PdConfig(int InitialStores, APIVersion? ApiVersion, uint 
     /// <summary>The number of rows at which stores split a region.</summary>
     public long SplitRows { get; init; } = 960_000;
 
-    /// <summary>The schedulers of a new cluster. If there are none, PD only moves regions to repair or merge them.</summary>
+    /// <summary>
+    /// The schedulers of a new cluster. If there are none, PD only moves regions to repair or merge them.
+    /// </summary>
     public IReadOnlyList<string> Schedulers { get; init; } = [];
 
     /// <summary>Whether the raw keys and the transactional keys of each keyspace get regions of their own.</summary>
     public bool SplitsKeyspaces { get; init; }
 
-    /// <summary>The garbage collection policy. Null: PD collects nothing, and an external tool has to advance the safe point.</summary>
+    /// <summary>
+    /// The garbage collection policy. Null: PD collects nothing, and an external tool has to advance the safe point.
+    /// </summary>
     public GcPolicy? Gc { get; init; }
 }

@@ -26,9 +26,9 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement;
 
 /// <summary>
-/// PD as a state machine without I/O. <see cref="Process"/> checks a request's header and passes the request to the class that decides.
-/// <see cref="Apply"/> changes the durable state, both at run time and on replay. What <see cref="ToSnapshot"/> leaves out, such as
-/// leaders, sizes and operators, is lost on a restart.
+/// PD as a state machine without I/O. <see cref="Process"/> checks a request's header and passes the request to the
+/// class that decides. <see cref="Apply"/> changes the durable state, both at run time and on replay. What
+/// <see cref="ToSnapshot"/> leaves out, such as leaders, sizes and operators, is lost on a restart.
 /// </summary>
 internal sealed class PdState
 {
@@ -263,7 +263,9 @@ internal sealed class PdState
     /// <summary>The transaction safe point. No transaction may start below it.</summary>
     public ulong TxnSafePoint => _safePoints.Txn;
 
-    /// <summary>The sites in which PD should run, the best first: those in which the rules for all keys want the leaders.</summary>
+    /// <summary>
+    /// The sites in which PD should run, the best first: those in which the rules for all keys want the leaders.
+    /// </summary>
     public IEnumerable<string> PreferredSites =>
         _placement.General is { PreferLeaders: true } rules
             ? rules.Voters.OrderBy(RegionRules.RankOf).Select(rule => rule.Site).OfType<string>().Distinct()
@@ -272,7 +274,9 @@ internal sealed class PdState
     // ---- Start and end
 
     /// <summary>Returns the first events of this incarnation. PD serves once they are applied.</summary>
-    /// <param name="founding">The events that found the cluster, see <see cref="Founding"/>; empty if it already exists.</param>
+    /// <param name="founding">
+    /// The events that found the cluster, see <see cref="Founding"/>; empty if it already exists.
+    /// </param>
     /// <exception cref="InvalidOperationException">The cluster was founded with another API mode.</exception>
     public IReadOnlyList<IMessage> Start(IReadOnlyList<IMessage> founding) =>
         _cluster.Identity is { } identity && Founding.WhyOtherMode(identity, _config) is { } why
@@ -289,7 +293,9 @@ internal sealed class PdState
 
     /// <param name="now">Monotonic.</param>
     /// <param name="wall">Milliseconds since 1970 UTC.</param>
-    /// <returns>Null if the message is not a command of PD. <see cref="TimestampOracle{TCaller}"/> issues the timestamps.</returns>
+    /// <returns>
+    /// Null if the message is not a command of PD. <see cref="TimestampOracle{TCaller}"/> issues the timestamps.
+    /// </returns>
     public PdDecision? Process(object command, TimeSpan now, long wall)
     {
         if (IsServing)
@@ -320,7 +326,9 @@ internal sealed class PdState
             return call.ToDecision();
         });
 
-    /// <returns>The header of the refusal; null if the request has what it needs. Clients retry after <c>NotBootstrapped</c>.</returns>
+    /// <returns>
+    /// The header of the refusal; null if the request has what it needs. Clients retry after <c>NotBootstrapped</c>.
+    /// </returns>
     private ResponseHeader? CheckHeader(RequestHeader? header, Needs needs)
     {
         if (_incarnations.WhyNotServing is { } why)
@@ -351,7 +359,9 @@ internal sealed class PdState
 
     // ---- Timestamps
 
-    /// <returns>The error response; null if the request is valid and <see cref="TimestampOracle{TCaller}"/> has to answer it.</returns>
+    /// <returns>
+    /// The error response; null if the request is valid and <see cref="TimestampOracle{TCaller}"/> has to answer it.
+    /// </returns>
     public TsoResponse? CheckTimestampRequest(TsoRequest request)
     {
         var error = CheckHeader(request.Header, Needs.ClusterId);
@@ -366,7 +376,9 @@ internal sealed class PdState
         return error is null ? null : new TsoResponse { Header = error };
     }
 
-    /// <param name="clock">The machine's clock in milliseconds since 1970 UTC. Earlier raises don't move it, so they cannot add up.</param>
+    /// <param name="clock">
+    /// The machine's clock in milliseconds since 1970 UTC. Earlier raises don't move it, so they cannot add up.
+    /// </param>
     /// <returns>The header of the refusal; null if the request is valid.</returns>
     public ResponseHeader? CheckRaise(RaiseTimestampsRequest request, long clock)
     {

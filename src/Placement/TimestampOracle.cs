@@ -3,23 +3,30 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement;
 
 /// <param name="Window">How far ahead of the clock one journal event allows timestamps to be issued.</param>
-/// <param name="Lease">How long an incarnation may issue timestamps after it has sent an event that the journal accepted.</param>
-/// <param name="DriftBound">The maximum difference in rate between the monotonic clocks of two machines, as a fraction.</param>
-/// <param name="MaxWaiting">The maximum number of requests that wait for the journal. Further requests are refused.</param>
+/// <param name="Lease">
+/// How long an incarnation may issue timestamps after it has sent an event that the journal accepted.
+/// </param>
+/// <param name="DriftBound">
+/// The maximum difference in rate between the monotonic clocks of two machines, as a fraction.
+/// </param>
+/// <param name="MaxWaiting">
+/// The maximum number of requests that wait for the journal. Further requests are refused.
+/// </param>
 internal sealed record TimestampOracleConfig(TimeSpan Window, TimeSpan Lease, double DriftBound, int MaxWaiting);
 
 /// <summary>
-/// Issues timestamps that increase strictly, in real time, across all incarnations of PD (docs/internals/adr/0004-timestamps.md).
-/// Timestamps are issued only from a window that is already durable, so no two incarnations issue the same ones. The event that extends the
-/// window also renews a lease, which expires before a successor starts to issue. The caller passes in the monotonic time and the wall clock
-/// (milliseconds since 1970 UTC, which may jump). After every input it calls <see cref="Prepare"/>, then <see cref="TakeAnswers"/> with the
-/// time read again, then <see cref="ExtendWindow"/>.
+/// Issues timestamps that increase strictly, in real time, across all incarnations of PD
+/// (docs/internals/adr/0004-timestamps.md). Timestamps are issued only from a window that is already durable, so no two
+/// incarnations issue the same ones. The event that extends the window also renews a lease, which expires before a
+/// successor starts to issue. The caller passes in the monotonic time and the wall clock (milliseconds since 1970 UTC,
+/// which may jump). After every input it calls <see cref="Prepare"/>, then <see cref="TakeAnswers"/> with the time read
+/// again, then <see cref="ExtendWindow"/>.
 /// </summary>
 internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
 {
     /// <summary>
-    /// How many milliseconds a window extends beyond the last timestamp if the clock is behind that timestamp. Small, because after a
-    /// restart timestamps start at the end of the window.
+    /// How many milliseconds a window extends beyond the last timestamp if the clock is behind that timestamp. Small,
+    /// because after a restart timestamps start at the end of the window.
     /// </summary>
     public const long Reserve = 100;
 
@@ -28,7 +35,8 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     private List<Answer> _prepared = [];
 
     /// <summary>
-    /// The lowest timestamp that may be issued next. Invariant: it is above every timestamp that any incarnation has issued.
+    /// The lowest timestamp that may be issued next. Invariant: it is above every timestamp that any incarnation has
+    /// issued.
     /// </summary>
     private long _next;
 
@@ -41,7 +49,8 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     private TimeSpan _leaseEnd = TimeSpan.MinValue;
 
     /// <summary>
-    /// How far the time returned by <see cref="TimeAt"/> is ahead of the monotonic clock, in milliseconds. Never decreases.
+    /// How far the time returned by <see cref="TimeAt"/> is ahead of the monotonic clock, in milliseconds. Never
+    /// decreases.
     /// </summary>
     private long _offset = long.MinValue / 2;
 
@@ -58,9 +67,10 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     public TimeSpan ServesFrom { get; private set; } = TimeSpan.MaxValue;
 
     /// <summary>
-    /// Returns the time that timestamps follow. This is the wall clock, unless it was set back. In that case the time continues at the pace
-    /// of the monotonic clock, because locks and old versions expire by it. After a restart the time can be up to one window behind the
-    /// next timestamp; timestamps then advance only by their counter until the time has caught up.
+    /// Returns the time that timestamps follow. This is the wall clock, unless it was set back. In that case the time
+    /// continues at the pace of the monotonic clock, because locks and old versions expire by it. After a restart the
+    /// time can be up to one window behind the next timestamp; timestamps then advance only by their counter until the
+    /// time has caught up.
     /// </summary>
     /// <returns>Milliseconds since 1970 UTC.</returns>
     public long TimeAt(TimeSpan now, long wall)
@@ -71,8 +81,8 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     }
 
     /// <summary>
-    /// Starts to issue timestamps once the predecessor's lease has expired. Called when the incarnation's start is durable and was the last
-    /// event in the journal.
+    /// Starts to issue timestamps once the predecessor's lease has expired. Called when the incarnation's start is
+    /// durable and was the last event in the journal.
     /// </summary>
     /// <param name="persistedEnd">The end of the last window in the journal; 0 if there is none.</param>
     /// <param name="predecessorsLease">
@@ -86,7 +96,9 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
         ServesFrom = storedBy + (predecessorsLease * (1 + config.DriftBound));
     }
 
-    /// <summary>Makes all further timestamps higher than <paramref name="timestamp"/>, which may be beyond the window.</summary>
+    /// <summary>
+    /// Makes all further timestamps higher than <paramref name="timestamp"/>, which may be beyond the window.
+    /// </summary>
     public void SkipPast(long timestamp) => _next = Math.Max(_next, timestamp + 1);
 
     /// <summary>Stops issuing timestamps. Must be called before the incarnation's release is sent.</summary>
@@ -132,8 +144,8 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     }
 
     /// <param name="now">
-    /// Read after <see cref="Prepare"/>. If the lease has expired by then, the prepared timestamps are discarded and the requests are
-    /// queued again.
+    /// Read after <see cref="Prepare"/>. If the lease has expired by then, the prepared timestamps are discarded and
+    /// the requests are queued again.
     /// </param>
     public IReadOnlyList<Answer> TakeAnswers(TimeSpan now)
     {
@@ -150,8 +162,8 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     }
 
     /// <summary>
-    /// Decides whether to extend the window. Only one extension is in progress at a time; it serves all waiting requests. The event must be
-    /// fenced: the journal may accept it only if no newer incarnation has started.
+    /// Decides whether to extend the window. Only one extension is in progress at a time; it serves all waiting
+    /// requests. The event must be fenced: the journal may accept it only if no newer incarnation has started.
     /// </summary>
     /// <param name="now">Read before the event is sent.</param>
     /// <returns>The end of the window to persist; null if there is nothing to do.</returns>
@@ -168,8 +180,8 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     }
 
     /// <summary>
-    /// Returns whether half of the lease, the window or the reserve is used up. Renewing them this early keeps requests from waiting for
-    /// the journal.
+    /// Returns whether half of the lease, the window or the reserve is used up. Renewing them this early keeps requests
+    /// from waiting for the journal.
     /// </summary>
     private bool IsDue(TimeSpan now, long time) =>
         now >= _leaseEnd - (config.Lease / 2)
@@ -179,9 +191,9 @@ internal sealed class TimestampOracle<TCaller>(TimestampOracleConfig config)
     private bool MayIssue(TimeSpan now) => now >= ServesFrom && now < _leaseEnd;
 
     /// <summary>
-    /// Returns the first of <paramref name="count"/> consecutive timestamps, or null if the window has no room for them. The timestamps
-    /// follow the time. If the time is behind the last timestamp, they continue from that timestamp: the counter grows, and moves on to the
-    /// next millisecond when it overflows.
+    /// Returns the first of <paramref name="count"/> consecutive timestamps, or null if the window has no room for
+    /// them. The timestamps follow the time. If the time is behind the last timestamp, they continue from that
+    /// timestamp: the counter grows, and moves on to the next millisecond when it overflows.
     /// </summary>
     private long? Find(uint count, long time)
     {

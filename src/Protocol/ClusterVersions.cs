@@ -1,8 +1,8 @@
 namespace TiKvActors.Protocol;
 
 /// <summary>
-/// The cluster versions. Each one adds features that nodes without it would not understand, and nodes use these only once the cluster has
-/// reached it. See "Add a feature that older nodes don't understand" in CONTRIBUTING.md.
+/// The cluster versions. Each one adds features that nodes without it would not understand, and nodes use these only
+/// once the cluster has reached it. See "Add a feature that older nodes don't understand" in CONTRIBUTING.md.
 /// </summary>
 public static class ClusterVersions
 {

@@ -5,12 +5,15 @@ using System.Net.Sockets;
 namespace TiKvActors.Protocol;
 
 /// <summary>
-/// Reads and writes addresses of the form <c>host:port</c>. Nodes compare addresses as text, so every address that a user gives is brought
-/// into the form that Akka uses: names in lower case, and IPv6 addresses in their shortest form and in brackets.
+/// Reads and writes addresses of the form <c>host:port</c>. Nodes compare addresses as text, so every address that a
+/// user gives is brought into the form that Akka uses: names in lower case, and IPv6 addresses in their shortest form
+/// and in brackets.
 /// </summary>
 public static class NetworkAddress
 {
-    /// <param name="host">A name, an IP address with or without brackets, or the path of a Unix socket, which stays as it is.</param>
+    /// <param name="host">
+    /// A name, an IP address with or without brackets, or the path of a Unix socket, which stays as it is.
+    /// </param>
     public static string NormalizeHost(string host)
     {
         if (ParseIPv6(host) is { } address)

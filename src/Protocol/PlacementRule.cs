@@ -13,7 +13,9 @@ public sealed partial class PlacementRule
     /// <summary>The group of the rules for learners that were added without a group.</summary>
     public const string LearnerGroup = "pd-learners";
 
-    /// <summary>The index of the rules that were added without a group. Among them, the narrowest range counts.</summary>
+    /// <summary>
+    /// The index of the rules that were added without a group. Among them, the narrowest range counts.
+    /// </summary>
     public const int NestedIndex = 1;
 
     /// <summary>PD's names of the roles, in the order in which their replicas should lead.</summary>
@@ -25,7 +27,9 @@ public sealed partial class PlacementRule
     /// <summary>Whether this is the default rule, unchanged.</summary>
     public bool IsDefault => Id == DefaultId && Equals(NewDefault());
 
-    /// <summary><see cref="Role"/> and <see cref="Leadership"/> as one of <see cref="RoleNames"/>; empty if they are not valid.</summary>
+    /// <summary>
+    /// <see cref="Role"/> and <see cref="Leadership"/> as one of <see cref="RoleNames"/>; empty if they are not valid.
+    /// </summary>
     /// <exception cref="ArgumentException">The new value is not one of the names.</exception>
     public string RoleName
     {

@@ -8,8 +8,8 @@ public sealed record ProgramVersion(string Release, uint Oldest, uint Newest)
     private const string Guide = "docs/operating/upgrades.md";
 
     /// <summary>
-    /// The version of the running program. No setting changes it, because a node that claims a version that it doesn't have would
-    /// damage its cluster. Only tests replace it, to simulate other releases.
+    /// The version of the running program. No setting changes it, because a node that claims a version that it doesn't
+    /// have would damage its cluster. Only tests replace it, to simulate other releases.
     /// </summary>
     public static ProgramVersion Current { get; internal set; } =
         new(
@@ -21,8 +21,8 @@ public sealed record ProgramVersion(string Release, uint Oldest, uint Newest)
         );
 
     /// <summary>
-    /// The cluster version that a new node assumes until it learns the real one. It is 0 if the program doesn't support the first
-    /// version: then the node can't assume that it may take part at all.
+    /// The cluster version that a new node assumes until it learns the real one. It is 0 if the program doesn't support
+    /// the first version: then the node can't assume that it may take part at all.
     /// </summary>
     public uint Assumed => Supports(ClusterVersions.First) ? ClusterVersions.First : 0;
 

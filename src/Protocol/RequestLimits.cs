@@ -3,8 +3,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Protocol;
 
 /// <summary>
-/// The limits of requests. The client checks them before it sends a request, and the store before it proposes one. Every check returns null
-/// if the input is allowed, and otherwise a sentence that names the input and the limit.
+/// The limits of requests. The client checks them before it sends a request, and the store before it proposes one.
+/// Every check returns null if the input is allowed, and otherwise a sentence that names the input and the limit.
 /// </summary>
 public static class RequestLimits
 {
@@ -15,8 +15,8 @@ public static class RequestLimits
     public const int MaxEntryBytes = 8 * 1024 * 1024;
 
     /// <summary>
-    /// The maximum size of an encoded Raft entry beyond <see cref="MaxEntryBytes"/>, for headers, key encoding and the framing of the
-    /// pairs.
+    /// The maximum size of an encoded Raft entry beyond <see cref="MaxEntryBytes"/>, for headers, key encoding and the
+    /// framing of the pairs.
     /// </summary>
     public const int MaxEntryOverheadBytes = 64 * 1024;
 
@@ -24,8 +24,8 @@ public static class RequestLimits
     public const long MaxTtlSeconds = 100L * 365 * 24 * 60 * 60;
 
     /// <summary>
-    /// The longest TTL of a lock. By then its transaction has ended, or the client has lost it. Locks that live longer would block GC and
-    /// all readers.
+    /// The longest TTL of a lock. By then its transaction has ended, or the client has lost it. Locks that live longer
+    /// would block GC and all readers.
     /// </summary>
     public static TimeSpan MaxLockTtl { get; } = TimeSpan.FromHours(24);
 
@@ -50,7 +50,8 @@ public static class RequestLimits
     }
 
     /// <summary>
-    /// Checks the bounds of the range [start, end). An empty bound means no bound. An empty range (start = end) is allowed.
+    /// Checks the bounds of the range [start, end). An empty bound means no bound. An empty range (start = end) is
+    /// allowed.
     /// </summary>
     public static string? CheckRange(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {

@@ -2,7 +2,9 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Protocol;
 
-/// <summary>How nodes say in which site they are. A site is a place that can fail as a whole, such as a data centre.</summary>
+/// <summary>
+/// How nodes say in which site they are. A site is a place that can fail as a whole, such as a data centre.
+/// </summary>
 public static class Sites
 {
     /// <summary>The label of a store that names its site. TiDB and TiKV's clients use the same one.</summary>

@@ -1,7 +1,8 @@
 namespace TiKvActors.Protocol;
 
 /// <summary>
-/// The version of TiKV whose protocol this program implements. Clients use it to decide which calls and features they can use.
+/// The version of TiKV whose protocol this program implements. Clients use it to decide which calls and features they
+/// can use.
 /// </summary>
 public static class TikvVersion
 {

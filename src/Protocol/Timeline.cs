@@ -2,10 +2,14 @@ using System.Globalization;
 
 namespace TiKvActors.Protocol;
 
-/// <summary>A durable place in a cluster's history. A cluster that has the mark has everything that was read before it was made.</summary>
+/// <summary>
+/// A durable place in a cluster's history. A cluster that has the mark has everything that was read before it was made.
+/// </summary>
 public sealed record TimelineMark(ulong Era, ulong Number);
 
-/// <summary>Says what belongs to a cluster's history, and converts timestamps and times of day (docs/internals/timeline.md).</summary>
+/// <summary>
+/// Says what belongs to a cluster's history, and converts timestamps and times of day (docs/internals/timeline.md).
+/// </summary>
 public sealed partial class Timeline
 {
     /// <summary>The reason that errors give for a position from another history.</summary>
@@ -19,18 +23,24 @@ public sealed partial class Timeline
     /// <summary>How far timestamps are ahead of the time of day now, in milliseconds.</summary>
     public long Lead => LeadAt(ulong.MaxValue);
 
-    /// <summary>Returns whether a mark is from this history. The newest era may have got marks since the timeline was read.</summary>
+    /// <summary>
+    /// Returns whether a mark is from this history. The newest era may have got marks since the timeline was read.
+    /// </summary>
     /// <param name="mark">Null if an earlier build has recorded only the timestamp.</param>
     public bool Has(TimelineMark? mark, ulong timestamp) =>
         mark is null
             ? !Skips(timestamp)
             : Eras.Any(era => era.Id == mark.Era && (mark.Number <= era.Marks || era.Id == Eras[^1].Id));
 
-    /// <summary>Returns whether a timestamp is between two eras, so that only another history can have issued it.</summary>
+    /// <summary>
+    /// Returns whether a timestamp is between two eras, so that only another history can have issued it.
+    /// </summary>
     public bool Skips(ulong timestamp) =>
         Eras.Any(era => era.PreviousEnd != 0 && timestamp > era.PreviousEnd && timestamp + 1 < era.Begin);
 
-    /// <summary>Returns why the cluster may lack what was read at a timestamp before a mark was made; null if it has it.</summary>
+    /// <summary>
+    /// Returns why the cluster may lack what was read at a timestamp before a mark was made; null if it has it.
+    /// </summary>
     public string? WhyLost(TimelineMark? mark, ulong timestamp) =>
         Has(mark, timestamp) ? WhyLost(mark?.Era ?? 0, timestamp) : SetBack;
 
@@ -48,7 +58,9 @@ public sealed partial class Timeline
         return since.Count == 0 || (since.Count > 1 && timestamp > since[1].PreviousEnd) ? SetBack : null;
     }
 
-    /// <summary>Returns whether a commit is from the last seconds of an era that a crash has ended, or a copy of a running node.</summary>
+    /// <summary>
+    /// Returns whether a commit is from the last seconds of an era that a crash has ended, or a copy of a running node.
+    /// </summary>
     public bool IsInDoubt(ulong eraId, ulong commitTs) =>
         commitTs != 0 && Eras.SkipLast(1).Any(era => era.Id == eraId && commitTs >= era.SureUntil);
 
@@ -59,7 +71,9 @@ public sealed partial class Timeline
     public long TimeOf(ulong timestamp) =>
         TimestampLayout.Physical((long)Math.Min(timestamp, long.MaxValue)) - LeadAt(timestamp);
 
-    /// <summary>Lengthens the time up to PD's present by the jumps that timestamps have made in it. In milliseconds.</summary>
+    /// <summary>
+    /// Lengthens the time up to PD's present by the jumps that timestamps have made in it. In milliseconds.
+    /// </summary>
     public long WithJumps(long length, long pdTime) =>
         length == 0 ? 0 : length + Math.Max(0, Lead - LeadAt(FirstTimestampOf(pdTime - length)));
 

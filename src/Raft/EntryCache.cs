@@ -19,7 +19,9 @@ internal sealed class EntryCache(ulong firstIndex)
 
     public Entry this[ulong index] => _ring[(_head + (int)(index - FirstIndex)) & (_ring.Length - 1)];
 
-    /// <summary>Returns the size with which an entry counts towards every limit: its payload and a fixed overhead.</summary>
+    /// <summary>
+    /// Returns the size with which an entry counts towards every limit: its payload and a fixed overhead.
+    /// </summary>
     public static long SizeOf(Entry entry) => entry.Data.Length + entry.Context.Length + 48;
 
     public void Append(Entry entry)
@@ -64,8 +66,8 @@ internal sealed class EntryCache(ulong firstIndex)
     }
 
     /// <summary>
-    /// Returns the entries from <paramref name="first"/> to <paramref name="last"/>, at most <paramref name="maxBytes"/> of them, but
-    /// always the first.
+    /// Returns the entries from <paramref name="first"/> to <paramref name="last"/>, at most
+    /// <paramref name="maxBytes"/> of them, but always the first.
     /// </summary>
     public List<Entry> Slice(ulong first, ulong last, long maxBytes)
     {

@@ -3,8 +3,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft;
 
 /// <summary>
-/// The members of the group. The configuration is joint while <see cref="Outgoing"/> is not empty: every decision then needs a majority of
-/// both halves (paper, section 6). Immutable; all lists are sorted.
+/// The members of the group. The configuration is joint while <see cref="Outgoing"/> is not empty: every decision then
+/// needs a majority of both halves (paper, section 6). Immutable; all lists are sorted.
 /// </summary>
 /// <remarks>Members that were lost for good can be ignored: see <see cref="Ignoring"/>.</remarks>
 internal sealed class GroupConfig
@@ -13,7 +13,9 @@ internal sealed class GroupConfig
     private readonly ulong[] _counted;
     private readonly ulong[] _countedOutgoing;
 
-    /// <summary>The learner that decides alone, because all voters were lost; 0 if there is none, or once it is a voter.</summary>
+    /// <summary>
+    /// The learner that decides alone, because all voters were lost; 0 if there is none, or once it is a voter.
+    /// </summary>
     private readonly ulong _heir;
 
     private GroupConfig(
@@ -68,7 +70,8 @@ internal sealed class GroupConfig
         new(state.Voters, state.VotersOutgoing, state.Learners, state.LearnersNext, state.AutoLeave, [], 0);
 
     /// <summary>
-    /// Returns the same configuration in which these members don't count. Later configurations ignore them until they are removed.
+    /// Returns the same configuration in which these members don't count. Later configurations ignore them until they
+    /// are removed.
     /// </summary>
     public GroupConfig Ignoring(IEnumerable<ulong> members, ulong heir = 0) =>
         new(Voters, Outgoing, Learners, LearnersNext, AutoLeave, [.. members], heir);
@@ -98,7 +101,9 @@ internal sealed class GroupConfig
         return incoming == VoteOutcome.Lost || outgoing == VoteOutcome.Lost ? VoteOutcome.Lost : VoteOutcome.Pending;
     }
 
-    /// <summary>Returns the configuration after <paramref name="change"/>, or null and the reason why the change is impossible.</summary>
+    /// <summary>
+    /// Returns the configuration after <paramref name="change"/>, or null and the reason why the change is impossible.
+    /// </summary>
     public GroupConfig? With(ConfChangeV2 change, out string problem)
     {
         problem = "";

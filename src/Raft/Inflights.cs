@@ -1,6 +1,8 @@
 namespace TiKvActors.Raft;
 
-/// <summary>The window of append messages that a follower has not acknowledged, bounded in number and in bytes.</summary>
+/// <summary>
+/// The window of append messages that a follower has not acknowledged, bounded in number and in bytes.
+/// </summary>
 internal sealed class Inflights(int maxMessages, long maxBytes)
 {
     private readonly Queue<(ulong LastIndex, long Bytes)> _messages = new();

@@ -3,10 +3,14 @@ using System.Runtime.CompilerServices;
 
 namespace TiKvActors.Raft;
 
-/// <summary>Checks that also run in release builds. A failed check is a bug or damaged data, and stops the peer that found it.</summary>
+/// <summary>
+/// Checks that also run in release builds. A failed check is a bug or damaged data, and stops the peer that found it.
+/// </summary>
 public static class Invariant
 {
-    /// <exception cref="InvariantViolationException"><paramref name="holds"/> is false; the message is formatted only then.</exception>
+    /// <exception cref="InvariantViolationException">
+    /// <paramref name="holds"/> is false; the message is formatted only then.
+    /// </exception>
     public static void Check(
         [DoesNotReturnIf(false)] bool holds,
         [InterpolatedStringHandlerArgument(nameof(holds))] ref MessageHandler message
@@ -40,7 +44,7 @@ public static class Invariant
 }
 
 /// <summary>
-/// Thrown when a condition that the code relies on does not hold, because of a bug or damaged data. It must not be caught in order
-/// to continue.
+/// Thrown when a condition that the code relies on does not hold, because of a bug or damaged data. It must not be
+/// caught in order to continue.
 /// </summary>
 public sealed class InvariantViolationException(string message) : Exception(message);

@@ -1,6 +1,8 @@
 namespace TiKvActors.Raft;
 
-/// <summary>What the leader knows about one peer, and how it sends entries to that peer. Invariant: Match &lt; Next.</summary>
+/// <summary>
+/// What the leader knows about one peer, and how it sends entries to that peer. Invariant: Match &lt; Next.
+/// </summary>
 internal sealed class Progress(ulong id, ulong next, Inflights inflights)
 {
     public ulong Id { get; } = id;
@@ -17,7 +19,8 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     public ulong PendingSnapshot { get; private set; }
 
     /// <summary>
-    /// The number of quorum checks since the peer was last heard from. It begins at 0, so that a new peer counts as active.
+    /// The number of quorum checks since the peer was last heard from. It begins at 0, so that a new peer counts as
+    /// active.
     /// </summary>
     public int SilentChecks { get; set; }
 
@@ -29,13 +32,17 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     /// <summary>The highest commit index that the peer was told.</summary>
     public ulong SentCommit { get; set; }
 
-    /// <summary>True if the peer's last acknowledgement came when enough other followers had those entries already.</summary>
+    /// <summary>
+    /// True if the peer's last acknowledgement came when enough other followers had those entries already.
+    /// </summary>
     public bool IsSpare { get; set; }
 
     /// <summary>The journal read under way for this peer.</summary>
     public LogRead? PendingRead { get; set; }
 
-    /// <summary>True if an append must be sent although there is nothing new: the follower's answer shows where its log is.</summary>
+    /// <summary>
+    /// True if an append must be sent although there is nothing new: the follower's answer shows where its log is.
+    /// </summary>
     public bool NeedsEmptyAppend { get; private set; }
 
     private Inflights Inflights { get; } = inflights;
@@ -55,7 +62,8 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     public bool CanRead => PendingRead is null && !_readFailed;
 
     /// <summary>
-    /// Notes that an append with entries up to <paramref name="last"/> was sent; <paramref name="bytes"/> is 0 for an empty append.
+    /// Notes that an append with entries up to <paramref name="last"/> was sent; <paramref name="bytes"/> is 0 for an
+    /// empty append.
     /// </summary>
     public void Sent(ulong last, long bytes)
     {
@@ -90,8 +98,8 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     }
 
     /// <summary>
-    /// Notes that the follower's log does not match the leader's at <paramref name="rejected"/>. Returns false if the rejection
-    /// is outdated.
+    /// Notes that the follower's log does not match the leader's at <paramref name="rejected"/>. Returns false if the
+    /// rejection is outdated.
     /// </summary>
     /// <param name="hint">The last index at which the logs may agree.</param>
     public bool Reject(ulong rejected, ulong hint)
@@ -113,8 +121,8 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     }
 
     /// <summary>
-    /// Notes that a heartbeat was answered. A probe may then be repeated, in case it was lost, and a follower that makes no progress is
-    /// sent an append.
+    /// Notes that a heartbeat was answered. A probe may then be repeated, in case it was lost, and a follower that
+    /// makes no progress is sent an append.
     /// </summary>
     public void HeartbeatAnswered(ulong lastIndex)
     {
@@ -145,8 +153,8 @@ internal sealed class Progress(ulong id, ulong next, Inflights inflights)
     public void SnapshotSent(ulong index) => PendingSnapshot = index;
 
     /// <summary>
-    /// Ends the transfer of a snapshot. The leader waits for the next sign of life before it probes, so that it does not request another
-    /// snapshot for a dead peer.
+    /// Ends the transfer of a snapshot. The leader waits for the next sign of life before it probes, so that it does
+    /// not request another snapshot for a dead peer.
     /// </summary>
     public void SnapshotDone(bool delivered)
     {

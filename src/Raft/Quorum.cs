@@ -8,7 +8,8 @@ internal enum VoteOutcome
 }
 
 /// <summary>
-/// Majority arithmetic over one set of voters. The empty set agrees with everything, so that it is neutral in a joint configuration.
+/// Majority arithmetic over one set of voters. The empty set agrees with everything, so that it is neutral in a joint
+/// configuration.
 /// </summary>
 internal static class Quorum
 {
@@ -24,7 +25,9 @@ internal static class Quorum
         return sorted[(sorted.Length - 1) / 2];
     }
 
-    /// <param name="vote">Returns a voter's answer: true if it granted its vote, false if it refused, null if it has not answered.</param>
+    /// <param name="vote">
+    /// Returns a voter's answer: true if it granted its vote, false if it refused, null if it has not answered.
+    /// </param>
     public static VoteOutcome Count(IReadOnlyList<ulong> voters, Func<ulong, bool?> vote)
     {
         if (voters.Count == 0)

@@ -10,31 +10,36 @@ public sealed record RaftConfig
     public string Name { get; init; } = "";
 
     /// <summary>
-    /// The minimum number of ticks without a message from a leader until a peer campaigns. The actual number is drawn anew each time from
-    /// [this, twice this).
+    /// The minimum number of ticks without a message from a leader until a peer campaigns. The actual number is drawn
+    /// anew each time from [this, twice this).
     /// </summary>
     public int ElectionTimeoutTicks { get; init; } = 10;
 
     /// <summary>
-    /// Returns how many more ticks elections, quorum checks and transfers wait, because members are far away. Peers need not agree on
-    /// it: leases and promises don't depend on it. Null: none.
+    /// Returns how many more ticks elections, quorum checks and transfers wait, because members are far away. Peers
+    /// need not agree on it: leases and promises don't depend on it. Null: none.
     /// </summary>
     public Func<int>? ExtraTicks { get; init; }
 
-    /// <summary>Ticks between two heartbeats of a leader. An append to all members takes the place of a heartbeat.</summary>
+    /// <summary>
+    /// Ticks between two heartbeats of a leader. An append to all members takes the place of a heartbeat.
+    /// </summary>
     public int HeartbeatTicks { get; init; } = 2;
 
     /// <summary>
-    /// Ticks between two heartbeats if the followers have the whole log: twice <see cref="HeartbeatTicks"/>, but at most half an election
-    /// timeout, so that two heartbeats fit into it.
+    /// Ticks between two heartbeats if the followers have the whole log: twice <see cref="HeartbeatTicks"/>, but at
+    /// most half an election timeout, so that two heartbeats fit into it.
     /// </summary>
     public int QuietHeartbeatTicks => Math.Max(HeartbeatTicks, Math.Min(2 * HeartbeatTicks, ElectionTimeoutTicks / 2));
 
-    /// <summary>Real time between two ticks, as the shell schedules them; <see cref="ElectionTimeout"/> follows from it.</summary>
+    /// <summary>
+    /// Real time between two ticks, as the shell schedules them; <see cref="ElectionTimeout"/> follows from it.
+    /// </summary>
     public TimeSpan TickInterval { get; init; } = TimeSpan.FromMilliseconds(100);
 
     /// <summary>
-    /// How far two peers' clocks may differ in rate, as a fraction; a lease is shorter than the election timeout by this.
+    /// How far two peers' clocks may differ in rate, as a fraction; a lease is shorter than the election timeout by
+    /// this.
     /// </summary>
     public double ClockDriftBound { get; init; } = 0.1;
 
@@ -48,8 +53,9 @@ public sealed record RaftConfig
     public long MaxInflightBytes { get; init; } = 16L << 20;
 
     /// <summary>
-    /// Bytes of entries that a leader may hold back from the followers that a commit doesn't wait for, to send them together. They wait at
-    /// most until the next heartbeat, and at most one tick if they are not committed. 0: all followers get each entry at once.
+    /// Bytes of entries that a leader may hold back from the followers that a commit doesn't wait for, to send them
+    /// together. They wait at most until the next heartbeat, and at most one tick if they are not committed. 0: all
+    /// followers get each entry at once.
     /// </summary>
     public long MaxDeferredBytes { get; init; }
 
@@ -62,36 +68,46 @@ public sealed record RaftConfig
     /// <summary>Reads that wait for a read-index round; beyond it reads are refused.</summary>
     public int MaxPendingReads { get; init; } = 16_384;
 
-    /// <summary>Bytes of entries that are durable and handed out for application but still held in memory for slow followers.</summary>
+    /// <summary>
+    /// Bytes of entries that are durable and handed out for application but still held in memory for slow followers.
+    /// </summary>
     public long MaxCachedLogBytes { get; init; } = 8L << 20;
 
-    /// <summary>A second limit for the same entries, which depends on the other groups of the store; null if there is none.</summary>
+    /// <summary>
+    /// A second limit for the same entries, which depends on the other groups of the store; null if there is none.
+    /// </summary>
     public CachedLogShare? CachedLogShare { get; init; }
 
-    /// <summary>Bytes of committed entries in one <see cref="Ready"/>, and in all that are handed out and not yet applied.</summary>
+    /// <summary>
+    /// Bytes of committed entries in one <see cref="Ready"/>, and in all that are handed out and not yet applied.
+    /// </summary>
     public long MaxApplyingBytes { get; init; } = 8L << 20;
 
     /// <summary>
-    /// The peer's priority in elections. A peer refuses its vote to a candidate of lower priority, unless the candidate's log is longer
-    /// than its own.
+    /// The peer's priority in elections. A peer refuses its vote to a candidate of lower priority, unless the
+    /// candidate's log is longer than its own.
     /// </summary>
     public long Priority { get; init; }
 
-    /// <summary>Whether a peer asks a majority if it could win an election before it raises the term (thesis 9.6).</summary>
+    /// <summary>
+    /// Whether a peer asks a majority if it could win an election before it raises the term (thesis 9.6).
+    /// </summary>
     public bool PreVote { get; init; } = true;
 
     /// <summary>
-    /// Receives the reasons for the node's decisions, in the middle of a call to the node. It must not call the node itself. Null if they
-    /// are not needed.
+    /// Receives the reasons for the node's decisions, in the middle of a call to the node. It must not call the node
+    /// itself. Null if they are not needed.
     /// </summary>
     public Action<RaftEvent>? OnEvent { get; init; }
 
-    /// <summary>The minimum time without a message from the leader after which a peer may help to elect another one.</summary>
+    /// <summary>
+    /// The minimum time without a message from the leader after which a peer may help to elect another one.
+    /// </summary>
     public TimeSpan ElectionTimeout => TickInterval * ElectionTimeoutTicks;
 
     /// <summary>
-    /// How long a leader may rely on being the only one, counted from the time at which it sent a round of heartbeats or appends that a
-    /// majority has answered.
+    /// How long a leader may rely on being the only one, counted from the time at which it sent a round of heartbeats
+    /// or appends that a majority has answered.
     /// </summary>
     public TimeSpan LeaseDuration => ElectionTimeout * (1 - ClockDriftBound);
 

@@ -2,7 +2,9 @@ using TiKvActors.Protocol.Eraftpb;
 
 namespace TiKvActors.Raft;
 
-/// <summary>Explains a decision of a <see cref="RaftNode"/> that its other outputs don't explain, for a log at debug level.</summary>
+/// <summary>
+/// Explains a decision of a <see cref="RaftNode"/> that its other outputs don't explain, for a log at debug level.
+/// </summary>
 /// <param name="Reason">A constant text that completes the sentence "It did so because ...".</param>
 /// <param name="State">The leader, role and term of the node before the decision.</param>
 /// <param name="PeerId">

@@ -5,10 +5,14 @@ namespace TiKvActors.Raft;
 /// <summary>The durable state of a peer from which its <see cref="RaftNode"/> is built.</summary>
 public sealed record RaftInitialState
 {
-    /// <summary>The last durable hard state. If its commit index is below <see cref="AppliedIndex"/>, the latter counts.</summary>
+    /// <summary>
+    /// The last durable hard state. If its commit index is below <see cref="AppliedIndex"/>, the latter counts.
+    /// </summary>
     public HardState HardState { get; init; } = new();
 
-    /// <summary>The configuration as of <see cref="AppliedIndex"/>. Without voters and learners the peer is uninitialised.</summary>
+    /// <summary>
+    /// The configuration as of <see cref="AppliedIndex"/>. Without voters and learners the peer is uninitialised.
+    /// </summary>
     public ConfState ConfState { get; init; } = new();
 
     /// <summary>Index of the last entry whose effect is in the state machine.</summary>
@@ -24,8 +28,8 @@ public sealed record RaftInitialState
     public IReadOnlyList<Entry> Entries { get; init; } = [];
 
     /// <summary>
-    /// True only for a peer that has never persisted anything (an empty journal). Any other peer may have forgotten that it acknowledged a
-    /// leader's lease, so it stays silent for one election timeout.
+    /// True only for a peer that has never persisted anything (an empty journal). Any other peer may have forgotten
+    /// that it acknowledged a leader's lease, so it stays silent for one election timeout.
     /// </summary>
     public bool NeverRan { get; init; }
 }

@@ -3,8 +3,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft;
 
 /// <summary>
-/// The log of one peer, and how far each of its stages has come. It knows the terms of all entries, and holds as many of the newest entries
-/// as the byte limits allow.
+/// The log of one peer, and how far each of its stages has come. It knows the terms of all entries, and holds as many
+/// of the newest entries as the byte limits allow.
 /// <code>
 /// truncated &lt;= applied &lt;= handed out &lt;= min(committed, durable) &lt;= last
 /// </code>
@@ -52,7 +52,9 @@ internal sealed class RaftLog
 
     public ulong Applied { get; private set; }
 
-    /// <summary>Set from the arrival of a snapshot until it is durable: nothing of this log counts as durable before.</summary>
+    /// <summary>
+    /// Set from the arrival of a snapshot until it is durable: nothing of this log counts as durable before.
+    /// </summary>
     public Snapshot? PendingSnapshot { get; private set; }
 
     /// <summary>Last index of the write in flight that was not overwritten since; 0 if no write is in flight.</summary>
@@ -75,15 +77,15 @@ internal sealed class RaftLog
     public bool Matches(ulong index, ulong term) => TermAt(index) == term;
 
     /// <summary>
-    /// Returns whether a candidate's log is at least as up to date as this one (paper 5.4.1): the higher last term wins,
-    /// then the longer log.
+    /// Returns whether a candidate's log is at least as up to date as this one (paper 5.4.1): the higher last term
+    /// wins, then the longer log.
     /// </summary>
     public bool IsUpToDate(ulong lastIndex, ulong lastTerm) =>
         lastTerm > LastTerm || (lastTerm == LastTerm && lastIndex >= LastIndex);
 
     /// <summary>
-    /// Returns the last place where two logs may still agree: the largest index up to <paramref name="index"/> with a term of at most
-    /// <paramref name="term"/>.
+    /// Returns the last place where two logs may still agree: the largest index up to <paramref name="index"/> with a
+    /// term of at most <paramref name="term"/>.
     /// </summary>
     public (ulong Index, ulong Term) FindConflictByTerm(ulong index, ulong term)
     {
@@ -110,7 +112,8 @@ internal sealed class RaftLog
     }
 
     /// <summary>
-    /// Takes over a leader's entries that follow <paramref name="previous"/>, where the logs agree. Returns the last index known to agree.
+    /// Takes over a leader's entries that follow <paramref name="previous"/>, where the logs agree. Returns the last
+    /// index known to agree.
     /// </summary>
     public ulong Merge(ulong previous, IReadOnlyList<Entry> entries)
     {
@@ -139,13 +142,14 @@ internal sealed class RaftLog
     }
 
     /// <summary>
-    /// Returns whether there is an unapplied configuration change in (<paramref name="after"/>, <paramref name="upTo"/>].
+    /// Returns whether there is an unapplied configuration change in (<paramref name="after"/>,
+    /// <paramref name="upTo"/>].
     /// </summary>
     public bool HasConfChange(ulong after, ulong upTo) => FirstConfChange(after, upTo) != 0;
 
     /// <summary>
-    /// Returns the index of the first unapplied configuration change in (<paramref name="after"/>, <paramref name="upTo"/>];
-    /// 0 if there is none.
+    /// Returns the index of the first unapplied configuration change in (<paramref name="after"/>,
+    /// <paramref name="upTo"/>]; 0 if there is none.
     /// </summary>
     public ulong FirstConfChange(ulong after, ulong upTo)
     {
@@ -158,14 +162,16 @@ internal sealed class RaftLog
     }
 
     /// <summary>
-    /// Returns entries from <paramref name="first"/> on, which must be in memory (<see cref="FirstCachedIndex"/>). At least one entry is
-    /// returned, if there is one, even if it is larger than <paramref name="maxBytes"/>.
+    /// Returns entries from <paramref name="first"/> on, which must be in memory (<see cref="FirstCachedIndex"/>). At
+    /// least one entry is returned, if there is one, even if it is larger than <paramref name="maxBytes"/>.
     /// </summary>
     public List<Entry> Slice(ulong first, ulong last, long maxBytes) => _cache.Slice(first, last, maxBytes);
 
     public bool HasUnwritten => _durable < LastIndex || PendingSnapshot is not null;
 
-    /// <summary>Returns the entries that the next write must hold. A snapshot is written alone, without entries.</summary>
+    /// <summary>
+    /// Returns the entries that the next write must hold. A snapshot is written alone, without entries.
+    /// </summary>
     public List<Entry> BeginWrite()
     {
         if (PendingSnapshot is not null)
@@ -254,9 +260,9 @@ internal sealed class RaftLog
     }
 
     /// <summary>
-    /// Removes the oldest durable entries from memory. Entries that were handed out are removed up to <paramref name="replicatedTo"/>, and
-    /// later ones above <paramref name="maxHandedOut"/> bytes. All others would have to be read back to be applied, so they are removed
-    /// only above <paramref name="maxTotal"/> bytes.
+    /// Removes the oldest durable entries from memory. Entries that were handed out are removed up to
+    /// <paramref name="replicatedTo"/>, and later ones above <paramref name="maxHandedOut"/> bytes. All others would
+    /// have to be read back to be applied, so they are removed only above <paramref name="maxTotal"/> bytes.
     /// </summary>
     /// <param name="replicatedTo">The last index that no follower needs from this log.</param>
     public void Evict(ulong replicatedTo, long maxHandedOut, long maxTotal)

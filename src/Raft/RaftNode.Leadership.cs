@@ -4,7 +4,8 @@ using TiKvActors.Protocol.Eraftpb;
 
 namespace TiKvActors.Raft;
 
-// Leadership: elections, the leader's heartbeats and transfers, the proof of leadership that reads need, and idle groups.
+// Leadership: elections, the leader's heartbeats and transfers, the proof of leadership that reads need, and idle
+// groups.
 //
 //                      timeout                majority says "you could"           majority votes
 //   Follower ------------------> PreCandidate ---------------------> Candidate ------------------> Leader
@@ -19,15 +20,16 @@ public sealed partial class RaftNode
     private readonly Dictionary<ulong, bool> _votes = [];
 
     /// <summary>
-    /// Ticks since the leader was heard, a vote was granted or a campaign began; on the leader, since the last quorum check.
+    /// Ticks since the leader was heard, a vote was granted or a campaign began; on the leader, since the last quorum
+    /// check.
     /// </summary>
     private int _electionElapsed;
 
     private int _electionTimeout;
 
     /// <summary>
-    /// Until this time the leader may hold a lease that relies on this peer. So the peer does not campaign, and answers only the vote
-    /// requests of a leader transfer.
+    /// Until this time the leader may hold a lease that relies on this peer. So the peer does not campaign, and answers
+    /// only the vote requests of a leader transfer.
     /// </summary>
     private TimeSpan _promisedUntil = TimeSpan.MinValue;
 
@@ -37,8 +39,8 @@ public sealed partial class RaftNode
     private int _heartbeatElapsed;
 
     /// <summary>
-    /// Index of the first entry of this leader's term. Only when that entry is committed does the leader know what is committed (paper
-    /// 5.4.2, 8).
+    /// Index of the first entry of this leader's term. Only when that entry is committed does the leader know what is
+    /// committed (paper 5.4.2, 8).
     /// </summary>
     private ulong _termStartIndex;
 
@@ -63,8 +65,8 @@ public sealed partial class RaftNode
     private TimeSpan? _leaseFrom;
 
     /// <summary>
-    /// True once the target of a leader transfer was told to campaign in this term. From then on it may become leader at any moment, even
-    /// if the transfer was given up.
+    /// True once the target of a leader transfer was told to campaign in this term. From then on it may become leader
+    /// at any moment, even if the transfer was given up.
     /// </summary>
     private bool _leaseRevoked;
 
@@ -75,8 +77,9 @@ public sealed partial class RaftNode
     // Paper 5.2 and 5.4.1, with pre-vote (thesis 9.6) and the refusal of disruptive candidates (thesis 4.2.3).
 
     /// <summary>
-    /// Campaigns now instead of at the next timeout, pre-vote included, unless that would break a promise (lease, silence after recovery),
-    /// this peer is no voter, leads already, or has committed configuration changes still to apply.
+    /// Campaigns now instead of at the next timeout, pre-vote included, unless that would break a promise (lease,
+    /// silence after recovery), this peer is no voter, leads already, or has committed configuration changes still to
+    /// apply.
     /// </summary>
     /// <returns>False if it may not campaign now.</returns>
     public bool Campaign(TimeSpan now) => Campaign(now, reportsRefusal: true);
@@ -122,8 +125,8 @@ public sealed partial class RaftNode
         // With a committed change unapplied this peer would count its votes in an outdated configuration.
         if (_log.HasConfChange(AppliedIndex, CommittedIndex))
             return "it has not applied a committed configuration change yet";
-        // Even the only voter has to wait. If the other voters were removed a moment ago, the previous leader may not know it yet, and
-        // still have a lease.
+        // Even the only voter has to wait. If the other voters were removed a moment ago, the previous leader may not
+        // know it yet, and still have a lease.
         return now >= _silentUntil ? null : JustStarted;
     }
 
@@ -167,9 +170,9 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Returns why the vote request must be ignored, so that it does not raise this peer's term either: this peer has no configuration, was
-    /// started a moment ago, or has a leader (thesis 4.2.3). Only the vote request of a leader transfer is considered while there is a
-    /// leader. Returns null if the request is to be considered.
+    /// Returns why the vote request must be ignored, so that it does not raise this peer's term either: this peer has
+    /// no configuration, was started a moment ago, or has a leader (thesis 4.2.3). Only the vote request of a leader
+    /// transfer is considered while there is a leader. Returns null if the request is to be considered.
     /// </summary>
     private string? ReasonToIgnore(Message request, TimeSpan now)
     {
@@ -227,9 +230,9 @@ public sealed partial class RaftNode
         IsForTransfer(request) || request.Index > LastIndex || request.Priority >= _config.Priority;
 
     /// <summary>
-    /// Takes over the voter's commit index: what one peer knows to be committed is committed for all. Without this a candidate may need the
-    /// votes of peers that have applied their own removal. Their logs are longer than the candidate's, so they refuse it, and they no
-    /// longer campaign themselves.
+    /// Takes over the voter's commit index: what one peer knows to be committed is committed for all. Without this a
+    /// candidate may need the votes of peers that have applied their own removal. Their logs are longer than the
+    /// candidate's, so they refuse it, and they no longer campaign themselves.
     /// </summary>
     private void LearnCommit(Message response)
     {
@@ -263,7 +266,8 @@ public sealed partial class RaftNode
 
     private void HandleTimeoutNow(TimeSpan now)
     {
-        // The old leader has given up its lease, so the promise to it does not count; the silence after a recovery does.
+        // The old leader has given up its lease, so the promise to it does not count; the silence after a recovery
+        // does.
         if (ReasonNotToCampaign(now) is { } reason)
             Report(RaftEventKind.CampaignRefused, reason);
         else
@@ -309,8 +313,8 @@ public sealed partial class RaftNode
             return;
         Term = term;
         _vote = 0;
-        // Drop messages of the old term that wait for a write, because the log may change now. Drop acknowledgements as well, because they
-        // might come to wait for a later write.
+        // Drop messages of the old term that wait for a write, because the log may change now. Drop acknowledgements as
+        // well, because they might come to wait for a later write.
         _outbox.RemoveAll(m => DependsOnWrite(m) || m is { MsgType: MessageType.MsgAppendResponse, Reject: false });
     }
 
@@ -321,13 +325,16 @@ public sealed partial class RaftNode
     /// <summary>True if this peer leads and has applied everything that earlier leaders have committed.</summary>
     public bool HasAppliedInTerm => IsLeader && AppliedIndex >= _termStartIndex;
 
-    /// <summary>True while a leader transfer is under way. Until it has succeeded or is given up, this leader refuses proposals.</summary>
+    /// <summary>
+    /// True while a leader transfer is under way. Until it has succeeded or is given up, this leader refuses proposals.
+    /// </summary>
     public bool IsTransferring => IsLeader && _transferee != 0;
 
     /// <summary>
-    /// Transfers the leadership to <paramref name="to"/> as soon as that peer's log is complete (thesis 3.10). The transfer is given up
-    /// after one election timeout. Until it has succeeded or is given up, proposals are refused. Once the target was told to campaign, this
-    /// leader has no lease for the rest of its term. So if that transfer is given up, the leader campaigns for a new term.
+    /// Transfers the leadership to <paramref name="to"/> as soon as that peer's log is complete (thesis 3.10). The
+    /// transfer is given up after one election timeout. Until it has succeeded or is given up, proposals are refused.
+    /// Once the target was told to campaign, this leader has no lease for the rest of its term. So if that transfer is
+    /// given up, the leader campaigns for a new term.
     /// </summary>
     public Refusal TransferLeader(ulong to)
     {
@@ -377,8 +384,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// The current number of ticks between two heartbeats. If the followers have the whole log, heartbeats only have to prevent elections,
-    /// renew the lease, and tell the followers what is committed.
+    /// The current number of ticks between two heartbeats. If the followers have the whole log, heartbeats only have to
+    /// prevent elections, renew the lease, and tell the followers what is committed.
     /// </summary>
     private int HeartbeatInterval =>
         _leaseFrom is not null && _roundReads.Count == 0 && AllFollowers(NeedsNothing)
@@ -389,8 +396,8 @@ public sealed partial class RaftNode
         HasWholeLog(peer) || IsAbsent(peer) || (HasDeferred(peer) && peer.Match + 1 == peer.Next);
 
     /// <summary>
-    /// Returns whether a majority has responded since the last check. If not, the leader steps down, so that its clients look elsewhere
-    /// (thesis 6.2).
+    /// Returns whether a majority has responded since the last check. If not, the leader steps down, so that its
+    /// clients look elsewhere (thesis 6.2).
     /// </summary>
     private bool IsMajorityActive()
     {
@@ -452,11 +459,13 @@ public sealed partial class RaftNode
 
     // ---- read index and lease
 
-    // Linearizable reads without log entries (thesis 6.4): a numbered round of heartbeats or appends that a majority answers proves that
-    // this peer led when the round was sent. The proof serves the reads that waited for it, and for a while (the lease, thesis 6.4.1) those
-    // that come later.
+    // Linearizable reads without log entries (thesis 6.4): a numbered round of heartbeats or appends that a majority
+    // answers proves that this peer led when the round was sent. The proof serves the reads that waited for it, and for
+    // a while (the lease, thesis 6.4.1) those that come later.
 
-    /// <summary>True while the leader may answer reads at <paramref name="now"/> without a round of heartbeats.</summary>
+    /// <summary>
+    /// True while the leader may answer reads at <paramref name="now"/> without a round of heartbeats.
+    /// </summary>
     public bool HasLease(TimeSpan now) =>
         IsLeader
         && HasCommittedInTerm
@@ -483,8 +492,9 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Returns the commit index that a follower may be told now, so that its reads need not wait for the next heartbeat. The index covers
-    /// only entries that the follower is known to have; a later message tells it about the others. 0 if this peer does not lead.
+    /// Returns the commit index that a follower may be told now, so that its reads need not wait for the next
+    /// heartbeat. The index covers only entries that the follower is known to have; a later message tells it about the
+    /// others. 0 if this peer does not lead.
     /// </summary>
     public ulong CommitFor(ulong follower)
     {
@@ -496,8 +506,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Starts one round for all reads that have come since the last round. Until an entry of this term is committed, the reads wait,
-    /// because this leader does not know the commit index yet.
+    /// Starts one round for all reads that have come since the last round. Until an entry of this term is committed,
+    /// the reads wait, because this leader does not know the commit index yet.
     /// </summary>
     private void StartReadRound(TimeSpan now)
     {
@@ -590,9 +600,12 @@ public sealed partial class RaftNode
 
     // ---- idle groups
 
-    // An idle group needs no ticks. Leases and promises run by the clock, so a pause of the ticks makes none of them longer.
+    // An idle group needs no ticks. Leases and promises run by the clock, so a pause of the ticks makes none of them
+    // longer.
 
-    /// <summary>True if everything in the log is durable here, committed and applied, and no write or snapshot is pending.</summary>
+    /// <summary>
+    /// True if everything in the log is durable here, committed and applied, and no write or snapshot is pending.
+    /// </summary>
     public bool IsSettled =>
         LastIndex == AppliedIndex
         && LastIndex == DurableIndex
@@ -601,8 +614,8 @@ public sealed partial class RaftNode
         && _log.PendingSnapshot is null;
 
     /// <summary>
-    /// True if this peer leads and has nothing to do: all members have the whole log, unless they are absent, no read waits, and no
-    /// configuration change or leader transfer is under way.
+    /// True if this peer leads and has nothing to do: all members have the whole log, unless they are absent, no read
+    /// waits, and no configuration change or leader transfer is under way.
     /// </summary>
     public bool IsQuiet =>
         IsLeader
@@ -631,15 +644,16 @@ public sealed partial class RaftNode
         peer.State == ReplicationState.Replicate && peer.Match == LastIndex && peer.SilentChecks < 2;
 
     /// <summary>
-    /// Returns whether this peer leads and has not heard from the voter for more than two election timeouts. A learner never counts as
-    /// absent: a new one is created by the leader's messages.
+    /// Returns whether this peer leads and has not heard from the voter for more than two election timeouts. A learner
+    /// never counts as absent: a new one is created by the leader's messages.
     /// </summary>
     public bool IsAbsent(ulong id) => _progress.TryGetValue(id, out var peer) && IsAbsent(peer);
 
     private bool IsAbsent(Progress peer) => peer.SilentChecks > 2 && _group.IsVoter(peer.Id);
 
     /// <summary>
-    /// The number of coming ticks in which this peer would neither send a message nor change its role, unless something else happens.
+    /// The number of coming ticks in which this peer would neither send a message nor change its role, unless something
+    /// else happens.
     /// </summary>
     public int IdleTicks =>
         IsLeader && MayDeferUncommitted
@@ -655,8 +669,8 @@ public sealed partial class RaftNode
             );
 
     /// <summary>
-    /// Prepares a leader for ticks that begin again after a pause. It sends heartbeats at once, and gets a whole election timeout to hear
-    /// from a majority before it would step down.
+    /// Prepares a leader for ticks that begin again after a pause. It sends heartbeats at once, and gets a whole
+    /// election timeout to hear from a majority before it would step down.
     /// </summary>
     public void ResumeTicks(TimeSpan now)
     {
@@ -667,8 +681,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Notes that the leader has been silent for an election timeout during which there were no ticks. This peer draws a new timeout, of
-    /// which that time counts as elapsed, and campaigns after the rest.
+    /// Notes that the leader has been silent for an election timeout during which there were no ticks. This peer draws
+    /// a new timeout, of which that time counts as elapsed, and campaigns after the rest.
     /// </summary>
     public void NoteLeaderSilence()
     {

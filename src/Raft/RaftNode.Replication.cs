@@ -20,8 +20,8 @@ public sealed partial class RaftNode
     private readonly List<LogRead> _logReads = [];
 
     /// <summary>
-    /// The followers are told at once when entries up to this index are committed. They hear of later commits with the next append or
-    /// heartbeat, because a message for every commit would be half of all messages.
+    /// The followers are told at once when entries up to this index are committed. They hear of later commits with the
+    /// next append or heartbeat, because a message for every commit would be half of all messages.
     /// </summary>
     private ulong _announceUpTo;
 
@@ -34,7 +34,8 @@ public sealed partial class RaftNode
     private readonly List<SnapshotRequest> _snapshotRequests = [];
 
     /// <summary>
-    /// The voters without data that this peer sends a snapshot of its applied state, although it does not lead. Empty on a leader.
+    /// The voters without data that this peer sends a snapshot of its applied state, although it does not lead. Empty
+    /// on a leader.
     /// </summary>
     private readonly HashSet<ulong> _peerSnapshotsTo = [];
 
@@ -43,10 +44,13 @@ public sealed partial class RaftNode
     // A proposal is accepted at once or refused with a reason, never queued.
 
     /// <param name="data">The command.</param>
-    /// <param name="requiredTerm">If not 0, the term in which the command was prepared. The proposal is refused in any other term.</param>
+    /// <param name="requiredTerm">
+    /// If not 0, the term in which the command was prepared. The proposal is refused in any other term.
+    /// </param>
     /// <param name="context">Travels with the entry.</param>
     /// <param name="announceCommit">
-    /// True to tell the followers at once when the entry is committed; false to tell them with the next append or heartbeat.
+    /// True to tell the followers at once when the entry is committed; false to tell them with the next append or
+    /// heartbeat.
     /// </param>
     public ProposeResult Propose(
         ByteString data,
@@ -56,9 +60,10 @@ public sealed partial class RaftNode
     ) => Propose(new Entry { Data = data, Context = context ?? ByteString.Empty }, requiredTerm, announceCommit);
 
     /// <summary>
-    /// Proposes a configuration change. Only one may be under way. A change without content leaves the joint configuration. The change
-    /// takes effect when it is applied, with <see cref="ApplyConfChange"/>. Several changes, or a transition other than <c>Auto</c>, go
-    /// through a joint configuration. It is left automatically unless the transition is <c>Explicit</c>.
+    /// Proposes a configuration change. Only one may be under way. A change without content leaves the joint
+    /// configuration. The change takes effect when it is applied, with <see cref="ApplyConfChange"/>. Several changes,
+    /// or a transition other than <c>Auto</c>, go through a joint configuration. It is left automatically unless the
+    /// transition is <c>Explicit</c>.
     /// </summary>
     /// <param name="context">The command that asked for it; travels with the entry.</param>
     public ProposeResult ProposeConfChange(ConfChangeV2 change, ulong requiredTerm = 0, ByteString? context = null)
@@ -126,8 +131,8 @@ public sealed partial class RaftNode
     // Paper 5.3, with pipelining, flow control and fast backtracking.
 
     /// <summary>
-    /// Takes the entries that <see cref="Ready.LogReads"/> asked for. The list is empty if they are not available, for example because they
-    /// were compacted meanwhile. They are requested again if they are still needed.
+    /// Takes the entries that <see cref="Ready.LogReads"/> asked for. The list is empty if they are not available, for
+    /// example because they were compacted meanwhile. They are requested again if they are still needed.
     /// </summary>
     public void ProvideEntries(LogRead read, IReadOnlyList<Entry> entries)
     {
@@ -145,7 +150,9 @@ public sealed partial class RaftNode
             SendOldEntries(peer, read.FirstIndex, entries);
     }
 
-    /// <summary>Notes that messages to <paramref name="to"/> are being lost. The leader then probes until the follower responds.</summary>
+    /// <summary>
+    /// Notes that messages to <paramref name="to"/> are being lost. The leader then probes until the follower responds.
+    /// </summary>
     public void ReportUnreachable(ulong to)
     {
         if (_progress.TryGetValue(to, out var peer) && peer.State == ReplicationState.Replicate)
@@ -170,7 +177,10 @@ public sealed partial class RaftNode
             ReleaseDeferred();
     }
 
-    /// <summary>Sends what is new. The appends are a round, like heartbeats. If all members get one, the next heartbeat can wait.</summary>
+    /// <summary>
+    /// Sends what is new. The appends are a round, like heartbeats. If all members get one, the next heartbeat can
+    /// wait.
+    /// </summary>
     private void SendAppends(TimeSpan now)
     {
         if (!HasAppendToSend)
@@ -220,7 +230,8 @@ public sealed partial class RaftNode
         var idle = peer.IsPaused || !hasNews;
         if (idle && !peer.NeedsEmptyAppend)
             return SendStep.Nothing;
-        // A peer that does not respond would not receive a snapshot either. When it responds to a heartbeat, this is checked again.
+        // A peer that does not respond would not receive a snapshot either. When it responds to a heartbeat, this is
+        // checked again.
         if (peer.Next <= TruncatedIndex)
             return peer.RecentlyActive ? SendStep.RequestSnapshot : SendStep.Nothing;
         if (idle)
@@ -278,7 +289,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Sends entries that were read from the journal, as far as the follower still needs them and this log still contains them.
+    /// Sends entries that were read from the journal, as far as the follower still needs them and this log still
+    /// contains them.
     /// </summary>
     private void SendOldEntries(Progress peer, ulong first, IReadOnlyList<Entry> entries)
     {
@@ -304,13 +316,13 @@ public sealed partial class RaftNode
     }
 
     // ---- leader: deferred appends
-    // A commit needs only a majority. The spare followers get new entries later, many in one message and one write. Safety doesn't depend
-    // on this, because the network may delay any message. Progress does: an entry that is not committed at a tick goes to all followers,
-    // and the first to answer are no longer spare.
+    // A commit needs only a majority. The spare followers get new entries later, many in one message and one write.
+    // Safety doesn't depend on this, because the network may delay any message. Progress does: an entry that is not
+    // committed at a tick goes to all followers, and the first to answer are no longer spare.
 
     /// <summary>
-    /// The first entry that is held back from a follower; 0 if there is none. Invariant: after a tick, entries are held back only if the
-    /// whole log is committed, and none for more than <see cref="RaftConfig.QuietHeartbeatTicks"/>.
+    /// The first entry that is held back from a follower; 0 if there is none. Invariant: after a tick, entries are held
+    /// back only if the whole log is committed, and none for more than <see cref="RaftConfig.QuietHeartbeatTicks"/>.
     /// </summary>
     public ulong FirstDeferredIndex => _progress.Values.Where(HasDeferred).Select(p => p.Next).DefaultIfEmpty().Min();
 
@@ -358,9 +370,9 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Handles a rejected append. The follower's hint is its last index whose term is not above the leader's term at the rejected index.
-    /// The leader goes back to its own last index whose term is not above the follower's term at the hint. So each rejection skips a whole
-    /// term on both sides (paper 5.3, end).
+    /// Handles a rejected append. The follower's hint is its last index whose term is not above the leader's term at
+    /// the rejected index. The leader goes back to its own last index whose term is not above the follower's term at
+    /// the hint. So each rejection skips a whole term on both sides (paper 5.3, end).
     /// </summary>
     private void HandleRejection(Progress peer, Message message)
     {
@@ -388,8 +400,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Commits what a majority has. Only entries of the current term are committed by counting (paper 5.4.2). Of this peer's own log, only
-    /// durable entries count.
+    /// Commits what a majority has. Only entries of the current term are committed by counting (paper 5.4.2). Of this
+    /// peer's own log, only durable entries count.
     /// </summary>
     private void TryCommit()
     {
@@ -465,8 +477,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Acknowledges the entries up to <paramref name="index"/>, and the round of the leader's message. If an earlier acknowledgement still
-    /// waits for a write, it is extended instead: one for everything is enough.
+    /// Acknowledges the entries up to <paramref name="index"/>, and the round of the leader's message. If an earlier
+    /// acknowledgement still waits for a write, it is extended instead: one for everything is enough.
     /// </summary>
     private void Acknowledge(Message message, ulong index)
     {
@@ -502,12 +514,14 @@ public sealed partial class RaftNode
 
     // ---- snapshots and compaction
 
-    // Paper, section 7. This class decides when a snapshot is needed and what it means for the log. The shell makes and transfers the data.
+    // Paper, section 7. This class decides when a snapshot is needed and what it means for the log. The shell makes and
+    // transfers the data.
 
     /// <summary>
-    /// Takes a snapshot that <see cref="Ready.SnapshotRequests"/> asked for: its metadata, and a small header in <c>data</c>. It comes out
-    /// again as a <c>MsgSnapshot</c> in <see cref="Ready.Messages"/>. The shell sends that message with the bulk of the data in chunks, and
-    /// then calls <see cref="ReportSnapshot"/>. A snapshot that is no longer needed is ignored.
+    /// Takes a snapshot that <see cref="Ready.SnapshotRequests"/> asked for: its metadata, and a small header in
+    /// <c>data</c>. It comes out again as a <c>MsgSnapshot</c> in <see cref="Ready.Messages"/>. The shell sends that
+    /// message with the bulk of the data in chunks, and then calls <see cref="ReportSnapshot"/>. A snapshot that is no
+    /// longer needed is ignored.
     /// </summary>
     public void ProvideSnapshot(ulong to, Snapshot snapshot)
     {
@@ -552,13 +566,14 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Drops the log up to <paramref name="index"/>. The shell calls this before it shortens the journal, for an index whose application is
-    /// synced. An index below <see cref="TruncatedIndex"/> changes nothing.
+    /// Drops the log up to <paramref name="index"/>. The shell calls this before it shortens the journal, for an index
+    /// whose application is synced. An index below <see cref="TruncatedIndex"/> changes nothing.
     /// </summary>
     public void Compact(ulong index) => _log.Compact(index);
 
     /// <summary>
-    /// Returns whether this peer leads, sends a snapshot to the voter, and can commit nothing without voters that need a snapshot.
+    /// Returns whether this peer leads, sends a snapshot to the voter, and can commit nothing without voters that need
+    /// a snapshot.
     /// </summary>
     public bool IsSnapshotUrgent(ulong to) =>
         _progress.TryGetValue(to, out var peer)
@@ -581,7 +596,8 @@ public sealed partial class RaftNode
         var metadata = message.Snapshot.Metadata;
         if (metadata.Index > CommittedIndex && !_log.Matches(metadata.Index, metadata.Term))
         {
-            // Ignore the snapshot if another one is being installed, or if this peer is not a member in the snapshot's configuration.
+            // Ignore the snapshot if another one is being installed, or if this peer is not a member in the snapshot's
+            // configuration.
             var group = GroupConfig.From(metadata.ConfState);
             if (_log.PendingSnapshot is not null || !group.Members.Contains(Id))
                 return;
@@ -604,17 +620,20 @@ public sealed partial class RaftNode
 
     // ---- voters without data
 
-    // A voter without data never votes, but its group may need its vote. A split creates a new replica on every store that has the parent
-    // region. On some stores the new replica can be missing, because the parent's came by a snapshot or was removed. Then too few of the
-    // remaining voters may be left to elect a leader, which would send the data. So a voter without data tells this to a candidate that
-    // asks for its vote. A candidate that knows no leader then sends it a snapshot of its applied state: a peer snapshot. That state is
-    // committed, so it is the same whichever peer sends it.
+    // A voter without data never votes, but its group may need its vote. A split creates a new replica on every store
+    // that has the parent region. On some stores the new replica can be missing, because the parent's came by a
+    // snapshot or was removed. Then too few of the remaining voters may be left to elect a leader, which would send the
+    // data. So a voter without data tells this to a candidate that asks for its vote. A candidate that knows no leader
+    // then sends it a snapshot of its applied state: a peer snapshot. That state is committed, so it is the same
+    // whichever peer sends it.
 
     private static bool IsFromEmptyVoter(Message message) =>
         message.MsgType is MessageType.MsgRequestVoteResponse or MessageType.MsgRequestPreVoteResponse
         && message.Context.Equals(_noData);
 
-    /// <summary>Returns whether the message is a snapshot from a peer that does not lead. Such a snapshot is valid in any term.</summary>
+    /// <summary>
+    /// Returns whether the message is a snapshot from a peer that does not lead. Such a snapshot is valid in any term.
+    /// </summary>
     public static bool IsPeerSnapshot(Message message) =>
         message.MsgType == MessageType.MsgSnapshot && message.Context.Equals(_peerSnapshot);
 
@@ -657,8 +676,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Takes a snapshot from a peer that does not lead. It says nothing about the leader. It needs no acknowledgement, because everything
-    /// in it is committed already.
+    /// Takes a snapshot from a peer that does not lead. It says nothing about the leader. It needs no acknowledgement,
+    /// because everything in it is committed already.
     /// </summary>
     private void HandlePeerSnapshot(Message message)
     {
@@ -675,16 +694,17 @@ public sealed partial class RaftNode
 
     // ---- membership changes
 
-    // A change takes effect when it is applied: one voter at a time, or any number through a joint configuration (paper, section 6; thesis
-    // 4.3).
+    // A change takes effect when it is applied: one voter at a time, or any number through a joint configuration
+    // (paper, section 6; thesis 4.3).
 
     /// <summary>
-    /// Applies the configuration change of the committed entry at <paramref name="index"/>, before <see cref="AdvanceApplied"/> passes it.
-    /// A change that the state machine refuses (epoch) is simply not applied here.
+    /// Applies the configuration change of the committed entry at <paramref name="index"/>, before
+    /// <see cref="AdvanceApplied"/> passes it. A change that the state machine refuses (epoch) is simply not applied
+    /// here.
     /// </summary>
     /// <returns>
-    /// The new configuration, to be written with the applied index; the snapshot's configuration if a snapshot has overtaken the entry
-    /// (<see cref="TruncatedIndex"/>).
+    /// The new configuration, to be written with the applied index; the snapshot's configuration if a snapshot has
+    /// overtaken the entry (<see cref="TruncatedIndex"/>).
     /// </returns>
     public ConfState ApplyConfChange(ulong index, ConfChangeV2 change)
     {
@@ -719,8 +739,8 @@ public sealed partial class RaftNode
             GiveUpTransfer("its target is no longer a voter");
         if (!_group.IsVoter(Id))
         {
-            // This leader may be the only peer that knows the change to be committed. It tells the remaining members before it steps down
-            // (thesis 4.2.2).
+            // This leader may be the only peer that knows the change to be committed. It tells the remaining members
+            // before it steps down (thesis 4.2.2).
             foreach (var member in _progress.Values)
                 SendAppends(member, ByteString.Empty);
             StepDownAfterRemoval();
@@ -738,8 +758,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Leaves a joint configuration that is to be left automatically. Any leader may find itself in one, so this is checked whenever
-    /// entries were applied.
+    /// Leaves a joint configuration that is to be left automatically. Any leader may find itself in one, so this is
+    /// checked whenever entries were applied.
     /// </summary>
     private void LeaveJointIfDue()
     {
@@ -750,18 +770,21 @@ public sealed partial class RaftNode
 
     // ---- recovery from the loss of a majority
 
-    // If a group has lost a majority of its voters for good, the remaining voters alone elect a leader and commit entries, until the leader
-    // has removed the lost members. Entries that only lost members had are lost.
+    // If a group has lost a majority of its voters for good, the remaining voters alone elect a leader and commit
+    // entries, until the leader has removed the lost members. Entries that only lost members had are lost.
 
-    /// <summary>The members that this peer ignores: voters that were lost for good, and learners. The leader has to remove them.</summary>
+    /// <summary>
+    /// The members that this peer ignores: voters that were lost for good, and learners. The leader has to remove them.
+    /// </summary>
     public IReadOnlyList<ulong> IgnoredMembers => _group.Ignored;
 
     /// <summary>
-    /// Ignores members: their votes and acknowledgements are not needed, and their messages are dropped. That ends for each of them when it
-    /// is removed from the group, and when this peer restarts. A learner that ignores all other members may lead, to make itself a voter.
+    /// Ignores members: their votes and acknowledgements are not needed, and their messages are dropped. That ends for
+    /// each of them when it is removed from the group, and when this peer restarts. A learner that ignores all other
+    /// members may lead, to make itself a voter.
     /// <para>
-    /// The caller guarantees that the voters among these members never run again, and that all peers that ignore any members in this
-    /// configuration ignore the same ones. Otherwise the group can have two leaders.
+    /// The caller guarantees that the voters among these members never run again, and that all peers that ignore any
+    /// members in this configuration ignore the same ones. Otherwise the group can have two leaders.
     /// </para>
     /// </summary>
     /// <exception cref="ArgumentException">This peer is one of the members.</exception>

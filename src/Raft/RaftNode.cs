@@ -4,26 +4,31 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft;
 
 /// <summary>
-/// One peer of one Raft group: pure state, driven by a shell. No clock, no thread, no disk: time comes in as ticks and as <c>now</c>.
+/// One peer of one Raft group: pure state, driven by a shell. No clock, no thread, no disk: time comes in as ticks and
+/// as <c>now</c>.
 /// <para>
-/// <c>now</c> is a monotonic reading with any origin, the same for all calls on one node. It must be read <em>after</em> the input it comes
-/// with has arrived (a message taken from the mailbox, a read request received): leases count on it.
+/// <c>now</c> is a monotonic reading with any origin, the same for all calls on one node. It must be read
+/// <em>after</em> the input it comes with has arrived (a message taken from the mailbox, a read request received):
+/// leases count on it.
 /// </para>
 /// <para>
-/// Ticks never accumulate: after a pause the shell calls <see cref="Tick"/> once, not once for every interval missed. The shell may
-/// hold back ticks in which nothing is due (<see cref="IdleTicks"/>), and make up for them later.
+/// Ticks never accumulate: after a pause the shell calls <see cref="Tick"/> once, not once for every interval missed.
+/// The shell may hold back ticks in which nothing is due (<see cref="IdleTicks"/>), and make up for them later.
 /// </para>
 /// <para>
-/// This file has the inputs (<see cref="Tick"/>, <see cref="Step"/>) and the output (<see cref="TakeReady"/>). Read RaftNode.Leadership.cs
-/// next, and then RaftNode.Replication.cs.
+/// This file has the inputs (<see cref="Tick"/>, <see cref="Step"/>) and the output (<see cref="TakeReady"/>). Read
+/// RaftNode.Leadership.cs next, and then RaftNode.Replication.cs.
 /// </para>
-/// <para>Not thread-safe. Messages and entries that go in or come out are shared, and never changed by either side afterwards.</para>
+/// <para>
+/// Not thread-safe. Messages and entries that go in or come out are shared, and never changed by either side
+/// afterwards.
+/// </para>
 /// </summary>
 public sealed partial class RaftNode
 {
     /// <summary>
-    /// Marks the vote requests of a leader transfer, and those of the old leader after a failed one. Voters consider them even if they have
-    /// heard the old leader a moment ago.
+    /// Marks the vote requests of a leader transfer, and those of the old leader after a failed one. Voters consider
+    /// them even if they have heard the old leader a moment ago.
     /// </summary>
     private static readonly ByteString _campaignTransfer = ByteString.CopyFromUtf8("CampaignTransfer");
 
@@ -35,8 +40,8 @@ public sealed partial class RaftNode
     private GroupConfig _group;
 
     /// <summary>
-    /// Until this time the peer neither grants a vote nor campaigns, because it may have forgotten what it promised before it
-    /// was restarted.
+    /// Until this time the peer neither grants a vote nor campaigns, because it may have forgotten what it promised
+    /// before it was restarted.
     /// </summary>
     private readonly TimeSpan _silentUntil;
 
@@ -88,7 +93,8 @@ public sealed partial class RaftNode
         _silentUntil = initial.NeverRan ? TimeSpan.MinValue : now + config.ElectionTimeout;
         _reported = SoftState;
         ResetElectionTimer();
-        // A new group has no leader to wait for, and its peers start at about the same time. So its first voter campaigns early.
+        // A new group has no leader to wait for, and its peers start at about the same time. So its first voter
+        // campaigns early.
         if (initial.NeverRan && _group.Voters is [var first, ..] && first == Id)
             _electionTimeout = Math.Min(_electionTimeout, FirstCampaignTicks);
     }
@@ -142,10 +148,14 @@ public sealed partial class RaftNode
             ]
             : [];
 
-    /// <summary>Term of the entry at <paramref name="index"/>, or null if it is compacted away or beyond the log.</summary>
+    /// <summary>
+    /// Term of the entry at <paramref name="index"/>, or null if it is compacted away or beyond the log.
+    /// </summary>
     public ulong? TermAt(ulong index) => _log.TermAt(index);
 
-    /// <summary>Advances the timers by one tick. The shell calls this when at least one tick interval has passed.</summary>
+    /// <summary>
+    /// Advances the timers by one tick. The shell calls this when at least one tick interval has passed.
+    /// </summary>
     public void Tick(TimeSpan now)
     {
         if (IsLeader)
@@ -155,8 +165,9 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Handles a message from another peer. Messages may be lost, repeated, reordered or late. The shell steps a <c>MsgSnapshot</c> once
-    /// all of its data is staged here; <see cref="Ready.Snapshot"/> of the next Ready shows whether it is used.
+    /// Handles a message from another peer. Messages may be lost, repeated, reordered or late. The shell steps a
+    /// <c>MsgSnapshot</c> once all of its data is staged here; <see cref="Ready.Snapshot"/> of the next Ready shows
+    /// whether it is used.
     /// </summary>
     /// <exception cref="ArgumentException">The message is addressed to another peer.</exception>
     public void Step(Message message, TimeSpan now)
@@ -231,7 +242,8 @@ public sealed partial class RaftNode
             "the message is of an earlier term",
             message
         );
-        // A deposed leader, or a candidate with an old term, learns the current term from the answer. Other senders need no answer.
+        // A deposed leader, or a candidate with an old term, learns the current term from the answer. Other senders
+        // need no answer.
         if (IsFromLeader(message))
             Send(
                 new Message
@@ -249,7 +261,9 @@ public sealed partial class RaftNode
     private void Report(RaftEventKind kind, string reason, Message? message = null, ulong peerId = 0) =>
         _config.OnEvent?.Invoke(new RaftEvent(kind, reason, SoftState, message?.From ?? peerId, message));
 
-    /// <summary>Returns whether the receiver keeps its own term. A pre-vote only asks about a term that no peer has entered yet.</summary>
+    /// <summary>
+    /// Returns whether the receiver keeps its own term. A pre-vote only asks about a term that no peer has entered yet.
+    /// </summary>
     private static bool KeepsReceiversTerm(Message message) =>
         message.MsgType == MessageType.MsgRequestPreVote
         || (message.MsgType == MessageType.MsgRequestPreVoteResponse && !message.Reject);
@@ -262,8 +276,8 @@ public sealed partial class RaftNode
 
     // ---- Ready
 
-    // The shell takes a Ready, carries it out and reports back. At most one write is in flight; everything that comes meanwhile is in the
-    // next one.
+    // The shell takes a Ready, carries it out and reports back. At most one write is in flight; everything that comes
+    // meanwhile is in the next one.
 
     /// <summary>True if <see cref="TakeReady"/> has something for the shell to do.</summary>
     public bool HasReady =>
@@ -294,9 +308,9 @@ public sealed partial class RaftNode
         PublicCommit < CommittedIndex || Term != _durableTerm || _vote != _durableVote || _log.HasUnwritten;
 
     /// <summary>
-    /// The commit index that this peer may tell to others and apply. It stops before a configuration change whose commit is not durable
-    /// here yet. Otherwise a removed voter could be destroyed while the remaining peers, having forgotten the commit in a crash, still need
-    /// its vote.
+    /// The commit index that this peer may tell to others and apply. It stops before a configuration change whose
+    /// commit is not durable here yet. Otherwise a removed voter could be destroyed while the remaining peers, having
+    /// forgotten the commit in a crash, still need its vote.
     /// </summary>
     private ulong PublicCommit
     {
@@ -311,7 +325,8 @@ public sealed partial class RaftNode
     private ulong ApplicableIndex => Math.Min(PublicCommit, DurableIndex);
 
     /// <summary>
-    /// Returns everything that has accumulated. May be called while a write is in flight; the Ready then asks for no other write.
+    /// Returns everything that has accumulated. May be called while a write is in flight; the Ready then asks for no
+    /// other write.
     /// </summary>
     public Ready TakeReady(TimeSpan now)
     {
@@ -323,7 +338,8 @@ public sealed partial class RaftNode
         var committed = HandOut();
         var write = _writing is null && NeedsWrite;
         IReadOnlyList<Entry> entries = write ? _log.BeginWrite() : Array.Empty<Entry>();
-        // If there is no write to wait for, the messages that still wait are about a log or a vote that no longer exists.
+        // If there is no write to wait for, the messages that still wait are about a log or a vote that no longer
+        // exists.
         if (_writing is null && !write)
             _outbox.RemoveAll(DependsOnWrite);
         var ready = new Ready
@@ -355,8 +371,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Notes that everything that <paramref name="ready"/> asked to persist is durable. If that includes a snapshot, it is installed and
-    /// counts as applied.
+    /// Notes that everything that <paramref name="ready"/> asked to persist is durable. If that includes a snapshot, it
+    /// is installed and counts as applied.
     /// </summary>
     public void Advance(Ready ready)
     {
@@ -398,8 +414,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Returns whether <paramref name="message"/> says something that a crash could make untrue: a term, a vote or a log position that is
-    /// not durable.
+    /// Returns whether <paramref name="message"/> says something that a crash could make untrue: a term, a vote or a
+    /// log position that is not durable.
     /// </summary>
     private bool DependsOnWrite(Message message)
     {
@@ -417,8 +433,8 @@ public sealed partial class RaftNode
     }
 
     /// <summary>
-    /// Returns whether <paramref name="message"/> may leave after the write that begins now. A snapshot is written alone: entries that came
-    /// after it wait for the next write, and so do their acknowledgements.
+    /// Returns whether <paramref name="message"/> may leave after the write that begins now. A snapshot is written
+    /// alone: entries that came after it wait for the next write, and so do their acknowledgements.
     /// </summary>
     private bool IsCoveredByWrite(Message message) =>
         message.MsgType != MessageType.MsgAppendResponse || message.Reject || message.Index <= _log.WritingIndex;
@@ -511,7 +527,9 @@ public sealed partial class RaftNode
         _log.Evict(LastIndexOfAllFollowers(), forFollowers, forFollowers + _config.MaxPendingBytes);
     }
 
-    /// <summary>Returns the last index that all followers of this peer are known to have. Only a leader has followers.</summary>
+    /// <summary>
+    /// Returns the last index that all followers of this peer are known to have. Only a leader has followers.
+    /// </summary>
     private ulong LastIndexOfAllFollowers()
     {
         var index = LastIndex;
@@ -527,7 +545,9 @@ public sealed partial class RaftNode
 
 /// <summary>The state of a follower or learner as its leader knows it.</summary>
 /// <param name="MatchIndex">The last index known to be durable on the follower.</param>
-/// <param name="PendingSnapshotIndex">The index of the snapshot that is on its way to the follower; 0 if there is none.</param>
+/// <param name="PendingSnapshotIndex">
+/// The index of the snapshot that is on its way to the follower; 0 if there is none.
+/// </param>
 /// <param name="SilentChecks">
 /// The number of quorum checks since the follower was last heard from. There is one check in each election timeout.
 /// </param>

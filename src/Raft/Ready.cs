@@ -6,11 +6,12 @@ namespace TiKvActors.Raft;
 /// The work that the shell has to do now, as returned by <see cref="RaftNode.TakeReady"/>. These rules apply:
 /// <list type="number">
 /// <item><see cref="Messages"/> may leave at once, also while the write below is in flight.</item>
-/// <item>If <see cref="MustPersist"/>: <see cref="Snapshot"/> (if any) is installed, then <see cref="HardState"/> and <see cref="Entries"/>
-/// are written and synced, as one record. Then, and only then, <see cref="MessagesAfterPersist"/> leave and <see cref="RaftNode.Advance"/>
-/// is called. Until that call no other Ready asks for a write.</item>
-/// <item><see cref="CommittedEntries"/> are applied in order; they are durable here already. <see cref="RaftNode.ApplyConfChange"/> for
-/// each configuration change among them, <see cref="RaftNode.AdvanceApplied"/> as they are done.</item>
+/// <item>If <see cref="MustPersist"/>: <see cref="Snapshot"/> (if any) is installed, then <see cref="HardState"/> and
+/// <see cref="Entries"/> are written and synced, as one record. Then, and only then, <see cref="MessagesAfterPersist"/>
+/// leave and <see cref="RaftNode.Advance"/> is called. Until that call no other Ready asks for a write.</item>
+/// <item><see cref="CommittedEntries"/> are applied in order; they are durable here already.
+/// <see cref="RaftNode.ApplyConfChange"/> for each configuration change among them,
+/// <see cref="RaftNode.AdvanceApplied"/> as they are done.</item>
 /// </list>
 /// </summary>
 public sealed record Ready
@@ -22,24 +23,26 @@ public sealed record Ready
     public Message[] Messages { get; init; } = [];
 
     /// <summary>
-    /// The whole hard state; null if there is nothing to write. A new commit index alone needs no write, unless it has passed a
-    /// configuration change.
+    /// The whole hard state; null if there is nothing to write. A new commit index alone needs no write, unless it has
+    /// passed a configuration change.
     /// </summary>
     public HardState? HardState { get; init; }
 
     /// <summary>
-    /// Entries to append to the durable log. The first may have the index of an earlier entry: it then replaces that entry and all that
-    /// follow it.
+    /// Entries to append to the durable log. The first may have the index of an earlier entry: it then replaces that
+    /// entry and all that follow it.
     /// </summary>
     public IReadOnlyList<Entry> Entries { get; init; } = [];
 
     /// <summary>
-    /// A snapshot that replaces log and state machine. Never set together with <see cref="Entries"/> or <see cref="CommittedEntries"/>.
+    /// A snapshot that replaces log and state machine. Never set together with <see cref="Entries"/> or
+    /// <see cref="CommittedEntries"/>.
     /// </summary>
     public Snapshot? Snapshot { get; init; }
 
     /// <summary>
-    /// Messages that depend on the write of this Ready, such as votes and acknowledgements. Empty if there is nothing to write.
+    /// Messages that depend on the write of this Ready, such as votes and acknowledgements. Empty if there is nothing
+    /// to write.
     /// </summary>
     public Message[] MessagesAfterPersist { get; init; } = [];
 
@@ -81,12 +84,14 @@ public enum RaftRole
 }
 
 /// <summary>
-/// The read <paramref name="RequestId"/> is linearizable from a state machine that has applied <paramref name="Index"/> or more.
+/// The read <paramref name="RequestId"/> is linearizable from a state machine that has applied <paramref name="Index"/>
+/// or more.
 /// </summary>
 public readonly record struct ReadState(ulong RequestId, ulong Index);
 
 /// <summary>
-/// Requests a range of durable entries that are no longer in memory. At most one request for each <paramref name="For"/> is outstanding.
+/// Requests a range of durable entries that are no longer in memory. At most one request for each
+/// <paramref name="For"/> is outstanding.
 /// </summary>
 /// <param name="For">The follower that needs them; this peer's own id if they are to be applied.</param>
 /// <param name="FirstIndex">First index wanted; the answer must begin with it.</param>
@@ -95,7 +100,10 @@ public readonly record struct ReadState(ulong RequestId, ulong Index);
 public readonly record struct LogRead(ulong For, ulong FirstIndex, ulong LastIndex, long MaxBytes);
 
 /// <summary>
-/// Requests a snapshot for the peer <paramref name="To"/>, which needs entries that are already compacted, or has no data.
+/// Requests a snapshot for the peer <paramref name="To"/>, which needs entries that are already compacted, or has no
+/// data.
 /// </summary>
-/// <param name="MinIndex">The lowest index that the snapshot may have. Any index from there up to the applied index is right.</param>
+/// <param name="MinIndex">
+/// The lowest index that the snapshot may have. Any index from there up to the applied index is right.
+/// </param>
 public readonly record struct SnapshotRequest(ulong To, ulong MinIndex);

@@ -1,6 +1,8 @@
 namespace TiKvActors.Raft;
 
-/// <summary>Why a proposal, a configuration change, a read or a transfer was not accepted. Nothing was queued.</summary>
+/// <summary>
+/// Why a proposal, a configuration change, a read or a transfer was not accepted. Nothing was queued.
+/// </summary>
 public enum Refusal
 {
     None,
@@ -17,11 +19,14 @@ public enum Refusal
     /// <summary>The entry is larger than <see cref="RaftConfig.MaxEntryBytes"/>.</summary>
     EntryTooLarge,
 
-    /// <summary>An earlier configuration change is not applied yet, or the configuration is joint and must be left first.</summary>
+    /// <summary>
+    /// An earlier configuration change is not applied yet, or the configuration is joint and must be left first.
+    /// </summary>
     ConfChangePending,
 
     /// <summary>
-    /// The change makes no sense for the present configuration (no voter left, more than one change without joint consensus ...).
+    /// The change makes no sense for the present configuration (no voter left, more than one change without joint
+    /// consensus ...).
     /// </summary>
     ConfChangeInvalid,
 
@@ -31,11 +36,15 @@ public enum Refusal
     /// <summary>The term is not the one in which the command was prepared.</summary>
     StaleTerm,
 
-    /// <summary>The target of a transfer is no voter, has not responded for a while, or is this peer, which leads already.</summary>
+    /// <summary>
+    /// The target of a transfer is no voter, has not responded for a while, or is this peer, which leads already.
+    /// </summary>
     InvalidTarget,
 }
 
-/// <summary>The entry's place in the log. It is committed if, and only if, the entry applied at this index has this term.</summary>
+/// <summary>
+/// The entry's place in the log. It is committed if, and only if, the entry applied at this index has this term.
+/// </summary>
 public readonly record struct ProposeResult(Refusal Refusal, ulong Index, ulong Term)
 {
     public bool Accepted => Refusal == Refusal.None;

@@ -1,8 +1,8 @@
 namespace TiKvActors.Raft;
 
 /// <summary>
-/// The term of every entry of the log, also of entries that are no longer in memory. It is stored as runs of equal terms, so that a long
-/// log needs only a few pairs.
+/// The term of every entry of the log, also of entries that are no longer in memory. It is stored as runs of equal
+/// terms, so that a long log needs only a few pairs.
 /// </summary>
 internal sealed class TermTable
 {
@@ -35,8 +35,8 @@ internal sealed class TermTable
     public ulong At(ulong index) => _runs[RunOf(index)].Term;
 
     /// <summary>
-    /// Returns the largest index up to <paramref name="index"/> whose term is at most <paramref name="term"/>; null if all terms in the
-    /// table are higher.
+    /// Returns the largest index up to <paramref name="index"/> whose term is at most <paramref name="term"/>; null if
+    /// all terms in the table are higher.
     /// </summary>
     public ulong? LastWithTermAtMost(ulong index, ulong term)
     {

@@ -1,8 +1,9 @@
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The time of day on which most nodes agree. That is the machine's own clock, unless that clock disagrees: then the time that was last
-/// agreed goes on by the monotonic clock. So a clock that jumps is ignored from the first moment. Thread-safe.
+/// The time of day on which most nodes agree. That is the machine's own clock, unless that clock disagrees: then the
+/// time that was last agreed goes on by the monotonic clock. So a clock that jumps is ignored from the first moment.
+/// Thread-safe.
 /// </summary>
 internal sealed class AgreedTime(TimeProvider machine) : TimeProvider
 {
@@ -27,7 +28,9 @@ internal sealed class AgreedTime(TimeProvider machine) : TimeProvider
         return Agree(own, agreed) ? own : agreed;
     }
 
-    /// <summary>Adopts the middle clock if most clocks, and at least two, agree with it. Otherwise the last agreement stays.</summary>
+    /// <summary>
+    /// Adopts the middle clock if most clocks, and at least two, agree with it. Otherwise the last agreement stays.
+    /// </summary>
     public void Compare(IEnumerable<Reading> others)
     {
         var now = GetTimestamp();

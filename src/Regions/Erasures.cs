@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// Keeps <see cref="Region.Erasures"/>, by which a watcher that catches up learns that changes are missing. The list may cover more keys
-/// and more time than were erased, but never less. All functions are pure.
+/// Keeps <see cref="Region.Erasures"/>, by which a watcher that catches up learns that changes are missing. The list
+/// may cover more keys and more time than were erased, but never less. All functions are pure.
 /// </summary>
 internal static class Erasures
 {
@@ -39,7 +39,9 @@ internal static class Erasures
         return next;
     }
 
-    /// <summary>Returns the timestamp of the last erasure that touches a range of region keys; 0 if there is none.</summary>
+    /// <summary>
+    /// Returns the timestamp of the last erasure that touches a range of region keys; 0 if there is none.
+    /// </summary>
     public static ulong LastIn(Region region, ByteString start, ByteString end) =>
         region.Erasures.LastOrDefault(e => Overlaps(e, start, end))?.Ts ?? 0;
 

@@ -3,8 +3,8 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The events that regions, their peers and the store's workers report. They know no logger: the node logs these events, the simulation
-/// ignores them. Thread-safe.
+/// The events that regions, their peers and the store's workers report. They know no logger: the node logs these
+/// events, the simulation ignores them. Thread-safe.
 /// </summary>
 internal interface IRegionEvents
 {
@@ -25,10 +25,14 @@ internal interface IRegionEvents
     /// <summary>The leader wants to split its region without having been asked.</summary>
     void SplitRequested(ulong regionId, ulong peerId, int parts, string reason) { }
 
-    /// <summary>A split that the leader wanted did not happen. If it is still necessary, the leader tries again later.</summary>
+    /// <summary>
+    /// A split that the leader wanted did not happen. If it is still necessary, the leader tries again later.
+    /// </summary>
     void SplitFailed(ulong regionId, string reason) { }
 
-    /// <summary>The region serves no requests until it is merged into another one, or the merge is rolled back.</summary>
+    /// <summary>
+    /// The region serves no requests until it is merged into another one, or the merge is rolled back.
+    /// </summary>
     void MergePrepared(ulong regionId, ulong targetId) { }
 
     void MergeRolledBack(ulong regionId) { }

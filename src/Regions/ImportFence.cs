@@ -6,8 +6,9 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The rules by which an import closes a region to clients, and opens it again (docs/internals/backup.md). Each change raises the region's
-/// version, so that the appliers refuse all commands and merges that were accepted before it. All functions are pure.
+/// The rules by which an import closes a region to clients, and opens it again (docs/internals/backup.md). Each change
+/// raises the region's version, so that the appliers refuse all commands and merges that were accepted before it. All
+/// functions are pure.
 /// </summary>
 internal static class ImportFence
 {
@@ -23,7 +24,9 @@ internal static class ImportFence
     public static bool Discards(Region region, Fence fence) =>
         fence.Change == Fence.Types.Change.Discard && IsClosedBy(region, fence.ImportId);
 
-    /// <returns>The region after the change, which is the same object if there is nothing to do; or the reason for a refusal.</returns>
+    /// <returns>
+    /// The region after the change, which is the same object if there is nothing to do; or the reason for a refusal.
+    /// </returns>
     public static (Region Region, Error? Refusal) Apply(Region region, Fence fence)
     {
         var closes = fence.Change == Fence.Types.Change.Close;
@@ -32,7 +35,8 @@ internal static class ImportFence
         var refusal = CheckOpen(region)
             ?? RegionState.CheckFlashback(region, flags: 0)
             ?? (fence.ImportId <= region.ImportId ? RegionErrors.ImportEnded(region.Id, fence.ImportId) : null);
-        // Opening a region that is not closed records the id, so that a late request of the same import cannot close it.
+        // Opening a region that is not closed records the id, so that a late request of the same import cannot close
+        // it.
         return refusal is null ? (Next(region, fence), null) : (region, closes ? refusal : null);
     }
 

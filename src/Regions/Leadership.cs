@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// What a leader shows to other threads for as long as it leads one range of keys. A split or a merge begins a new leadership, so the load
-/// is counted for the range that it had. Thread-safe.
+/// What a leader shows to other threads for as long as it leads one range of keys. A split or a merge begins a new
+/// leadership, so the load is counted for the range that it had. Thread-safe.
 /// </summary>
 internal sealed class Leadership(Region region, RegionLoad load)
 {
@@ -30,7 +30,9 @@ internal sealed class Leadership(Region region, RegionLoad load)
         set => Volatile.Write(ref _bytes, value);
     }
 
-    /// <summary>The entries that the slowest follower lacked at the leader's last report to PD, or when it fell asleep.</summary>
+    /// <summary>
+    /// The entries that the slowest follower lacked at the leader's last report to PD, or when it fell asleep.
+    /// </summary>
     public long LogLag
     {
         get => Volatile.Read(ref _logLag);

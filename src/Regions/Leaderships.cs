@@ -34,7 +34,9 @@ internal sealed class Leaderships
         Retire(previous);
     }
 
-    /// <summary>Returns the current leaderships, and those that have ended since the last call with load that was not taken.</summary>
+    /// <summary>
+    /// Returns the current leaderships, and those that have ended since the last call with load that was not taken.
+    /// </summary>
     public List<Leadership> TakeAll()
     {
         var all = Current.ToList();

@@ -10,7 +10,8 @@ internal static class MergeFailPoints
     public const string MergeSynced = "merge-synced";
 
     /// <summary>
-    /// The states of both regions are read to find out how a merge has ended; the source's peer hasn't drawn its conclusion.
+    /// The states of both regions are read to find out how a merge has ended; the source's peer hasn't drawn its
+    /// conclusion.
     /// </summary>
     public const string MergeCompared = "merge-compared";
 

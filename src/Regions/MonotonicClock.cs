@@ -1,6 +1,8 @@
 namespace TiKvActors.Regions;
 
-/// <summary>Time as the cores take it: a monotonic reading with an origin of its own, and the wall clock for expiry.</summary>
+/// <summary>
+/// Time as the cores take it: a monotonic reading with an origin of its own, and the wall clock for expiry.
+/// </summary>
 internal sealed class MonotonicClock(TimeProvider time)
 {
     private readonly long _origin = time.GetTimestamp();

@@ -5,7 +5,8 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The settings of a region's peer. They are read from the configuration once; reference.conf says what each of them costs.
+/// The settings of a region's peer. They are read from the configuration once; reference.conf says what each of them
+/// costs.
 /// </summary>
 internal sealed record PeerConfig
 {
@@ -21,15 +22,17 @@ internal sealed record PeerConfig
     public int MaxEntryBytes { get; init; } = 8 << 20;
 
     /// <summary>
-    /// The maximum number of requests that are accepted and not done yet; a blind write is done when it is applied. Beyond it a peer
-    /// answers <c>server_is_busy</c>.
+    /// The maximum number of requests that are accepted and not done yet; a blind write is done when it is applied.
+    /// Beyond it a peer answers <c>server_is_busy</c>.
     /// </summary>
     public int MaxPendingRequests { get; init; } = 16_384;
 
     /// <summary>The maximum size of all writes that are accepted and not applied yet.</summary>
     public long MaxPendingBytes { get; init; } = 32L << 20;
 
-    /// <summary>The maximum size of an entry that combines several waiting writes. A larger write gets an entry of its own.</summary>
+    /// <summary>
+    /// The maximum size of an entry that combines several waiting writes. A larger write gets an entry of its own.
+    /// </summary>
     public int MaxProposalBytes { get; init; } = 256 << 10;
 
     /// <summary>When the log has reached this size, the leader compacts the entries that all followers have.</summary>
@@ -42,12 +45,14 @@ internal sealed record PeerConfig
     public long LogLimitBytes { get; init; } = 8L << 20;
 
     /// <summary>
-    /// Replaces <see cref="LogLimitBytes"/>, if it is higher, for the entries that a follower needs while it responds or receives
-    /// a snapshot.
+    /// Replaces <see cref="LogLimitBytes"/>, if it is higher, for the entries that a follower needs while it responds
+    /// or receives a snapshot.
     /// </summary>
     public long CatchUpLogLimitBytes { get; init; } = 128L << 20;
 
-    /// <summary>How often the leader compacts a log below <see cref="LogCompactionThresholdBytes"/>, in ticks.</summary>
+    /// <summary>
+    /// How often the leader compacts a log below <see cref="LogCompactionThresholdBytes"/>, in ticks.
+    /// </summary>
     public int IdleCompactionTicks { get; init; } = 100;
 
     /// <summary>The number of entries that a small log keeps when the leader compacts it.</summary>
@@ -60,46 +65,55 @@ internal sealed record PeerConfig
     public int UndeterminedAfterTicks { get; init; } = 40;
 
     /// <summary>
-    /// The number of ticks without activity after which a leader asks its followers to hibernate with it. 0 disables hibernation.
+    /// The number of ticks without activity after which a leader asks its followers to hibernate with it. 0 disables
+    /// hibernation.
     /// </summary>
     public int HibernateAfterTicks { get; init; }
 
     /// <summary>
-    /// The maximum time that a request waits for another transaction's lock. Requests that set no timeout wait this long.
+    /// The maximum time that a request waits for another transaction's lock. Requests that set no timeout wait this
+    /// long.
     /// </summary>
     public TimeSpan LockWaitLimit { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>How often the deadlock detector is told again of waits that go on, in ticks.</summary>
     public int LockWaitReportTicks { get; init; } = 10;
 
-    /// <summary>The maximum size of the pessimistic locks that a leader keeps in memory. Further locks are replicated.</summary>
+    /// <summary>
+    /// The maximum size of the pessimistic locks that a leader keeps in memory. Further locks are replicated.
+    /// </summary>
     public int MaxLockBytes { get; init; } = 512 << 10;
 
     /// <summary>The memory that all peers of the store share for these locks.</summary>
     public MemoryQuota LockMemory { get; init; } = new(100L << 20);
 
     /// <summary>
-    /// The newest write records that the peers of the store have proposed. All peers share one table, whether they lead or not.
+    /// The newest write records that the peers of the store have proposed. All peers share one table, whether they lead
+    /// or not.
     /// </summary>
     public required ProposedWrites ProposedWrites { get; init; }
 
     /// <summary>
-    /// How far the timestamp of a read may be ahead of PD's clock. After a read further ahead, transactions fall back to two-phase commit
-    /// until PD has caught up.
+    /// How far the timestamp of a read may be ahead of PD's clock. After a read further ahead, transactions fall back
+    /// to two-phase commit until PD has caught up.
     /// </summary>
     public TimeSpan MaxReadAhead { get; init; } = TimeSpan.FromSeconds(2);
 
-    /// <summary>How long an async or one-phase commit waits for a timestamp from PD before it falls back to two phases.</summary>
+    /// <summary>
+    /// How long an async or one-phase commit waits for a timestamp from PD before it falls back to two phases.
+    /// </summary>
     public TimeSpan TimestampWaitLimit { get; init; } = TimeSpan.FromMilliseconds(500);
 
-    /// <summary>A pessimistic lock that has been in memory for one to two times this many ticks is replicated.</summary>
+    /// <summary>
+    /// A pessimistic lock that has been in memory for one to two times this many ticks is replicated.
+    /// </summary>
     public int LastingLockTicks { get; init; } = 300;
 
     public SplitSettings Split { get; init; } = new();
 
     /// <summary>
-    /// How long a region that has prepared a merge waits for its replicas and for the other region, in ticks. Then the merge is rolled
-    /// back. The region serves no requests meanwhile.
+    /// How long a region that has prepared a merge waits for its replicas and for the other region, in ticks. Then the
+    /// merge is rolled back. The region serves no requests meanwhile.
     /// </summary>
     public int MergePatienceTicks { get; init; } = 50;
 

@@ -7,10 +7,10 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The part of a peer's state that its store can read without asking it: the leader that the peer follows, and the safe timestamp up to
-/// which it serves stale reads. A <see cref="ReadState"/> guarantees that transactions which commit in the region at or below its timestamp
-/// do so by entries up to its index. That stays true whoever leads, so the peer may use the timestamp as soon as it has applied that index.
-/// Thread-safe.
+/// The part of a peer's state that its store can read without asking it: the leader that the peer follows, and the safe
+/// timestamp up to which it serves stale reads. A <see cref="ReadState"/> guarantees that transactions which commit in
+/// the region at or below its timestamp do so by entries up to its index. That stays true whoever leads, so the peer
+/// may use the timestamp as soon as it has applied that index. Thread-safe.
 /// </summary>
 internal sealed class ReadProgress(MetaPeer self)
 {
@@ -21,8 +21,8 @@ internal sealed class ReadProgress(MetaPeer self)
     private ulong _appliedIndex;
     private ReadState _reached = new();
 
-    // Read states whose index is not applied here yet: the oldest one, so that a peer that is always behind makes progress too, and the
-    // newest one.
+    // Read states whose index is not applied here yet: the oldest one, so that a peer that is always behind makes
+    // progress too, and the newest one.
     private ReadState? _next;
     private ReadState? _newest;
 
@@ -49,7 +49,9 @@ internal sealed class ReadProgress(MetaPeer self)
     /// <summary>Notes that a client wants to read at the safe timestamp, so that the store advances it.</summary>
     public void NoteDemand() => Table?.NoteDemand();
 
-    /// <summary>Stores the peer's current view of the region. The peer calls this before any message leaves that depends on it.</summary>
+    /// <summary>
+    /// Stores the peer's current view of the region. The peer calls this before any message leaves that depends on it.
+    /// </summary>
     public void Publish(Region region, ulong term, ulong leaderId, ulong appliedIndex)
     {
         lock (_gate)
@@ -148,7 +150,9 @@ internal sealed class ReadProgressTable
     /// <summary>The progress by region id, in ascending order.</summary>
     public IEnumerable<KeyValuePair<ulong, ReadProgress>> All => _byRegion.ToArray().OrderBy(p => p.Key);
 
-    /// <summary>The ids of the stores that lead the regions, in ascending order. 0 stands for unknown leaders.</summary>
+    /// <summary>
+    /// The ids of the stores that lead the regions, in ascending order. 0 stands for unknown leaders.
+    /// </summary>
     public IEnumerable<ulong> LeaderStores => _byRegion.Select(p => p.Value.LeaderStoreId).Distinct().Order();
 
     /// <summary>Notes that a client wants to read at a safe timestamp.</summary>
@@ -168,7 +172,9 @@ internal sealed class ReadProgressTable
 
     public ReadProgress? Find(ulong regionId) => _byRegion.GetValueOrDefault(regionId);
 
-    /// <summary>Returns those of the requested regions whose peer on this store follows the leader that the request names.</summary>
+    /// <summary>
+    /// Returns those of the requested regions whose peer on this store follows the leader that the request names.
+    /// </summary>
     public CheckLeaderResponse Check(CheckLeaderRequest request) =>
         new()
         {
@@ -177,8 +183,8 @@ internal sealed class ReadProgressTable
         };
 
     /// <summary>
-    /// Returns the lowest safe timestamp of the peers in a range of region keys; 0 if no peer has one. An empty end key stands for the end
-    /// of the key space. A new peer without a safe timestamp does not count.
+    /// Returns the lowest safe timestamp of the peers in a range of region keys; 0 if no peer has one. An empty end key
+    /// stands for the end of the key space. A new peer without a safe timestamp does not count.
     /// </summary>
     public ulong SafeTsOf(ByteString startKey, ByteString endKey)
     {

@@ -12,7 +12,9 @@ internal readonly record struct RowChanges(RangeSize Stored, long DeletedRows)
         new(left.Stored + right.Stored, left.DeletedRows + right.DeletedRows);
 }
 
-/// <summary>Collects the writes to a store's regions, from which the store concludes where there may be garbage. Thread-safe.</summary>
+/// <summary>
+/// Collects the writes to a store's regions, from which the store concludes where there may be garbage. Thread-safe.
+/// </summary>
 internal sealed class RegionChanges
 {
     private readonly Lock _gate = new();

@@ -1,8 +1,8 @@
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// Counts the requests and data that a region's peer has served since it started. The readers add what they have read, so that part is
-/// thread-safe. Only the peer's thread adds the rest. Any thread may read the totals.
+/// Counts the requests and data that a region's peer has served since it started. The readers add what they have read,
+/// so that part is thread-safe. Only the peer's thread adds the rest. Any thread may read the totals.
 /// </summary>
 internal sealed class RegionLoad(StoreCounters store)
 {

@@ -4,16 +4,20 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Regions;
 
-/// <summary>Tracks which key ranges of a store belong to a region. Updated by the store and its peers. Thread-safe.</summary>
+/// <summary>
+/// Tracks which key ranges of a store belong to a region. Updated by the store and its peers. Thread-safe.
+/// </summary>
 internal sealed class RegionRanges
 {
-    // The ranges whose rows are here, and the ranges of snapshots that are being received. A peer that is being replaced by a snapshot with
-    // a narrower range has both. The installation deletes the old range, so no other region may use that range before the installation is
-    // done. Guarded by _gate.
+    // The ranges whose rows are here, and the ranges of snapshots that are being received. A peer that is being
+    // replaced by a snapshot with a narrower range has both. The installation deletes the old range, so no other region
+    // may use that range before the installation is done. Guarded by _gate.
     private readonly Dictionary<ulong, Region> _owned = [];
     private readonly Dictionary<ulong, Region> _incoming = [];
 
-    /// <summary>Regions that were merged into others. A peer that restarts from an older state must not take its range back.</summary>
+    /// <summary>
+    /// Regions that were merged into others. A peer that restarts from an older state must not take its range back.
+    /// </summary>
     private readonly HashSet<ulong> _merged = [];
     private readonly Lock _gate = new();
 
@@ -50,7 +54,9 @@ internal sealed class RegionRanges
         }
     }
 
-    /// <summary>Cancels a reservation when no snapshot will be installed. The region keeps the range that it owns.</summary>
+    /// <summary>
+    /// Cancels a reservation when no snapshot will be installed. The region keeps the range that it owns.
+    /// </summary>
     public void CancelReservation(ulong regionId)
     {
         lock (_gate)
@@ -65,8 +71,8 @@ internal sealed class RegionRanges
     }
 
     /// <summary>
-    /// Records that the regions' rows are here, and only in these ranges. The regions were found on disk, installed from a snapshot, or
-    /// created by a split. All regions of a split change in one call.
+    /// Records that the regions' rows are here, and only in these ranges. The regions were found on disk, installed
+    /// from a snapshot, or created by a split. All regions of a split change in one call.
     /// </summary>
     public void Own(params IReadOnlyList<Region> regions)
     {
@@ -100,7 +106,8 @@ internal sealed class RegionRanges
     }
 
     /// <summary>
-    /// Passes the range of a merged region on to the target of the merge, in one step: no other region can take it in between.
+    /// Passes the range of a merged region on to the target of the merge, in one step: no other region can take it in
+    /// between.
     /// </summary>
     /// <param name="target">The target as the merge left it.</param>
     public void Merge(ulong sourceId, Region target)

@@ -13,8 +13,9 @@ using Request = TiKvActors.Protocol.RaftCmdpb.Request;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// A request on its way through a peer. The peer checks and orders requests and decides when they run; the subclass knows the answer. Every
-/// request is completed exactly once, with <see cref="Fail"/> or with the subclass's own method.
+/// A request on its way through a peer. The peer checks and orders requests and decides when they run; the subclass
+/// knows the answer. Every request is completed exactly once, with <see cref="Fail"/> or with the subclass's own
+/// method.
 /// </summary>
 /// <param name="context">The region, epoch and peer that the caller sent the request to.</param>
 /// <param name="deadline">The monotonic time at which the caller stops waiting for an answer.</param>
@@ -24,25 +25,32 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
 
     public TimeSpan Deadline { get; } = deadline;
 
-    /// <summary>Is told whenever the request begins to do or wait for something else. Null if the request is not monitored.</summary>
+    /// <summary>
+    /// Is told whenever the request begins to do or wait for something else. Null if the request is not monitored.
+    /// </summary>
     public RequestTimeline? Timeline { get; set; }
 
     /// <summary>Set by the peer: the request must read a snapshot in which at least this index is applied.</summary>
     public ulong MinAppliedIndex { get; set; }
 
     /// <summary>
-    /// Set by the peer: pessimistic locks that are only in the leader's memory, not in the snapshot that the request reads, by region key.
+    /// Set by the peer: pessimistic locks that are only in the leader's memory, not in the snapshot that the request
+    /// reads, by region key.
     /// </summary>
     public IReadOnlyDictionary<ByteString, LockRecord>? MemoryLocks { get; set; }
 
     /// <returns>Null if every key that the request touches lies in the region, else <c>key_not_in_region</c>.</returns>
     public abstract Error? CheckKeys(Region region);
 
-    /// <returns>Null if the region accepts the request. During a flashback or an import it accepts only their requests.</returns>
+    /// <returns>
+    /// Null if the region accepts the request. During a flashback or an import it accepts only their requests.
+    /// </returns>
     public virtual Error? CheckOpen(Region region) =>
         RegionState.CheckFlashback(region, flags: 0) ?? ImportFence.CheckOpen(region);
 
-    /// <summary>Returns one of the region keys that the request reads or writes, to find out where the region's load is.</summary>
+    /// <summary>
+    /// Returns one of the region keys that the request reads or writes, to find out where the region's load is.
+    /// </summary>
     /// <returns>Null or empty if there is none.</returns>
     public virtual ByteString? PickKey(Random random) => null;
 
@@ -53,21 +61,25 @@ internal abstract class RegionRequest(Context context, TimeSpan deadline)
 /// <summary>A read. It is answered from a snapshot of the data engine that is known to be linearizable.</summary>
 internal abstract class ReadRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
-    /// <summary>True if the request reads many rows. Scans run on readers of their own, so that a get never waits behind one.</summary>
+    /// <summary>
+    /// True if the request reads many rows. Scans run on readers of their own, so that a get never waits behind one.
+    /// </summary>
     public abstract bool IsScan { get; }
 
-    /// <summary>True if the read doesn't count as load, because moving or splitting the region for it would be pointless.</summary>
+    /// <summary>
+    /// True if the read doesn't count as load, because moving or splitting the region for it would be pointless.
+    /// </summary>
     public virtual bool IsBackground => false;
 
     /// <summary>
-    /// True if the request reads one key, so that the peer may answer it on its own thread if the key is in memory. After an exception,
-    /// such a request can be executed again.
+    /// True if the request reads one key, so that the peer may answer it on its own thread if the key is in memory.
+    /// After an exception, such a request can be executed again.
     /// </summary>
     public virtual bool IsQuick => false;
 
     /// <summary>
-    /// True if the last <see cref="Execute"/> has done only a slice of a scan. The reader then calls it again with the same snapshot, after
-    /// the reads that have arrived meanwhile. The request keeps no cursor open in between.
+    /// True if the last <see cref="Execute"/> has done only a slice of a scan. The reader then calls it again with the
+    /// same snapshot, after the reads that have arrived meanwhile. The request keeps no cursor open in between.
     /// </summary>
     public bool HasNextSlice { get; set; }
 
@@ -86,7 +98,9 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     /// <summary>True if the request reads only data that was committed at or below <see cref="ReadTs"/>.</summary>
     public virtual bool IsOfSnapshot => false;
 
-    /// <summary>Also accepts reads from before the flashback or import, which don't change the versions that these reads see.</summary>
+    /// <summary>
+    /// Also accepts reads from before the flashback or import, which don't change the versions that these reads see.
+    /// </summary>
     public override Error? CheckOpen(Region region) =>
         ReadTs != 0 && ReadTs < (region.IsImporting ? region.ImportId : region.FlashbackStartTs)
             ? null
@@ -96,20 +110,24 @@ internal abstract class ReadRequest(Context context, TimeSpan deadline) : Region
     public virtual bool Covers(ByteString key) => false;
 
     /// <summary>
-    /// Reads and answers. On a reader's thread, an exception fails the request. See <see cref="IsQuick"/> for the peer's thread.
+    /// Reads and answers. On a reader's thread, an exception fails the request. See <see cref="IsQuick"/> for the
+    /// peer's thread.
     /// </summary>
-    /// <param name="region">The region at the moment when the read was found to be linearizable. Its range bounds scans.</param>
+    /// <param name="region">
+    /// The region at the moment when the read was found to be linearizable. Its range bounds scans.
+    /// </param>
     public abstract void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock);
 
     /// <summary>
-    /// Completes the request because no replica could answer it. The client should report this instead of trying again. Thread-safe.
+    /// Completes the request because no replica could answer it. The client should report this instead of trying again.
+    /// Thread-safe.
     /// </summary>
     public abstract void FailRead(string why);
 }
 
 /// <summary>
-/// Asks for a read index: the index that a replica must have applied before the caller's read there is linearizable. The caller waits for
-/// that and reads by itself.
+/// Asks for a read index: the index that a replica must have applied before the caller's read there is linearizable.
+/// The caller waits for that and reads by itself.
 /// </summary>
 internal abstract class IndexRequest(Context context, TimeSpan deadline) : ReadRequest(context, deadline)
 {
@@ -123,16 +141,22 @@ internal abstract class IndexRequest(Context context, TimeSpan deadline) : ReadR
         throw new InvalidOperationException("a request for a read index reads no data: the peer itself answers it");
 }
 
-/// <summary>Blind writes: they are proposed without reading anything, and answered once they are certain to be applied.</summary>
+/// <summary>
+/// Blind writes: they are proposed without reading anything, and answered once they are certain to be applied.
+/// </summary>
 internal abstract class WriteRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
-    /// <summary>The writes. Keys and values are as the data engine stores them, but keys have no <c>z</c> prefix.</summary>
+    /// <summary>
+    /// The writes. Keys and values are as the data engine stores them, but keys have no <c>z</c> prefix.
+    /// </summary>
     public abstract IReadOnlyList<Request> Mutations { get; }
 
     /// <summary>The total size of keys and values.</summary>
     public abstract int Bytes { get; }
 
-    /// <summary>True for the packed rows of an import. They need no latches, because the region is closed to all other writes.</summary>
+    /// <summary>
+    /// True for the packed rows of an import. They need no latches, because the region is closed to all other writes.
+    /// </summary>
     public virtual bool IsImport => false;
 
     public abstract void Succeed();
@@ -169,7 +193,9 @@ internal abstract class WriteRequest(Context context, TimeSpan deadline) : Regio
     }
 }
 
-/// <summary>Deletes ranges of transactional keys with all their versions. It is proposed once it has a timestamp.</summary>
+/// <summary>
+/// Deletes ranges of transactional keys with all their versions. It is proposed once it has a timestamp.
+/// </summary>
 internal abstract class EraseRequest(Context context, TimeSpan deadline) : WriteRequest(context, deadline)
 {
     /// <summary>Writes the timestamp of the deletion into its mutations.</summary>
@@ -177,8 +203,8 @@ internal abstract class EraseRequest(Context context, TimeSpan deadline) : Write
 }
 
 /// <summary>
-/// Reads keys, decides what to write, and writes it, atomically with respect to all other writes to these keys. A request has one step or
-/// several. Each step latches its keys, reads and writes anew.
+/// Reads keys, decides what to write, and writes it, atomically with respect to all other writes to these keys. A
+/// request has one step or several. Each step latches its keys, reads and writes anew.
 /// </summary>
 internal abstract class LatchedRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
@@ -188,7 +214,8 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     public abstract IReadOnlyList<ByteString> Keys { get; }
 
     /// <summary>
-    /// Set by the peer: what it knows of write records without reading them. Null until PD has given a new leader its first timestamp.
+    /// Set by the peer: what it knows of write records without reading them. Null until PD has given a new leader its
+    /// first timestamp.
     /// </summary>
     public KnownWrites? KnownWrites { get; set; }
 
@@ -196,75 +223,87 @@ internal abstract class LatchedRequest(Context context, TimeSpan deadline) : Reg
     public KnownLocks? KnownLocks { get; set; }
 
     /// <summary>
-    /// The timestamp at which the request reads; 0 if it reads at none. Commit timestamps that this leader chooses from now on are
-    /// above it.
+    /// The timestamp at which the request reads; 0 if it reads at none. Commit timestamps that this leader chooses from
+    /// now on are above it.
     /// </summary>
     public virtual ulong ReadTs => 0;
 
     /// <summary>
-    /// True if a <see cref="WriteRequest"/> may write keys of this kind. The request then reads a snapshot in which everything proposed
-    /// before it is applied.
+    /// True if a <see cref="WriteRequest"/> may write keys of this kind. The request then reads a snapshot in which
+    /// everything proposed before it is applied.
     /// </summary>
     public abstract bool MayConflictWithBlindWrites { get; }
 
     /// <summary>
-    /// True if the current step looks up only a few keys. The peer then decides it on its own thread, if the keys are in memory.
+    /// True if the current step looks up only a few keys. The peer then decides it on its own thread, if the keys are
+    /// in memory.
     /// </summary>
     public virtual bool IsQuick => Keys.Count is > 0 and <= QuickKeys;
 
     /// <summary>
-    /// True if the current step reads many rows, for example to find its keys. Such steps run on the readers for scans, so that a get never
-    /// waits behind one.
+    /// True if the current step reads many rows, for example to find its keys. Such steps run on the readers for scans,
+    /// so that a get never waits behind one.
     /// </summary>
     public virtual bool IsScan => Keys.Count == 0;
 
     /// <summary>
-    /// Reads the keys, decides, and keeps the decision for <see cref="Conclude"/>. Runs on any thread. An exception fails the request,
-    /// except in a first attempt that reads only from memory: then this method is called again.
+    /// Reads the keys, decides, and keeps the decision for <see cref="Conclude"/>. Runs on any thread. An exception
+    /// fails the request, except in a first attempt that reads only from memory: then this method is called again.
     /// </summary>
     public abstract void Decide(IDataSnapshot snapshot, Region region, MonotonicClock clock);
 
-    /// <summary>True if the decision chooses a commit timestamp, for which <see cref="Conclude"/> needs to know earlier reads.</summary>
+    /// <summary>
+    /// True if the decision chooses a commit timestamp, for which <see cref="Conclude"/> needs to know earlier reads.
+    /// </summary>
     public virtual bool CommitsAboveReads => false;
 
     /// <summary>
-    /// Returns what the request wants to do. Runs on the peer's thread, so that no other request gets between the decision and
-    /// its proposal.
+    /// Returns what the request wants to do. Runs on the peer's thread, so that no other request gets between the
+    /// decision and its proposal.
     /// </summary>
-    /// <param name="highestReadTs">The highest timestamp at which the region was ever read; null if it is not known.</param>
+    /// <param name="highestReadTs">
+    /// The highest timestamp at which the region was ever read; null if it is not known.
+    /// </param>
     public abstract LatchedStep Conclude(ulong? highestReadTs);
 
     /// <summary>
-    /// Moves on to the next step, if there is one. Called when the writes that <see cref="Conclude"/> returned are certain to be applied,
-    /// or when it returned none.
+    /// Moves on to the next step, if there is one. Called when the writes that <see cref="Conclude"/> returned are
+    /// certain to be applied, or when it returned none.
     /// </summary>
     /// <returns>True if another step follows. <see cref="Keys"/> are then the keys of that step.</returns>
     public virtual bool HasNextStep() => false;
 
-    /// <summary>Answers the caller: the last step is done, or the request has waited for a lock and not got it.</summary>
+    /// <summary>
+    /// Answers the caller: the last step is done, or the request has waited for a lock and not got it.
+    /// </summary>
     public abstract void Complete();
 
-    /// <summary>Tells the request that its wait for a lock is part of a deadlock. <see cref="Complete"/> follows.</summary>
+    /// <summary>
+    /// Tells the request that its wait for a lock is part of a deadlock. <see cref="Complete"/> follows.
+    /// </summary>
     public virtual void Deadlocked(Deadlock deadlock) =>
         throw new InvalidOperationException($"{GetType().Name} never waits for locks");
 
     /// <summary>
-    /// True if the answer tells the client to send the request again. The client gets a moment to do so before the next request that waits
-    /// for the lock is woken.
+    /// True if the answer tells the client to send the request again. The client gets a moment to do so before the next
+    /// request that waits for the lock is woken.
     /// </summary>
     public virtual bool ClientWillRetry => false;
 
     /// <summary>
-    /// If not 0, the start timestamp of a transaction that releases <see cref="Keys"/>. Its requests that still wait for locks on these
-    /// keys stop waiting.
+    /// If not 0, the start timestamp of a transaction that releases <see cref="Keys"/>. Its requests that still wait
+    /// for locks on these keys stop waiting.
     /// </summary>
     public virtual ulong ReleasingStartTs => 0;
 
-    /// <summary>False if the request only deletes data or releases locks. Such requests are accepted even if the disk is full.</summary>
+    /// <summary>
+    /// False if the request only deletes data or releases locks. Such requests are accepted even if the disk is full.
+    /// </summary>
     public virtual bool AddsData => true;
 
     /// <summary>
-    /// Completes the request because no replica could decide it. The client should report this instead of trying again. Thread-safe.
+    /// Completes the request because no replica could decide it. The client should report this instead of trying again.
+    /// Thread-safe.
     /// </summary>
     public abstract void FailRead(string why);
 
@@ -290,8 +329,8 @@ internal abstract record LatchedStep
     internal sealed record Write(IReadOnlyList<Request> Mutations, int Bytes) : LatchedStep
     {
         /// <summary>
-        /// If not 0, a commit timestamp, or a lower bound of one, that was chosen above all earlier reads. A later read at or above it has
-        /// to see these writes.
+        /// If not 0, a commit timestamp, or a lower bound of one, that was chosen above all earlier reads. A later read
+        /// at or above it has to see these writes.
         /// </summary>
         public ulong AsyncCommitTs { get; init; }
 
@@ -302,8 +341,8 @@ internal abstract record LatchedStep
         public IReadOnlyList<TakenLock> Locked { get; init; } = [];
 
         /// <summary>
-        /// If not empty, the mutations only set these pessimistic locks. Losing them does no harm, so that the leader may keep them
-        /// in memory.
+        /// If not empty, the mutations only set these pessimistic locks. Losing them does no harm, so that the leader
+        /// may keep them in memory.
         /// </summary>
         public IReadOnlyList<TakenLock> Pessimistic { get; init; } = [];
 
@@ -311,11 +350,15 @@ internal abstract record LatchedStep
         public ulong GcSafePoint { get; init; }
     }
 
-    /// <summary>Begins a flashback, during which the region accepts only the flashback's own requests, or ends it.</summary>
+    /// <summary>
+    /// Begins a flashback, during which the region accepts only the flashback's own requests, or ends it.
+    /// </summary>
     /// <param name="StartTs">The start timestamp of the flashback; 0 ends it.</param>
     internal sealed record SetFlashback(ulong StartTs) : LatchedStep;
 
-    /// <summary>Waits for the lock of another transaction. The request decides again when the lock is released.</summary>
+    /// <summary>
+    /// Waits for the lock of another transaction. The request decides again when the lock is released.
+    /// </summary>
     /// <param name="StartTs">The start timestamp of the transaction that waits.</param>
     /// <param name="LockTs">The start timestamp of the transaction that holds the lock.</param>
     /// <param name="Timeout">How long to wait; null for the region's default.</param>
@@ -323,7 +366,8 @@ internal abstract record LatchedStep
 }
 
 /// <summary>
-/// A command for PD's Raft group. It gets a log entry of its own and is answered with the result that the group's state machine computed.
+/// A command for PD's Raft group. It gets a log entry of its own and is answered with the result that the group's state
+/// machine computed.
 /// </summary>
 internal abstract class MetaWriteRequest(Context context, TimeSpan deadline, MetaCommand command)
     : RegionRequest(context, deadline)
@@ -338,8 +382,8 @@ internal abstract class MetaWriteRequest(Context context, TimeSpan deadline, Met
 }
 
 /// <summary>
-/// Splits the region at keys as the data engine stores them. A key at which the region already begins is skipped, so the request may safely
-/// be repeated.
+/// Splits the region at keys as the data engine stores them. A key at which the region already begins is skipped, so
+/// the request may safely be repeated.
 /// </summary>
 internal abstract class SplitRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
@@ -367,8 +411,8 @@ internal abstract class SplitRequest(Context context, TimeSpan deadline) : Regio
 }
 
 /// <summary>
-/// Merges the region into an adjacent one. Success means only that the merge is prepared. It is rolled back if the other region has
-/// changed, or if a replica doesn't respond.
+/// Merges the region into an adjacent one. Success means only that the merge is prepared. It is rolled back if the
+/// other region has changed, or if a replica doesn't respond.
 /// </summary>
 internal abstract class MergeRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
@@ -381,8 +425,8 @@ internal abstract class MergeRequest(Context context, TimeSpan deadline) : Regio
 }
 
 /// <summary>
-/// Changes the region's members: one change at once, several through joint consensus. A request without changes leaves a joint
-/// configuration.
+/// Changes the region's members: one change at once, several through joint consensus. A request without changes leaves
+/// a joint configuration.
 /// </summary>
 internal abstract class ChangePeersRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
@@ -396,7 +440,8 @@ internal abstract class ChangePeersRequest(Context context, TimeSpan deadline) :
 }
 
 /// <summary>
-/// Starts a transfer of the leadership. Success means only that the transfer has begun; the region's next leader shows whether it worked.
+/// Starts a transfer of the leadership. Success means only that the transfer has begun; the region's next leader shows
+/// whether it worked.
 /// </summary>
 internal abstract class TransferLeaderRequest(Context context, TimeSpan deadline) : RegionRequest(context, deadline)
 {
@@ -409,7 +454,9 @@ internal abstract class TransferLeaderRequest(Context context, TimeSpan deadline
     public override Error? CheckOpen(Region region) => null;
 }
 
-/// <summary>Closes the region for an import, or opens it again. The appliers decide: see <see cref="ImportFence"/>.</summary>
+/// <summary>
+/// Closes the region for an import, or opens it again. The appliers decide: see <see cref="ImportFence"/>.
+/// </summary>
 internal abstract class FenceRequest(Context context, TimeSpan deadline, Fence fence) : RegionRequest(context, deadline)
 {
     public Fence Fence => fence;
@@ -422,7 +469,8 @@ internal abstract class FenceRequest(Context context, TimeSpan deadline, Fence f
 }
 
 /// <summary>
-/// Proposes an entry at which all replicas hash their rows. It is not answered: the replicas report to PD, or PD asks again.
+/// Proposes an entry at which all replicas hash their rows. It is not answered: the replicas report to PD, or PD asks
+/// again.
 /// </summary>
 internal sealed class HashRequest(Context context, RegionToVerify wanted, IRegionEvents events)
     : RegionRequest(context, TimeSpan.MaxValue)

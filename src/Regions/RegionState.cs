@@ -11,12 +11,14 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions;
 
 /// <summary>
-/// The rules by which configuration changes, splits and merges change a region. All functions are pure. A <see cref="Region"/> is treated
-/// as immutable everywhere: a change makes a new one.
+/// The rules by which configuration changes, splits and merges change a region. All functions are pure. A
+/// <see cref="Region"/> is treated as immutable everywhere: a change makes a new one.
 /// </summary>
 internal static class RegionState
 {
-    /// <summary>Index and term at which every region's log begins (TiKV's RAFT_INIT_LOG_INDEX and RAFT_INIT_LOG_TERM).</summary>
+    /// <summary>
+    /// Index and term at which every region's log begins (TiKV's RAFT_INIT_LOG_INDEX and RAFT_INIT_LOG_TERM).
+    /// </summary>
     public const ulong InitialLogIndex = 5;
     public const ulong InitialLogTerm = 5;
 
@@ -28,8 +30,9 @@ internal static class RegionState
         };
 
     /// <summary>
-    /// Returns the tombstone that stays of a removed peer. It holds the region as of the removal, and the removed peer itself: the peer's
-    /// id must never be used again, and a restart that finishes the destruction needs the id to find the peer's journal.
+    /// Returns the tombstone that stays of a removed peer. It holds the region as of the removal, and the removed peer
+    /// itself: the peer's id must never be used again, and a restart that finishes the destruction needs the id to find
+    /// the peer's journal.
     /// </summary>
     public static RegionLocalState Tombstone(Region region, MetaPeer self)
     {
@@ -40,7 +43,8 @@ internal static class RegionState
     }
 
     /// <summary>
-    /// Returns whether this is the tombstone of a region that was merged here. Its rows belong to the target of the merge.
+    /// Returns whether this is the tombstone of a region that was merged here. Its rows belong to the target of the
+    /// merge.
     /// </summary>
     public static bool IsMerged(RegionLocalState? state) =>
         state is { State: PeerState.Tombstone, MergeState: not null };
@@ -88,8 +92,8 @@ internal static class RegionState
     }
 
     /// <summary>
-    /// Returns the Raft configuration change for a request. Several changes enter a joint configuration, which has to be left explicitly; a
-    /// request without changes leaves it.
+    /// Returns the Raft configuration change for a request. Several changes enter a joint configuration, which has to
+    /// be left explicitly; a request without changes leaves it.
     /// </summary>
     public static ConfChangeV2 ToConfChange(ChangePeerV2Request request)
     {
@@ -118,8 +122,8 @@ internal static class RegionState
                 return (error, region);
         }
 
-        // Raft always enters a joint configuration for several changes, and the leader leaves it when it sees the peers' roles. Without a
-        // voter among the changes no role would show it.
+        // Raft always enters a joint configuration for several changes, and the leader leaves it when it sees the
+        // peers' roles. Without a voter among the changes no role would show it.
         if (joint && !IsJoint(next))
             return (
                 $"{request.Changes.Count} changes of region {region.Id} involve no voter: make them one at a time",
@@ -196,8 +200,8 @@ internal static class RegionState
     }
 
     /// <summary>
-    /// Returns the regions that result from a split, in key order. Each of them gets the old version plus the number of new regions. With
-    /// <c>right_derive</c> the last region keeps the old id and peers, otherwise the first one does.
+    /// Returns the regions that result from a split, in key order. Each of them gets the old version plus the number of
+    /// new regions. With <c>right_derive</c> the last region keeps the old id and peers, otherwise the first one does.
     /// </summary>
     /// <returns>An error, or the regions and the position of the one that keeps the old id.</returns>
     public static (string? Error, List<Region> Regions, int Derived) Split(Region region, BatchSplitRequest request)
@@ -245,8 +249,8 @@ internal static class RegionState
     public const ulong FlashbackFlag = 4;
 
     /// <summary>
-    /// Returns the region at the beginning or at the end of a flashback. The start timestamp stays after the end, so that a client that
-    /// missed the answer can repeat its request.
+    /// Returns the region at the beginning or at the end of a flashback. The start timestamp stays after the end, so
+    /// that a client that missed the answer can repeat its request.
     /// </summary>
     /// <param name="startTs">The start timestamp of the flashback that begins; 0 ends it.</param>
     public static Region WithFlashback(Region region, ulong startTs)
@@ -259,8 +263,8 @@ internal static class RegionState
     }
 
     /// <returns>
-    /// Null if the region accepts a command with these flags. During a flashback it accepts only the flashback's commands, otherwise only
-    /// other commands.
+    /// Null if the region accepts a command with these flags. During a flashback it accepts only the flashback's
+    /// commands, otherwise only other commands.
     /// </returns>
     public static Error? CheckFlashback(Region region, ulong flags) =>
         (region.IsInFlashback, (flags & FlashbackFlag) != 0) switch
@@ -270,7 +274,9 @@ internal static class RegionState
             _ => null,
         };
 
-    /// <summary>Returns the region with a new version, so that commands which were accepted before are refused.</summary>
+    /// <summary>
+    /// Returns the region with a new version, so that commands which were accepted before are refused.
+    /// </summary>
     public static Region WithNextVersion(Region region)
     {
         var next = region.Clone();
@@ -351,8 +357,9 @@ internal static class RegionState
 
     /// <summary>Returns the tombstone of a peer. The appliers must have stopped applying its entries.</summary>
     /// <param name="seen">
-    /// The region as its peer last saw it. The appliers may have split it since. Only the range that the split left to it is deleted, not
-    /// the ranges of the new regions. A peer without an epoch never had data, whatever the engine has stored under the region's id.
+    /// The region as its peer last saw it. The appliers may have split it since. Only the range that the split left to
+    /// it is deleted, not the ranges of the new regions. A peer without an epoch never had data, whatever the engine
+    /// has stored under the region's id.
     /// </param>
     public static RegionLocalState TombstoneOf(IDataEngine engine, Region seen, MetaPeer self)
     {

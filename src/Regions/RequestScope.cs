@@ -6,12 +6,16 @@ using Error = TiKvActors.Protocol.Errorpb.Error;
 
 namespace TiKvActors.Regions;
 
-/// <summary>The properties of a request that do not depend on its content: where the response goes, and how large it may be.</summary>
+/// <summary>
+/// The properties of a request that do not depend on its content: where the response goes, and how large it may be.
+/// </summary>
 /// <param name="Mode">The API mode of the cluster.</param>
 /// <param name="MaxResponseBytes">The maximum size of the response that the caller accepts.</param>
 internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int MaxResponseBytes, IRegionEvents Events)
 {
-    /// <summary>The limit for callers that do not set one. It fits Akka's default frame size of 128,000 bytes.</summary>
+    /// <summary>
+    /// The limit for callers that do not set one. It fits Akka's default frame size of 128,000 bytes.
+    /// </summary>
     public const int DefaultMaxResponseBytes = 100_000;
 
     /// <summary>The estimated size of a pair in a response, in addition to its key and value.</summary>
@@ -53,8 +57,8 @@ internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int M
     }
 
     /// <summary>
-    /// Sends the response. If it is too large for the caller, an error that says so is sent instead, because Akka's remoting would drop
-    /// the response.
+    /// Sends the response. If it is too large for the caller, an error that says so is sent instead, because Akka's
+    /// remoting would drop the response.
     /// </summary>
     public void Respond(IMessage response)
     {
@@ -93,7 +97,9 @@ internal sealed record RequestScope(IResponder Responder, APIVersion Mode, int M
         );
     }
 
-    /// <summary>Creates the response to an invalid request. The error is in the field that this kind of response has for it.</summary>
+    /// <summary>
+    /// Creates the response to an invalid request. The error is in the field that this kind of response has for it.
+    /// </summary>
     public IMessage Fail(IMessage request, string why) => TikvResponses.ResponseTo(request).WithError(why);
 
     /// <summary>Creates the response to a request that fails as a whole because of one key.</summary>

@@ -20,7 +20,9 @@ public sealed class StoreCounters
     /// <summary>The number of snapshot chunks that were pulled from other stores and staged here.</summary>
     public long ReceivedSnapshotChunks => Volatile.Read(ref _receivedSnapshotChunks);
 
-    /// <summary>The number of old versions and other transaction records that were removed from regions led here.</summary>
+    /// <summary>
+    /// The number of old versions and other transaction records that were removed from regions led here.
+    /// </summary>
     public long CollectedRecords => Volatile.Read(ref _collectedRecords);
 
     /// <summary>The size of the rows that were written to all regions, on their leaders and followers.</summary>

@@ -42,7 +42,9 @@ internal static class StoreFailPoints
     /// <summary>The state of a failed peer has been read from the disk.</summary>
     public const string FailedPeerRead = "failed-peer-read";
 
-    /// <summary>A new region of a split has no peer, because the parent's peer failed before it could report the split.</summary>
+    /// <summary>
+    /// A new region of a split has no peer, because the parent's peer failed before it could report the split.
+    /// </summary>
     public const string UnstartedPartFound = "unstarted-part-found";
 
     /// <summary>The back-off of a failed peer has passed, and it is about to restart.</summary>

@@ -2,10 +2,14 @@ using System.Collections.Concurrent;
 
 namespace TiKvActors.Regions;
 
-/// <summary>Where the other stores are, as one store knows it: their sites, and the round trips to them. Thread-safe.</summary>
+/// <summary>
+/// Where the other stores are, as one store knows it: their sites, and the round trips to them. Thread-safe.
+/// </summary>
 internal sealed class StoreTopology(ulong storeId, TimeSpan tickInterval)
 {
-    /// <summary>The number of round trips kept for each store. The shortest counts, because load inflates the longer ones.</summary>
+    /// <summary>
+    /// The number of round trips kept for each store. The shortest counts, because load inflates the longer ones.
+    /// </summary>
     private const int Samples = 5;
 
     private const int MaxExtraTicks = 30;
@@ -15,7 +19,9 @@ internal sealed class StoreTopology(ulong storeId, TimeSpan tickInterval)
     private volatile IReadOnlyDictionary<ulong, string> _sites = new Dictionary<ulong, string>();
     private volatile int _extraTicks;
 
-    /// <summary>The ticks by which time-outs are longer than in a single site: two round trips to the farthest other site.</summary>
+    /// <summary>
+    /// The ticks by which time-outs are longer than in a single site: two round trips to the farthest other site.
+    /// </summary>
     public int ExtraTicks => _extraTicks;
 
     public bool HasRemoteStores => _sites.Keys.Any(IsRemote);

@@ -10,7 +10,9 @@ internal sealed class Tally
     public void Add(long amount) => Interlocked.Add(ref _value, amount);
 }
 
-/// <summary>One peer's part of a <see cref="Tally"/>. Setting the same value again costs only a comparison. Single-threaded.</summary>
+/// <summary>
+/// One peer's part of a <see cref="Tally"/>. Setting the same value again costs only a comparison. Single-threaded.
+/// </summary>
 internal sealed class TallyShare(Tally total)
 {
     private long _value;

@@ -16,8 +16,8 @@ public enum ColumnFamily
     Raft,
 
     /// <summary>
-    /// Rows of the meta group (<see cref="MetaRegion"/>). It isn't a column family of RocksDB, but a range of local keys in <c>default</c>,
-    /// which no other region's rows can reach.
+    /// Rows of the meta group (<see cref="MetaRegion"/>). It isn't a column family of RocksDB, but a range of local
+    /// keys in <c>default</c>, which no other region's rows can reach.
     /// </summary>
     Meta,
 }
@@ -48,7 +48,9 @@ public static class ColumnFamilies
             _ => throw new ArgumentOutOfRangeException(nameof(family), family, null),
         };
 
-    /// <summary>Parses the column family in a request; an empty name means <c>default</c>. Accepts only families that hold rows.</summary>
+    /// <summary>
+    /// Parses the column family in a request; an empty name means <c>default</c>. Accepts only families that hold rows.
+    /// </summary>
     public static bool TryParse(string name, out ColumnFamily family)
     {
         (family, var known) = name switch

@@ -3,8 +3,9 @@ using System.Collections.Immutable;
 namespace TiKvActors.Storage;
 
 /// <summary>
-/// Named places in the code at which a test can make a store fail, stop or wait. When no test has set an action, <see cref="Hit"/> costs
-/// one read. Each store has its own instance, so that stores in one process don't disturb each other.
+/// Named places in the code at which a test can make a store fail, stop or wait. When no test has set an action,
+/// <see cref="Hit"/> costs one read. Each store has its own instance, so that stores in one process don't disturb each
+/// other.
 /// </summary>
 public sealed class FailPoints
 {
@@ -12,7 +13,8 @@ public sealed class FailPoints
     public const string JournalCommit = "journal-commit";
 
     /// <summary>
-    /// Before a deletion of events is submitted to the group commit, when its range is already computed; on the caller's thread.
+    /// Before a deletion of events is submitted to the group commit, when its range is already computed; on the
+    /// caller's thread.
     /// </summary>
     public const string JournalDeletion = "journal-deletion";
 
@@ -20,14 +22,17 @@ public sealed class FailPoints
     public const string DataWrite = "data-write";
 
     /// <summary>
-    /// After a batch was written to the data engine and is visible to readers, before the write call returns; on the caller's thread.
+    /// After a batch was written to the data engine and is visible to readers, before the write call returns; on the
+    /// caller's thread.
     /// </summary>
     public const string DataWritten = "data-written";
 
     /// <summary>Before the data engine's log is synced; on the caller's thread.</summary>
     public const string DataSync = "data-sync";
 
-    /// <summary>Before the rows of a snapshot are requested, when files staged earlier for the region are already deleted.</summary>
+    /// <summary>
+    /// Before the rows of a snapshot are requested, when files staged earlier for the region are already deleted.
+    /// </summary>
     public const string StagingBegun = "staging-begun";
 
     /// <summary>After a chunk of a snapshot is staged.</summary>
@@ -62,11 +67,15 @@ public sealed class FailPoints
     // Not a concurrent dictionary, which takes all its locks to find out that it is empty.
     private ImmutableDictionary<string, Action> _actions = [];
 
-    /// <param name="action">Runs at every <see cref="Hit"/> of the name; <see cref="Hit"/> lets its exceptions through.</param>
+    /// <param name="action">
+    /// Runs at every <see cref="Hit"/> of the name; <see cref="Hit"/> lets its exceptions through.
+    /// </param>
     public void Set(string name, Action action) =>
         ImmutableInterlocked.AddOrUpdate(ref _actions, name, action, (_, _) => action);
 
-    /// <param name="action">Runs at every <see cref="Hit"/> of any name, before the action that is set for that name.</param>
+    /// <param name="action">
+    /// Runs at every <see cref="Hit"/> of any name, before the action that is set for that name.
+    /// </param>
     public void SetAny(Action<string> action) => _any = action;
 
     public void Clear(string name) => ImmutableInterlocked.TryRemove(ref _actions, name, out _);

@@ -25,8 +25,8 @@ namespace TiKvActors.Storage;
 ///                        04 number(8)                                  01 highest(8) deleted(8)      journal, when events are deleted
 ///                        05 number(8) sequence(8)                      snapshot record               snapshot store
 /// </code>
-/// Region keys are the keys of <see cref="Protocol.Keys.RawKeySpace"/>; region boundaries are region keys too. 'number' is the number
-/// that the journal has given to a persistence id.
+/// Region keys are the keys of <see cref="Protocol.Keys.RawKeySpace"/>; region boundaries are region keys too. 'number'
+/// is the number that the journal has given to a persistence id.
 /// </summary>
 internal static class Keys
 {
@@ -94,7 +94,8 @@ internal static class Keys
         [.. DataPrefix(family), .. regionKey];
 
     /// <summary>
-    /// Returns the exclusive end of a range of data keys. An empty <paramref name="regionEnd"/> means the end of all rows.
+    /// Returns the exclusive end of a range of data keys. An empty <paramref name="regionEnd"/> means the end of all
+    /// rows.
     /// </summary>
     public static byte[] DataRangeEnd(ColumnFamily family, ReadOnlySpan<byte> regionEnd)
     {

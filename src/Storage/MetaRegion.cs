@@ -6,9 +6,9 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Storage;
 
 /// <summary>
-/// The keys of the meta group in the data engine. The meta group is a region with a reserved id. Its rows are stored apart from those of
-/// all other regions, in <see cref="ColumnFamily.Meta"/>. Numbers are big-endian. Persistence ids and names are memcomparable, so that the
-/// rows of one id are never between those of another:
+/// The keys of the meta group in the data engine. The meta group is a region with a reserved id. Its rows are stored
+/// apart from those of all other regions, in <see cref="ColumnFamily.Meta"/>. Numbers are big-endian. Persistence ids
+/// and names are memcomparable, so that the rows of one id are never between those of another:
 /// <code>
 /// 01 persistence id                 MetaJournalHead
 /// 02 persistence id sequence(8)     MetaEvent
@@ -19,7 +19,9 @@ namespace TiKvActors.Storage;
 /// </summary>
 public static class MetaRegion
 {
-    /// <summary>The region id of the meta group. PD never gives it to another region, because it counts up from small numbers.</summary>
+    /// <summary>
+    /// The region id of the meta group. PD never gives it to another region, because it counts up from small numbers.
+    /// </summary>
     public const ulong Id = RegionNames.MetaGroupId;
 
     private const byte HeadPrefix = 0x01;

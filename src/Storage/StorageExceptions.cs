@@ -2,7 +2,9 @@ using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Storage;
 
-/// <summary>Thrown when a store's directory cannot be used as requested. The message says why, and what to do.</summary>
+/// <summary>
+/// Thrown when a store's directory cannot be used as requested. The message says why, and what to do.
+/// </summary>
 public class StorageException : Exception
 {
     public StorageException(string message)
@@ -29,7 +31,9 @@ public sealed class NewerFormatException(string directory, uint found, uint know
 /// <summary>Thrown when the program is too old or too new for the cluster version of the directory.</summary>
 public sealed class UnsupportedVersionException(string message) : StorageException(message);
 
-/// <summary>Thrown when the directory belongs to another store, cluster or API mode than the one that opens it.</summary>
+/// <summary>
+/// Thrown when the directory belongs to another store, cluster or API mode than the one that opens it.
+/// </summary>
 public sealed class IdentityMismatchException(string directory, string what, string found, string expected)
     : StorageException(
         $"data directory {directory} belongs to {what} {found}, but is opened for {what} {expected}: use the directory of "
@@ -37,8 +41,8 @@ public sealed class IdentityMismatchException(string directory, string what, str
     );
 
 /// <summary>
-/// Thrown when a directory is intact, but the cluster has gone on without it: it lacks writes that it has acknowledged, or its meta group
-/// was replaced. The directory must never be used again.
+/// Thrown when a directory is intact, but the cluster has gone on without it: it lacks writes that it has acknowledged,
+/// or its meta group was replaced. The directory must never be used again.
 /// </summary>
 public sealed class StaleDirectoryException(string message) : StorageException(message);
 
@@ -65,13 +69,14 @@ public sealed class CorruptionException : StorageException
 }
 
 /// <summary>
-/// Reports that a write to the journal failed or timed out. It is unknown which of the pending writes are on disk. The journal accepts no
-/// more writes until the store has closed and reopened its engines.
+/// Reports that a write to the journal failed or timed out. It is unknown which of the pending writes are on disk. The
+/// journal accepts no more writes until the store has closed and reopened its engines.
 /// </summary>
 public sealed class JournalFailedException(string message, Exception? cause) : Exception(message, cause);
 
 /// <summary>
-/// Reports that a write to the data engine failed or timed out. RocksDB accepts no more writes after a failed one, and it is unknown what
-/// is on disk. After the store has closed and reopened its engines, the peers apply the missing entries again from the Raft logs.
+/// Reports that a write to the data engine failed or timed out. RocksDB accepts no more writes after a failed one, and
+/// it is unknown what is on disk. After the store has closed and reopened its engines, the peers apply the missing
+/// entries again from the Raft logs.
 /// </summary>
 public sealed class DataEngineFailedException(string message, Exception? cause) : Exception(message, cause);

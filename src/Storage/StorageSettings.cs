@@ -1,8 +1,8 @@
 namespace TiKvActors.Storage;
 
 /// <summary>
-/// The settings under <c>tikv.storage</c>. The reference.conf of Persistence.RocksDb explains their effects. A node derives the sizes
-/// of caches and buffers from its memory, instead of using the defaults here.
+/// The settings under <c>tikv.storage</c>. The reference.conf of Persistence.RocksDb explains their effects. A node
+/// derives the sizes of caches and buffers from its memory, instead of using the defaults here.
 /// </summary>
 public sealed record StorageSettings
 {

@@ -10,10 +10,14 @@ using TiKvActors.WebConsole.Web;
 
 namespace TiKvActors.WebConsole;
 
-/// <summary>Answers the HTTP requests of the management console. The caller checks their Host and Origin. Thread-safe.</summary>
+/// <summary>
+/// Answers the HTTP requests of the management console. The caller checks their Host and Origin. Thread-safe.
+/// </summary>
 public sealed class ConsoleSite(ConsoleOptions options)
 {
-    /// <summary>No script but the console's own can run, even if a key or value were to get into a page as markup.</summary>
+    /// <summary>
+    /// No script but the console's own can run, even if a key or value were to get into a page as markup.
+    /// </summary>
     private const string ContentPolicy =
         "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; base-uri 'none'; form-action 'self'; "
         + "frame-ancestors 'none'";

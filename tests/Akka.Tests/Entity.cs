@@ -13,7 +13,9 @@ internal sealed class Entity(ActorSystem system, string id, string? plugin)
     public Task<List<object>> RecoveredAsync() => AskAsync<List<object>>(actor => actor.Caller.Tell(actor.Recovered));
 
     /// <returns>The last sequence number.</returns>
-    /// <exception cref="InvalidDataException">The journal has rejected the events. A failure is thrown as it is.</exception>
+    /// <exception cref="InvalidDataException">
+    /// The journal has rejected the events. A failure is thrown as it is.
+    /// </exception>
     public Task<long> PersistAsync(params object[] events) =>
         AskAsync<long>(actor =>
         {

@@ -21,7 +21,9 @@ using TiKvActors.Persistence;
 
 namespace TiKvActors.Akka.Tests;
 
-/// <summary>Runs the examples of the pages in docs/start. CodeBlockTests in Host.Tests compares the marked text with the pages.</summary>
+/// <summary>
+/// Runs the examples of the pages in docs/start. CodeBlockTests in Host.Tests compares the marked text with the pages.
+/// </summary>
 [Collection(nameof(SharedCluster))]
 public sealed class ExampleTests(SharedCluster shared)
 {

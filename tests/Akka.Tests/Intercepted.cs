@@ -3,7 +3,9 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Akka.Tests;
 
-/// <summary>Wraps a client, so that a test can count or spoil the calls of its <see cref="ITransactionClient"/>.</summary>
+/// <summary>
+/// Wraps a client, so that a test can count or spoil the calls of its <see cref="ITransactionClient"/>.
+/// </summary>
 public class Intercepted : DispatchProxy, ITikvClient
 {
     private ITikvClient _inner = null!;

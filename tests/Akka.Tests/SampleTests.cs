@@ -73,7 +73,9 @@ public sealed class SampleTests(ITestOutputHelper output) : IDisposable
         _http.Dispose();
     }
 
-    /// <summary>Calls each account until it answers. Akka.Cluster.Sharding loses the messages to a node that has died.</summary>
+    /// <summary>
+    /// Calls each account until it answers. Akka.Cluster.Sharding loses the messages to a node that has died.
+    /// </summary>
     private static Task ForEachAccountAsync(Func<int, Task<bool>> call) =>
         Parallel.ForAsync(0, Accounts, new ParallelOptions { MaxDegreeOfParallelism = 100 }, async (account, _) =>
             await Eventually.TrueAsync(() => call(account), $"an answer of account {account}")

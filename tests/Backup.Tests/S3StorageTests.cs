@@ -14,7 +14,9 @@ public sealed class S3StorageTests : IAsyncLifetime
 
     public async Task DisposeAsync() => await _server.DisposeAsync();
 
-    /// <summary>After a lost answer, the second attempt to create the manifest finds the manifest of the first one.</summary>
+    /// <summary>
+    /// After a lost answer, the second attempt to create the manifest finds the manifest of the first one.
+    /// </summary>
     [Theory]
     [InlineData(S3Fault.SlowDown)]
     [InlineData(S3Fault.BadGateway)]

@@ -18,7 +18,10 @@ internal static class Samples
     public static RowRange Range(string start, string end) =>
         new(KeyKind.Raw, null, ByteString.Empty, Bytes(start), Bytes(end));
 
-    /// <summary>Writes a data file, and returns the content of its manifest. All that encryption must hide has the word "secret".</summary>
+    /// <summary>
+    /// Writes a data file, and returns the content of its manifest. All that encryption must hide has the word
+    /// "secret".
+    /// </summary>
     public static async Task<Content> WriteRowsAsync(BackupFiles files)
     {
         var rows = new ArrayBufferWriter<byte>();

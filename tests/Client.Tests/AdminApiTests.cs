@@ -139,7 +139,8 @@ public class AdminApiTests
     }
 
     /// <summary>
-    /// In API mode v1, the search starts at the empty key. A retry must not take this key for the end of the last region.
+    /// In API mode v1, the search starts at the empty key. A retry must not take this key for the end of the last
+    /// region.
     /// </summary>
     [Theory]
     [InlineData(APIVersion.V1)]

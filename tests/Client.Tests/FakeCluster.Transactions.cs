@@ -10,8 +10,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Client.Tests;
 
 /// <summary>
-/// Executes transactional requests with the stores' own commands. All regions share their rows and their highest read timestamp. No request
-/// waits for a lock: the client asks again.
+/// Executes transactional requests with the stores' own commands. All regions share their rows and their highest read
+/// timestamp. No request waits for a lock: the client asks again.
 /// </summary>
 internal sealed partial class FakeCluster
 {

@@ -13,8 +13,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Client.Tests;
 
 /// <summary>
-/// A transport that simulates three stores and PD in memory. It checks the context of each request as a store does. With <see cref="OnKv"/>
-/// and <see cref="OnPd"/>, a test can answer, delay or lose requests.
+/// A transport that simulates three stores and PD in memory. It checks the context of each request as a store does.
+/// With <see cref="OnKv"/> and <see cref="OnPd"/>, a test can answer, delay or lose requests.
 /// </summary>
 internal sealed partial class FakeCluster : ITransport
 {
@@ -69,7 +69,9 @@ internal sealed partial class FakeCluster : ITransport
     /// <summary>The URL of the node that runs PD; empty if the cluster doesn't tell it.</summary>
     public string LeaderUrl { get; set; } = "";
 
-    /// <summary>Called first for each request to a store. The cluster answers if this is null or returns null.</summary>
+    /// <summary>
+    /// Called first for each request to a store. The cluster answers if this is null or returns null.
+    /// </summary>
     public KvHandler? OnKv { get; set; }
 
     /// <summary>Called first for each request to PD. The cluster answers if this is null or returns null.</summary>
@@ -81,11 +83,14 @@ internal sealed partial class FakeCluster : ITransport
 
     public ConcurrentQueue<(string Address, IPdRequest Request)> PdRequests { get; } = new();
 
-    /// <summary>The maximum number of pairs in a response. Stores refuse larger responses as if they were busy. Null: no limit.</summary>
+    /// <summary>
+    /// The maximum number of pairs in a response. Stores refuse larger responses as if they were busy. Null: no limit.
+    /// </summary>
     public int? MaxPairs { get; set; }
 
     /// <summary>
-    /// The clock for timestamps and clients. Null: clients use the system clock, and timestamps count up from a fixed time.
+    /// The clock for timestamps and clients. Null: clients use the system clock, and timestamps count up from a fixed
+    /// time.
     /// </summary>
     public TimeProvider? Time { get; set; }
 
@@ -129,7 +134,9 @@ internal sealed partial class FakeCluster : ITransport
         return await ConnectAsync((change?.Invoke(options) ?? options) with { Endpoints = endpoints });
     }
 
-    /// <summary>Returns a connected client with exactly these options. Its endpoint is n1:1 unless they name others.</summary>
+    /// <summary>
+    /// Returns a connected client with exactly these options. Its endpoint is n1:1 unless they name others.
+    /// </summary>
     public Task<TikvClient> ConnectAsync(TikvClientOptions options) =>
         TikvClient.OpenAsync(() => NewClient(options), default);
 
@@ -139,7 +146,9 @@ internal sealed partial class FakeCluster : ITransport
 
     public void Split(string userKey) => Split(RegionKeyOf(userKey));
 
-    /// <summary>Splits the region that contains the key. The right part gets a new id, and both parts get a higher version.</summary>
+    /// <summary>
+    /// Splits the region that contains the key. The right part gets a new id, and both parts get a higher version.
+    /// </summary>
     public void Split(ByteString key)
     {
         lock (_lock)

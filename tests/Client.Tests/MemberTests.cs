@@ -31,7 +31,8 @@ public class MemberTests
     }
 
     /// <summary>
-    /// The refusal also shows that the earlier attempt had no effect: a change that was already made is accepted when it is repeated.
+    /// The refusal also shows that the earlier attempt had no effect: a change that was already made is accepted when
+    /// it is repeated.
     /// </summary>
     [Fact]
     public async Task Member_change_that_is_refused_after_a_lost_response_has_failed()

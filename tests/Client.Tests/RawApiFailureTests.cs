@@ -588,7 +588,9 @@ public class RawApiFailureTests
         Assert.Equal("moved:9", _cluster.KvRequests.Last().Address);
     }
 
-    /// <summary>The request spent the time of an attempt in the client's own queue. That says nothing about the store.</summary>
+    /// <summary>
+    /// The request spent the time of an attempt in the client's own queue. That says nothing about the store.
+    /// </summary>
     [Fact]
     public async Task Request_that_was_not_sent_in_time_does_not_mark_its_store_as_silent()
     {

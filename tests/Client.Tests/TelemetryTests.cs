@@ -8,7 +8,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests;
 
-/// <summary>Tests spans, metrics and the log. Listeners hear all tests of the process, so these look only at their own trace.</summary>
+/// <summary>
+/// Tests spans, metrics and the log. Listeners hear all tests of the process, so these look only at their own trace.
+/// </summary>
 public sealed class TelemetryTests : IDisposable, ILoggerFactory, ILogger
 {
     private readonly FakeCluster _cluster = new();

@@ -83,7 +83,9 @@ public class TimestampClientTests
         await Assert.ThrowsAsync<ArgumentOutOfRangeException>(() => admin.GetTimestampsAsync((1 << 18) + 1));
     }
 
-    /// <summary>The first caller's request is repeated for this caller alone. The second caller waits for the next request.</summary>
+    /// <summary>
+    /// The first caller's request is repeated for this caller alone. The second caller waits for the next request.
+    /// </summary>
     [Fact]
     public async Task Request_with_a_lost_response_is_repeated_with_the_same_callers()
     {

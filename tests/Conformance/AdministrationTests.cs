@@ -16,7 +16,8 @@ using Change = TiKvActors.Protocol.ClusterChangeRequest.Types.Change;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests administration over gRPC: through a node in an application, and through a member without a store, which forwards the requests.
+/// Tests administration over gRPC: through a node in an application, and through a member without a store, which
+/// forwards the requests.
 /// </summary>
 public sealed class AdministrationTests(AdministrationTests.Cluster cluster)
     : IClassFixture<AdministrationTests.Cluster>

@@ -8,7 +8,9 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Conformance;
 
-/// <summary>Tests that clients use the addresses that nodes advertise, even if the nodes listen on other ports.</summary>
+/// <summary>
+/// Tests that clients use the addresses that nodes advertise, even if the nodes listen on other ports.
+/// </summary>
 public sealed class AdvertisedAddressTests : IAsyncLifetime
 {
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
@@ -79,7 +81,10 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
         Assert.Equal($"http://localhost:{mapped[0].Pd}", Assert.Single(members.Leader.ClientUrls));
     }
 
-    /// <summary>Runs three members of the meta group on one machine, with ports in no particular order. One of them has no store.</summary>
+    /// <summary>
+    /// Runs three members of the meta group on one machine, with ports in no particular order. One of them has no
+    /// store.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Every_node_reports_the_addresses_of_all_nodes_on_any_ports()

@@ -10,8 +10,8 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests how many responses a <c>BatchCommands</c> stream buffers for a client that doesn't read them, and how the stream ends when its
-/// store stops.
+/// Tests how many responses a <c>BatchCommands</c> stream buffers for a client that doesn't read them, and how the
+/// stream ends when its store stops.
 /// </summary>
 public sealed class BatchStreamTests : IAsyncLifetime
 {

@@ -1,7 +1,8 @@
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// The addresses at which a playground of three stores serves TiKV's clients. node/cluster.js reads the properties by these names.
+/// The addresses at which a playground of three stores serves TiKV's clients. node/cluster.js reads the properties by
+/// these names.
 /// </summary>
 internal sealed record ClusterPorts(string[] Pds, string[] Stores, string[] Statuses)
 {

@@ -8,8 +8,8 @@ using TiKvActors.Tests.Shared;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests connections that begin with unusual or invalid bytes, end without notice, or don't read responses, and both versions of HTTP on
-/// one port.
+/// Tests connections that begin with unusual or invalid bytes, end without notice, or don't read responses, and both
+/// versions of HTTP on one port.
 /// </summary>
 [Collection(AloneCollection.Name)]
 public sealed class ConnectionTests : IAsyncLifetime
@@ -17,7 +17,9 @@ public sealed class ConnectionTests : IAsyncLifetime
     private static readonly byte[] _preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8.ToArray();
     private static readonly byte[] _noSettings = [0, 0, 0, 4, 0, 0, 0, 0, 0];
 
-    /// <summary>Shorter than Kestrel's own shutdown timeout: after 30 s Kestrel would cut the remaining connections.</summary>
+    /// <summary>
+    /// Shorter than Kestrel's own shutdown timeout: after 30 s Kestrel would cut the remaining connections.
+    /// </summary>
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(20);
 
     private TestServer _server = null!;
@@ -38,7 +40,9 @@ public sealed class ConnectionTests : IAsyncLifetime
         }
     }
 
-    /// <summary>The actor protocol accepts a host name, too, and by default a node uses one host setting for both.</summary>
+    /// <summary>
+    /// The actor protocol accepts a host name, too, and by default a node uses one host setting for both.
+    /// </summary>
     [Fact]
     public async Task Port_can_be_bound_by_host_name()
     {

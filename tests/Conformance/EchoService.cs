@@ -6,8 +6,8 @@ using TiKvActors.Hosting.Grpc.Services;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Echoes messages, counts its calls, and delays or fails a call as its messages ask. Returns the metadata of the call both before and
-/// after the messages.
+/// Echoes messages, counts its calls, and delays or fails a call as its messages ask. Returns the metadata of the call
+/// both before and after the messages.
 /// </summary>
 internal sealed class EchoService : Echo.EchoBase
 {

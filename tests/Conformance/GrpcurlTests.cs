@@ -4,8 +4,8 @@ using TiKvActors.Host.Tests;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests the services with <c>grpcurl</c>, as an administrator uses it: without <c>.proto</c> files, so that it learns the services by
-/// reflection, and with requests in JSON.
+/// Tests the services with <c>grpcurl</c>, as an administrator uses it: without <c>.proto</c> files, so that it learns
+/// the services by reflection, and with requests in JSON.
 /// </summary>
 public sealed class GrpcurlTests
 {

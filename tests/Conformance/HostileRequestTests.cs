@@ -5,7 +5,8 @@ using TiKvActors.Tests.Shared;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Sends invalid requests. Each must get a status and use no more memory than its bytes, and the next request must be served.
+/// Sends invalid requests. Each must get a status and use no more memory than its bytes, and the next request must be
+/// served.
 /// </summary>
 [Collection(AloneCollection.Name)]
 public sealed class HostileRequestTests : IAsyncLifetime

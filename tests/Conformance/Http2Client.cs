@@ -91,7 +91,9 @@ internal sealed class Http2Client : IDisposable
         params (string Name, string Value)[] headers
     ) => CallAsync(method, new ByteArrayContent(body), headers);
 
-    /// <summary>Returns the gRPC status. It is in the headers if the response has no message, otherwise in the trailers.</summary>
+    /// <summary>
+    /// Returns the gRPC status. It is in the headers if the response has no message, otherwise in the trailers.
+    /// </summary>
     public static (int Status, string Message) StatusOf(HttpResponseMessage response)
     {
         var headers = response.Headers.Contains("grpc-status") ? response.Headers : response.TrailingHeaders;

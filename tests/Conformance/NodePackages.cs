@@ -1,6 +1,8 @@
 namespace TiKvActors.Conformance;
 
-/// <summary>Installs the packages from node/package-lock.json for Node.js, in the output directory of the tests.</summary>
+/// <summary>
+/// Installs the packages from node/package-lock.json for Node.js, in the output directory of the tests.
+/// </summary>
 internal static class NodePackages
 {
     private static readonly Lazy<string?> _unavailable = new(Install);

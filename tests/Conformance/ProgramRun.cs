@@ -5,8 +5,9 @@ using System.Text.RegularExpressions;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// One run of a program in node/ or python/. The program prints the outcome of each of its cases. A test class starts the run in its first
-/// test and not in a fixture, because the time of a fixture would be missing from the list of the slowest classes.
+/// One run of a program in node/ or python/. The program prints the outcome of each of its cases. A test class starts
+/// the run in its first test and not in a fixture, because the time of a fixture would be missing from the list of the
+/// slowest classes.
 /// </summary>
 internal sealed partial class ProgramRun
 {

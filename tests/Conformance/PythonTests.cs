@@ -1,7 +1,8 @@
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests the server with gRPC's C core, where it differs from @grpc/grpc-js. python/core.py contains the cases, and runs all of them once.
+/// Tests the server with gRPC's C core, where it differs from @grpc/grpc-js. python/core.py contains the cases, and
+/// runs all of them once.
 /// </summary>
 public sealed class PythonTests
 {
@@ -18,7 +19,9 @@ public sealed class PythonTests
     public async Task Python_client_leaves_no_calls_or_connections_behind(int errors) =>
         Assert.True((await _run.Value).Errors.Count == errors, string.Join('\n', (await _run.Value).Errors));
 
-    /// <summary>Runs the program against a server with the echo service, and returns the errors that the server has logged, too.</summary>
+    /// <summary>
+    /// Runs the program against a server with the echo service, and returns the errors that the server has logged, too.
+    /// </summary>
     private static async Task<(ProgramRun Run, List<string> Errors)> RunAsync()
     {
         await using var server = await TestServer.StartAsync();

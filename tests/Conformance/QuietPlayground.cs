@@ -3,8 +3,8 @@ using TiKvActors.Host.Tests;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Starts playgrounds without PD's schedulers, for cases that assert a leader's first response. Otherwise PD could move the leader between
-/// the lookup and the request. node/kv.js tests clients while leaders move.
+/// Starts playgrounds without PD's schedulers, for cases that assert a leader's first response. Otherwise PD could move
+/// the leader between the lookup and the request. node/kv.js tests clients while leaders move.
 /// </summary>
 internal static class QuietPlayground
 {

@@ -6,7 +6,8 @@ using TiKvActors.Tests.Shared;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests how long a store that has transferred its leaderships keeps running, to redirect clients that don't know the new leaders yet.
+/// Tests how long a store that has transferred its leaderships keeps running, to redirect clients that don't know the
+/// new leaders yet.
 /// </summary>
 public sealed class RedirectionsTests
 {

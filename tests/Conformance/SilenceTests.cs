@@ -9,7 +9,9 @@ using TiKvActors.Protocol.Tikvpb;
 
 namespace TiKvActors.Conformance;
 
-/// <summary>Tests a node whose store doesn't serve and whose PD never answers. Clients without a deadline must get an error.</summary>
+/// <summary>
+/// Tests a node whose store doesn't serve and whose PD never answers. Clients without a deadline must get an error.
+/// </summary>
 public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<SilenceTests.Node>
 {
     [Theory]
@@ -31,7 +33,9 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
         Assert.Equal((int)StatusCode.Unavailable, Http2Client.StatusOf(response).Status);
     }
 
-    /// <summary>The protobuf package's own parser trusts this length, and would allocate as much memory as later bytes claim.</summary>
+    /// <summary>
+    /// The protobuf package's own parser trusts this length, and would allocate as much memory as later bytes claim.
+    /// </summary>
     [Fact]
     public async Task A_hostile_length_in_a_nested_message_is_refused()
     {

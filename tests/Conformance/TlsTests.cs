@@ -5,7 +5,9 @@ using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Conformance;
 
-/// <summary>Tests TLS with both versions of HTTP, client certificates, and certificate files that change while the server runs.</summary>
+/// <summary>
+/// Tests TLS with both versions of HTTP, client certificates, and certificate files that change while the server runs.
+/// </summary>
 public sealed class TlsTests : IDisposable
 {
     private readonly TemporaryDirectory _directory = new();

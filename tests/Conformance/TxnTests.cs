@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests clients of transactions on a playground of API mode v2 (the cases are in node/txn.js, calls.js and gc.js, and in python/txn.py),
-/// and on one of API mode v1 (node/txnv1.js).
+/// Tests clients of transactions on a playground of API mode v2 (the cases are in node/txn.js, calls.js and gc.js, and
+/// in python/txn.py), and on one of API mode v1 (node/txnv1.js).
 /// </summary>
 public sealed class TxnTests
 {
@@ -55,7 +55,8 @@ public sealed class TxnTests
     private static async Task<Dictionary<string, ProgramRun>> RunAsync(string api, params string[] programs)
     {
         var offset = PlaygroundProcess.FreePortOffset();
-        // Some cases make other calls while a lock request waits. That wait must last until they end it, not for the default of a second.
+        // Some cases make other calls while a lock request waits. That wait must last until they end it, not for the
+        // default of a second.
         await using var playground = await QuietPlayground.StartAsync(
             api,
             offset,
@@ -81,8 +82,8 @@ public sealed class TxnTests
     }
 
     /// <summary>
-    /// Returns the descriptors of the .proto files, each after the files that it imports, for clients that load descriptors instead of
-    /// .proto files.
+    /// Returns the descriptors of the .proto files, each after the files that it imports, for clients that load
+    /// descriptors instead of .proto files.
     /// </summary>
     private static List<string> Files()
     {

@@ -9,7 +9,8 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Conformance;
 
 /// <summary>
-/// Tests the calls that a node makes to warm up. If they failed or were missing, only a longer wait of the first clients would show it.
+/// Tests the calls that a node makes to warm up. If they failed or were missing, only a longer wait of the first
+/// clients would show it.
 /// </summary>
 public sealed class WarmUpTests
 {

@@ -7,7 +7,9 @@ internal sealed class ClockShift(string file)
         Gcc.Compile("clockshift.c", "clockshift.so", "-shared", "-fPIC")
     );
 
-    /// <summary>Returns the environment variables for the process. Its clock is right until <see cref="Set"/> is called.</summary>
+    /// <summary>
+    /// Returns the environment variables for the process. Its clock is right until <see cref="Set"/> is called.
+    /// </summary>
     public IReadOnlyDictionary<string, string> Start()
     {
         Set(TimeSpan.Zero);

@@ -11,7 +11,9 @@ internal sealed record CrashOptions
 
     public int Seed { get; init; } = 1;
 
-    /// <summary>Whether to bring the directory into a state that a power loss could have left, after each kill.</summary>
+    /// <summary>
+    /// Whether to bring the directory into a state that a power loss could have left, after each kill.
+    /// </summary>
     public bool PowerLoss { get; init; }
 
     /// <summary>What happens to bytes that were appended but not synced, see <see cref="FaultFs.LosePower"/>.</summary>
@@ -22,9 +24,9 @@ internal sealed record CrashOptions
 }
 
 /// <summary>
-/// Kills a playground with <c>kill -9</c> during a write load, again and again with the same data. After each restart, all acknowledged
-/// writes must be stored, and every other write must be stored completely or not at all. At the end the replicas must be equal. Some rounds
-/// kill the playground while it starts.
+/// Kills a playground with <c>kill -9</c> during a write load, again and again with the same data. After each restart,
+/// all acknowledged writes must be stored, and every other write must be stored completely or not at all. At the end
+/// the replicas must be equal. Some rounds kill the playground while it starts.
 /// </summary>
 internal sealed class CrashRun : IDisposable
 {

@@ -173,7 +173,9 @@ public sealed class DamageTests
         Assert.Equal(0, await playground.TerminateAsync());
     }
 
-    /// <summary>Checks that all rows can be read. The client sees no error, not even from the read that finds the damage.</summary>
+    /// <summary>
+    /// Checks that all rows can be read. The client sees no error, not even from the read that finds the damage.
+    /// </summary>
     private static async Task RowsAreThereAsync(IRawClient client)
     {
         for (var i = 0; i < Rows; i++)
@@ -195,7 +197,9 @@ public sealed class DamageTests
         return flipped;
     }
 
-    /// <summary>Damages a file of the store so that the store can't be opened. A second call repairs the file.</summary>
+    /// <summary>
+    /// Damages a file of the store so that the store can't be opened. A second call repairs the file.
+    /// </summary>
     private static void Ruin(string root, int store)
     {
         var file = Path.Combine(root, $"store-{store}", "raft", "CURRENT");

@@ -158,8 +158,8 @@ public sealed class FaultFsTests
     }
 
     /// <summary>
-    /// This test kills RocksDB while it begins a new log or writes its MANIFEST, which <see cref="CrashTests"/> seldom does. The moment of
-    /// a kill can't be repeated, so the test has no seed.
+    /// This test kills RocksDB while it begins a new log or writes its MANIFEST, which <see cref="CrashTests"/> seldom
+    /// does. The moment of a kill can't be repeated, so the test has no seed.
     /// </summary>
     [GccFact]
     public async Task Data_engine_keeps_synced_writes_and_leaves_no_gap_whenever_the_power_fails()

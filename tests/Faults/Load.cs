@@ -5,8 +5,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Faults;
 
 /// <summary>
-/// Writers that each use their own keys and know which values these may have: the last acknowledged one, or one from a later attempt whose
-/// outcome is unknown. A call that reports a failure without effect must not have had any effect.
+/// Writers that each use their own keys and know which values these may have: the last acknowledged one, or one from a
+/// later attempt whose outcome is unknown. A call that reports a failure without effect must not have had any effect.
 /// </summary>
 internal sealed class Load(int writers, int seed)
 {
@@ -17,7 +17,8 @@ internal sealed class Load(int writers, int seed)
     public long Acknowledged => _writers.Sum(w => Volatile.Read(ref w.Acknowledgements));
 
     /// <summary>
-    /// The number of attempts with an unknown outcome for which <see cref="VerifyAsync"/> found that they had taken effect.
+    /// The number of attempts with an unknown outcome for which <see cref="VerifyAsync"/> found that they had taken
+    /// effect.
     /// </summary>
     public int UnknownThatHappened { get; private set; }
 
@@ -28,8 +29,8 @@ internal sealed class Load(int writers, int seed)
         Task.WhenAll(_writers.Select(w => w.RunAsync(client, stop)));
 
     /// <summary>
-    /// Every writer writes until it is stopped. After a failure it reads its keys to find out whether the write has taken effect, checks
-    /// that this is what the failure said, and continues.
+    /// Every writer writes until it is stopped. After a failure it reads its keys to find out whether the write has
+    /// taken effect, checks that this is what the failure said, and continues.
     /// </summary>
     /// <exception cref="LostWriteException"/>
     public Task GoOnAsync(IRawClient client, CancellationToken stop) =>
@@ -38,7 +39,9 @@ internal sealed class Load(int writers, int seed)
     /// <summary>The number of writes that failed without effect, and said so.</summary>
     public int Failed => _writers.Sum(w => Volatile.Read(ref w.Failures));
 
-    /// <summary>Checks that every acknowledged write is stored, and that every other write is stored completely or not at all.</summary>
+    /// <summary>
+    /// Checks that every acknowledged write is stored, and that every other write is stored completely or not at all.
+    /// </summary>
     /// <exception cref="LostWriteException"/>
     public async Task VerifyAsync(IRawClient client)
     {
@@ -69,9 +72,9 @@ internal sealed class Load(int writers, int seed)
         private int _number;
 
         /// <summary>
-        /// The values of the attempts with an unknown outcome since the last acknowledged write. If a read doesn't find such a value, it
-        /// can still appear later: a log entry that waits for a disk is committed when the disk works again. It can't appear after the next
-        /// acknowledged write, because that write comes later in the log.
+        /// The values of the attempts with an unknown outcome since the last acknowledged write. If a read doesn't find
+        /// such a value, it can still appear later: a log entry that waits for a disk is committed when the disk works
+        /// again. It can't appear after the next acknowledged write, because that write comes later in the log.
         /// </summary>
         private readonly HashSet<string> _mayStillHappen = [];
 
@@ -241,7 +244,9 @@ internal sealed class Load(int writers, int seed)
     }
 }
 
-/// <summary>Thrown when a swap fails because an attempt with an unknown outcome has taken effect since its key was read.</summary>
+/// <summary>
+/// Thrown when a swap fails because an attempt with an unknown outcome has taken effect since its key was read.
+/// </summary>
 internal sealed class SwapLateException(string? found) : Exception
 {
     public string? Found => found;

@@ -4,7 +4,9 @@ using Xunit.Abstractions;
 
 namespace TiKvActors.Faults;
 
-/// <summary>A cluster of one process, whose clock can be wrong, and whose directory can be copied and put back.</summary>
+/// <summary>
+/// A cluster of one process, whose clock can be wrong, and whose directory can be copied and put back.
+/// </summary>
 internal sealed class LoneNode : IAsyncDisposable
 {
     private readonly TemporaryDirectory _folder = new();
@@ -35,7 +37,9 @@ internal sealed class LoneNode : IAsyncDisposable
 
     public Task<TikvClient> ConnectAsync() => TikvClient.ConnectAsync(Cluster.Endpoints);
 
-    /// <param name="whileRunning">If true, the copy is like a snapshot of the disk. Otherwise the node is stopped for it.</param>
+    /// <param name="whileRunning">
+    /// If true, the copy is like a snapshot of the disk. Otherwise the node is stopped for it.
+    /// </param>
     public async Task CopyAsync(bool whileRunning)
     {
         await (whileRunning ? Cluster[0].SignalAsync("STOP") : Cluster[0].TerminateAsync());

@@ -6,11 +6,11 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Faults;
 
 /// <summary>
-/// Runs in a separate process that uses <see cref="FaultFs"/>. It executes one step after the other in a directory, prints "done" and waits
-/// to be killed. Steps: <c>file NAME TEXT</c> (writes and syncs a file), <c>durable-file NAME TEXT</c> (writes it with
-/// <c>DurableFile</c>), <c>append NAME TEXT</c> (without a sync), <c>rename OLD NEW</c>, <c>delete NAME</c>, <c>names</c> (syncs the
-/// directory), <c>row KEY</c> (writes to a store's data engine without a sync), <c>sync-rows</c>, <c>endless-rows</c> (runs
-/// <see cref="RowWriter"/>, and is never done).
+/// Runs in a separate process that uses <see cref="FaultFs"/>. It executes one step after the other in a directory,
+/// prints "done" and waits to be killed. Steps: <c>file NAME TEXT</c> (writes and syncs a file), <c>durable-file NAME
+/// TEXT</c> (writes it with <c>DurableFile</c>), <c>append NAME TEXT</c> (without a sync), <c>rename OLD NEW</c>,
+/// <c>delete NAME</c>, <c>names</c> (syncs the directory), <c>row KEY</c> (writes to a store's data engine without a
+/// sync), <c>sync-rows</c>, <c>endless-rows</c> (runs <see cref="RowWriter"/>, and is never done).
 /// </summary>
 internal static class Probe
 {

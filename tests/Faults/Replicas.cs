@@ -12,13 +12,14 @@ namespace TiKvActors.Faults;
 internal static class Replicas
 {
     /// <summary>
-    /// Checks that every region has the same content in all stores of a playground that isn't running. If a follower was stopped before it
-    /// applied the last entries, runs the playground until it has applied them.
+    /// Checks that every region has the same content in all stores of a playground that isn't running. If a follower
+    /// was stopped before it applied the last entries, runs the playground until it has applied them.
     /// </summary>
     /// <exception cref="LostWriteException">Replicas differ.</exception>
     public static async Task CheckAsync(string root, Func<Task<PlaygroundProcess>> start)
     {
-        // PD may still move a leader between the regions' hibernation and the stop. The new leader's first entry then needs another run.
+        // PD may still move a leader between the regions' hibernation and the stop. The new leader's first entry then
+        // needs another run.
         const int maxRuns = 3;
         for (var runs = 0; !AreEqual(root); runs++)
         {
@@ -33,7 +34,9 @@ internal static class Replicas
         }
     }
 
-    /// <summary>Waits until all peers of all stores hibernate. A peer does so only when it has applied its leader's whole log.</summary>
+    /// <summary>
+    /// Waits until all peers of all stores hibernate. A peer does so only when it has applied its leader's whole log.
+    /// </summary>
     private static async Task AllHibernateAsync(PlaygroundProcess playground)
     {
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoints);
@@ -75,7 +78,9 @@ internal static class Replicas
         return true;
     }
 
-    /// <summary>Reads a store's replicas. Leaves out the meta group, in which PD writes until the moment when it stops.</summary>
+    /// <summary>
+    /// Reads a store's replicas. Leaves out the meta group, in which PD writes until the moment when it stops.
+    /// </summary>
     private static List<Replica> Read(string directory)
     {
         using var engines = StoreEngines.Open(directory);

@@ -9,8 +9,9 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Faults;
 
 /// <summary>
-/// Writes a row for each applied index to a data engine, until its process is killed. The write buffers are so small that RocksDB begins a
-/// new log every few milliseconds. Prints the applied index that it finds at the start, and then each one that it has synced.
+/// Writes a row for each applied index to a data engine, until its process is killed. The write buffers are so small
+/// that RocksDB begins a new log every few milliseconds. Prints the applied index that it finds at the start, and then
+/// each one that it has synced.
 /// </summary>
 internal static class RowWriter
 {
@@ -18,7 +19,9 @@ internal static class RowWriter
     private const int RowsPerSync = 60;
     private const int RowsPerIngestion = 170;
 
-    /// <summary>The number of rows, counting back from the applied index, that the writer checks when it opens the engine.</summary>
+    /// <summary>
+    /// The number of rows, counting back from the applied index, that the writer checks when it opens the engine.
+    /// </summary>
     private const ulong CheckedRows = 10_000;
 
     private static readonly ColumnFamily[] _families = [ColumnFamily.Default, ColumnFamily.Lock, ColumnFamily.Write];

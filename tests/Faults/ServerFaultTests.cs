@@ -48,8 +48,8 @@ public sealed class ServerFaultTests(ITestOutputHelper print)
         Assert.Contains("TKA414", cluster[pd].Output, StringComparison.Ordinal);
         await cluster.AreMembersAsync(0, 1, 2);
 
-        // The clock of the next PD is two hours behind the timestamps that were issued. So is the clock of the first PD's node when it
-        // is back.
+        // The clock of the next PD is two hours behind the timestamps that were issued. So is the clock of the first
+        // PD's node when it is back.
         await cluster[pd].KillAsync();
         await load.ProgressAsync();
         await cluster.StartAsync(pd);
@@ -66,7 +66,8 @@ public sealed class ServerFaultTests(ITestOutputHelper print)
     public async Task Cluster_survives_a_full_disk_on_the_PD_node_and_recovers()
     {
         using var fs = new FaultFs();
-        // With the default reserve, the store would refuse writes before its disk is full. This test needs a disk that is really full.
+        // With the default reserve, the store would refuse writes before its disk is full. This test needs a disk that
+        // is really full.
         await using var cluster = new ServerCluster(3, print)
         {
             Root = fs.Root,

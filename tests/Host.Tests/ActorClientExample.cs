@@ -4,7 +4,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Raw requests by messages, as docs/start/applications.md and the README of src/ActorProtocol show them.</summary>
+/// <summary>
+/// Raw requests by messages, as docs/start/applications.md and the README of src/ActorProtocol show them.
+/// </summary>
 internal static class ActorClientExample
 {
     public static async Task RunAsync(ActorSystem system, string node, TextWriter console)

@@ -4,7 +4,9 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Writes and requests timestamps. Acknowledged writes must not be lost, and timestamps must be in order.</summary>
+/// <summary>
+/// Writes and requests timestamps. Acknowledged writes must not be lost, and timestamps must be in order.
+/// </summary>
 internal sealed class ClusterLoad : IAsyncDisposable
 {
     private static readonly byte[] _key = "count"u8.ToArray();

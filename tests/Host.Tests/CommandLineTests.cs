@@ -131,8 +131,8 @@ public class CommandLineTests(SharedPlayground cluster)
     }
 
     /// <summary>
-    /// With piped input, no user can react to an error. The remaining commands would run without the failed one, and could commit half of a
-    /// transaction.
+    /// With piped input, no user can react to an error. The remaining commands would run without the failed one, and
+    /// could commit half of a transaction.
     /// </summary>
     [Theory]
     [InlineData("put piped:a 1\nbegin\nput piped:b 1\ninsert piped:a 2\ncommit\nput piped:c 1", 1)]

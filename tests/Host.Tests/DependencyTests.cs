@@ -3,7 +3,9 @@ using ArchUnitNET.Loader;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Checks that projects and folders depend on each other only as docs/internals/architecture.md allows.</summary>
+/// <summary>
+/// Checks that projects and folders depend on each other only as docs/internals/architecture.md allows.
+/// </summary>
 public class DependencyTests
 {
     // Applications use these namespaces, so a folder below may use the public types in them.

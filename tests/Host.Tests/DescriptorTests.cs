@@ -48,7 +48,8 @@ public sealed class DescriptorTests(ITestOutputHelper print)
 
         using (await Flood.OpenAsync(server.StorePort))
         {
-            // Administrators are still served, and a new client takes the place of connections that never made a request.
+            // Administrators are still served, and a new client takes the place of connections that never made a
+            // request.
             Assert.Equal(HttpStatusCode.OK, (await server.GetAsync("/ready")).Status);
             await using var late = await server.ConnectAsync();
             await WriteAsync(late);

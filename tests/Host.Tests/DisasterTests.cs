@@ -7,7 +7,10 @@ using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Follows the procedures of docs/operating/operations.md for nodes that have lost data, and for the loss of most nodes.</summary>
+/// <summary>
+/// Follows the procedures of docs/operating/operations.md for nodes that have lost data, and for the loss of most
+/// nodes.
+/// </summary>
 [Trait("Tier", "Full")]
 public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
 {

@@ -2,7 +2,9 @@ using System.Text.RegularExpressions;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Checks that the references in pages and comments exist, and that the sources follow CONTRIBUTING.md.</summary>
+/// <summary>
+/// Checks that the references in pages and comments exist, and that the sources follow CONTRIBUTING.md.
+/// </summary>
 public partial class DocumentationTests
 {
     /// <summary>The text of each page without its code blocks, by path.</summary>
@@ -68,7 +70,9 @@ public partial class DocumentationTests
             select $"{source.Key}: {summary.Value}"
         );
 
-    /// <summary>The generated types of protocol messages need no summary, because their proto files explain them.</summary>
+    /// <summary>
+    /// The generated types of protocol messages need no summary, because their proto files explain them.
+    /// </summary>
     [Fact]
     public void Public_type_has_a_summary()
     {

@@ -5,8 +5,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Checks that bytes pass between a shell and a cluster unchanged, or are refused, whatever the locale is. <c>tkv</c> runs as a separate
-/// process, because .NET decodes arguments, standard input and output before the program sees them.
+/// Checks that bytes pass between a shell and a cluster unchanged, or are refused, whatever the locale is. <c>tkv</c>
+/// runs as a separate process, because .NET decodes arguments, standard input and output before the program sees them.
 /// </summary>
 [Collection(nameof(SharedPlayground))]
 public class ExactBytesTests(SharedPlayground cluster)

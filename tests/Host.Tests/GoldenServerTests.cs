@@ -7,8 +7,8 @@ using Xunit.Abstractions;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Checks that this version can start with data of an earlier one. golden/meta-group is the data directory of a killed <c>tkv server</c>,
-/// which was the only member of its meta group. It was written once, by
+/// Checks that this version can start with data of an earlier one. golden/meta-group is the data directory of a killed
+/// <c>tkv server</c>, which was the only member of its meta group. It was written once, by
 /// <code>TKV_WRITE_GOLDEN=1 dotnet test tests/Host.Tests -c Release --filter GoldenServerTests</code>
 /// Never write it again: a new format gets a directory of its own.
 /// </summary>
@@ -82,7 +82,9 @@ public class GoldenServerTests(ITestOutputHelper print)
         );
     }
 
-    /// <summary>Checks what the commands of golden/README.md have written, and that the cluster takes new writes.</summary>
+    /// <summary>
+    /// Checks what the commands of golden/README.md have written, and that the cluster takes new writes.
+    /// </summary>
     private static async Task HasTheKeysAsync(ServerCluster cluster, TikvClient tikv)
     {
         Assert.Equal("a\tfirst\nlasting\tdecades\nz\tsecond", await cluster.RunAsync("raw", "scan"));
@@ -131,7 +133,9 @@ public class GoldenServerTests(ITestOutputHelper print)
     private static string Golden(string name, [CallerFilePath] string here = "") =>
         Path.Combine(Path.GetDirectoryName(here)!, "golden", name);
 
-    /// <summary>Copies a directory without the files that only a running process needs, and those that RocksDB does not need.</summary>
+    /// <summary>
+    /// Copies a directory without the files that only a running process needs, and those that RocksDB does not need.
+    /// </summary>
     private static void Copy(string from, string to)
     {
         foreach (var file in Directory.GetFiles(from, "*", SearchOption.AllDirectories))

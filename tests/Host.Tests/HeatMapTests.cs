@@ -29,7 +29,8 @@ public class HeatMapTests
 
         // A short burst, half of which is served by a leader that then steps down. After it the region hibernates.
         await WriteAsync();
-        // A verification waits for all replicas. Otherwise the next leader might still apply these writes, and count them again.
+        // A verification waits for all replicas. Otherwise the next leader might still apply these writes, and count
+        // them again.
         await client.Admin.VerifyRegionAsync(hot.Region.Id);
         var follower = hot.Region.Peers.First(peer => peer.Id != hot.Leader!.Id);
         await client.Admin.TransferLeaderAsync(hot.Region.Id, follower.StoreId);
@@ -73,7 +74,9 @@ public class HeatMapTests
             client.Monitoring.GetHeatMapAsync(new HeatMapRequest { Metric = metric });
     }
 
-    /// <summary>Returns the sum over time of the row that has exactly the range of a region; 0 if there is no such row.</summary>
+    /// <summary>
+    /// Returns the sum over time of the row that has exactly the range of a region; 0 if there is no such row.
+    /// </summary>
     private static double TotalOf(HeatMap map, Protocol.Metapb.Region region)
     {
         var row = map.Keys.IndexOf(region.StartKey);

@@ -138,7 +138,9 @@ public class ImporterTests
                 _stored[Encoding.UTF8.GetString(line.Key)] = Encoding.UTF8.GetString(line.Value);
     }
 
-    /// <summary>A terminal at which the user never types a line. Like the system call, its read can't be cancelled.</summary>
+    /// <summary>
+    /// A terminal at which the user never types a line. Like the system call, its read can't be cancelled.
+    /// </summary>
     private sealed class Terminal : TextReader
     {
         public override ValueTask<string?> ReadLineAsync(CancellationToken cancellationToken) =>

@@ -4,7 +4,9 @@ using System.Text.Json;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Sends the requests of <c>pd-ctl keyspace</c>. tests/Conformance/node/pd.js has the other pages, in API mode v1.</summary>
+/// <summary>
+/// Sends the requests of <c>pd-ctl keyspace</c>. tests/Conformance/node/pd.js has the other pages, in API mode v1.
+/// </summary>
 [Trait("Tier", "Full")]
 public sealed class KeyspacePageTests : IDisposable
 {

@@ -78,7 +78,8 @@ public class LargeTransactionTests
     }
 
     /// <summary>
-    /// Returns whether the transaction was committed. On a busy machine its heartbeats can come too late, so that readers roll it back.
+    /// Returns whether the transaction was committed. On a busy machine its heartbeats can come too late, so that
+    /// readers roll it back.
     /// </summary>
     private static async Task<bool> CommitsAsync(ITransactionClient client)
     {

@@ -14,9 +14,10 @@ using TiKvActors.Stress;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Checks with real processes that no store serves reads after its lease has expired. One client increments a counter while the test keeps
-/// reading the counter from every store. A paused store also gets reads through separate connections while another store leads. No response
-/// may be less than the last value that was acknowledged before its request.
+/// Checks with real processes that no store serves reads after its lease has expired. One client increments a counter
+/// while the test keeps reading the counter from every store. A paused store also gets reads through separate
+/// connections while another store leads. No response may be less than the last value that was acknowledged before its
+/// request.
 /// </summary>
 [Trait("Tier", "Full")]
 public class LeaseTests
@@ -32,11 +33,11 @@ public class LeaseTests
             var leader = await story.LeaderAsync();
             await story.KnockAsync(leader);
             await leader.PauseAsync();
-            // A process reads its connections in the order in which their data arrived. After it resumes, the store reads these requests
-            // before the messages from which it learns of the new leader.
+            // A process reads its connections in the order in which their data arrived. After it resumes, the store
+            // reads these requests before the messages from which it learns of the new leader.
             var first = story.KnockAsync(leader, 1);
-            // These writes succeed only after the lease has expired and another store is elected. The old leader must not answer the next
-            // reads with its old value.
+            // These writes succeed only after the lease has expired and another store is elected. The old leader must
+            // not answer the next reads with its old value.
             await story.ProgressAsync(20);
             var then = story.KnockAsync(leader);
             await story.ProgressAsync(20);
@@ -56,8 +57,8 @@ public class LeaseTests
         for (var round = 0; round < 5; round++)
         {
             await story.TransferAsync(leader);
-            // A restarted follower no longer knows the lease that it granted to the leader. It must not help to elect another leader before
-            // this lease has expired.
+            // A restarted follower no longer knows the lease that it granted to the leader. It must not help to elect
+            // another leader before this lease has expired.
             await Task.WhenAll(followers.Select(f => f.KillAsync()));
             await Task.WhenAll(followers.Select(f => f.StartAsync()));
             await story.ProgressAsync(20);
@@ -129,8 +130,8 @@ public class LeaseTests
             var directory = new TemporaryDirectory();
             var options = ProcessCluster.Options(directory.File("data"), 3, pds) with
             {
-                // The pauses are long on a busy machine. The cluster would remove the paused node, which would then restart its actor
-                // system and lose the requests that wait there.
+                // The pauses are long on a busy machine. The cluster would remove the paused node, which would then
+                // restart its actor system and lose the requests that wait there.
                 Settings =
                 [
                     "tikv.pd.split-keyspaces=off",
@@ -158,8 +159,8 @@ public class LeaseTests
         }
 
         /// <summary>
-        /// Transfers the region's leadership to a store, and returns when this store leads. Repeats the request, because a transfer to a
-        /// store that lags behind times out.
+        /// Transfers the region's leadership to a store, and returns when this store leads. Repeats the request,
+        /// because a transfer to a store that lags behind times out.
         /// </summary>
         public Task TransferAsync(NodeProcess to) =>
             Eventually.TrueAsync(
@@ -198,7 +199,9 @@ public class LeaseTests
             Assert.Empty(_wrong);
         }
 
-        /// <returns>A task that completes when the store has responded through every connection, even if only with errors.</returns>
+        /// <returns>
+        /// A task that completes when the store has responded through every connection, even if only with errors.
+        /// </returns>
         public Task KnockAsync(NodeProcess node, int each = KnocksEach) =>
             Task.WhenAll(
                 Enumerable
@@ -239,12 +242,15 @@ public class LeaseTests
                 }
                 catch (UndeterminedException)
                 {
-                    // This is the only writer, so it can safely write the same count again. ProgressAsync limits how long that may go on.
+                    // This is the only writer, so it can safely write the same count again. ProgressAsync limits how
+                    // long that may go on.
                 }
             }
         }
 
-        /// <summary>Sends a read every few milliseconds without waiting for the responses, except while the store is paused.</summary>
+        /// <summary>
+        /// Sends a read every few milliseconds without waiting for the responses, except while the store is paused.
+        /// </summary>
         private async Task AskAsync(NodeProcess node)
         {
             var open = new List<Task>();

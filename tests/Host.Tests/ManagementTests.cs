@@ -11,7 +11,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Tests a node in an application on .NET's generic host, the node's HTTP endpoints, and a member that is only a client of its cluster.
+/// Tests a node in an application on .NET's generic host, the node's HTTP endpoints, and a member that is only a client
+/// of its cluster.
 /// </summary>
 public class ManagementTests
 {
@@ -95,7 +96,8 @@ public class ManagementTests
             Assert.Equal(HttpStatusCode.Forbidden, refused.StatusCode);
         }
 
-        // When changes are allowed, an administrator can remove the node from the cluster. The application then ends with its node.
+        // When changes are allowed, an administrator can remove the node from the cluster. The application then ends
+        // with its node.
         await using (await ManagementServer.StartAsync(service.Host, settings with { AllowsChanges = true }))
         using (var http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{settings.Port}") })
         {

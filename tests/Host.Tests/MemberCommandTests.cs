@@ -6,7 +6,8 @@ using TiKvActors.Hosting;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Tests <c>ctl member</c> as a user types it, with a meta group of one member. The nodes of the added members are never started.
+/// Tests <c>ctl member</c> as a user types it, with a meta group of one member. The nodes of the added members are
+/// never started.
 /// </summary>
 public sealed class MemberCommandTests
 {

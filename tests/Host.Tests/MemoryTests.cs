@@ -45,7 +45,8 @@ public sealed class MemoryTests(ITestOutputHelper print)
             return stream.ResponseStream.Current.Responses[0].RawScan;
         });
 
-        // Clients that don't read their responses keep their memory, but only until they leave. Others are served meanwhile.
+        // Clients that don't read their responses keep their memory, but only until they leave. Others are served
+        // meanwhile.
         using (var channel = SingleServer.ChannelTo(server.StorePort))
         {
             var store = new Tikv.TikvClient(channel);
@@ -141,7 +142,9 @@ public sealed class MemoryTests(ITestOutputHelper print)
         await AssertUnharmedAsync(server);
     }
 
-    /// <summary>Lets many clients read everything at the same time. Each must get all rows, or be told that the node is busy.</summary>
+    /// <summary>
+    /// Lets many clients read everything at the same time. Each must get all rows, or be told that the node is busy.
+    /// </summary>
     private static async Task ReadAtOnceAsync(SingleServer server, Func<Tikv.TikvClient, Task<IPairsResponse>> read)
     {
         var rows = await Task.WhenAll(Enumerable.Range(0, Readers).Select(_ => ReadAsync()));

@@ -8,7 +8,9 @@ using Microsoft.AspNetCore.Server.Kestrel.Core;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Receives spans as an OpenTelemetry collector does. The field numbers are those of OTLP's trace.proto.</summary>
+/// <summary>
+/// Receives spans as an OpenTelemetry collector does. The field numbers are those of OTLP's trace.proto.
+/// </summary>
 internal sealed class OtlpReceiver : IAsyncDisposable
 {
     /// <param name="Node">The attribute <c>tikv.node</c>; null if the span has none.</param>

@@ -6,7 +6,9 @@ using System.Text.RegularExpressions;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Writes the packages, and uses them as a newcomer would: from a local folder, in projects outside of the repository.</summary>
+/// <summary>
+/// Writes the packages, and uses them as a newcomer would: from a local folder, in projects outside of the repository.
+/// </summary>
 [Trait("Tier", "Full")]
 [Collection(nameof(PackageTests))]
 public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<PackageTests.Feed>
@@ -151,7 +153,8 @@ public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<Package
             var command = $"./tkv pack --output {Packages} --version {Version} --runtimes {Runtime}";
             await using (var pack = new Shell(command, Repository.Root))
                 await pack.SucceedsAsync();
-            // This adds to the machine's sources. The packages are unpacked here, so that no later run finds them in the machine's cache.
+            // This adds to the machine's sources. The packages are unpacked here, so that no later run finds them in
+            // the machine's cache.
             var cache = Environment.GetEnvironmentVariable("NUGET_PACKAGES")
                 ?? Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".nuget", "packages");
             System.IO.File.WriteAllText(

@@ -11,19 +11,21 @@ internal sealed class PlaygroundProcess : TkvProcess
     private const int FirstManagementPort = 8558;
 
     /// <summary>
-    /// The distance between the ports of two clusters. With it, no port of one cluster is a port of another kind in the other cluster.
+    /// The distance between the ports of two clusters. With it, no port of one cluster is a port of another kind in the
+    /// other cluster.
     /// </summary>
     private const int Step = 30;
 
     /// <summary>
-    /// The ports of the first store, from which those of the other stores follow: actor protocol, PD, store, status, management.
+    /// The ports of the first store, from which those of the other stores follow: actor protocol, PD, store, status,
+    /// management.
     /// </summary>
     private static readonly int[] _firstPorts = [FirstActorPort, FirstPdPort, 20160, 20180, FirstManagementPort];
 
     /// <summary>
-    /// The offsets of this test project. Projects run at the same time, and a stopped node must find its ports free when it returns. So no
-    /// two projects share an offset, and <c>tkv bench</c> uses those from 5,000. All ports are below those of Actors.Tests, and below the
-    /// range from which the system chooses ports for outgoing connections.
+    /// The offsets of this test project. Projects run at the same time, and a stopped node must find its ports free
+    /// when it returns. So no two projects share an offset, and <c>tkv bench</c> uses those from 5,000. All ports are
+    /// below those of Actors.Tests, and below the range from which the system chooses ports for outgoing connections.
     /// </summary>
     private static readonly (int First, int Count) _offsets = typeof(PlaygroundProcess).Assembly.GetName().Name switch
     {
@@ -33,7 +35,8 @@ internal sealed class PlaygroundProcess : TkvProcess
     };
 
     /// <summary>
-    /// Counts the offsets that were tried. It begins at the process id, so that two test runs seldom try the same offset.
+    /// Counts the offsets that were tried. It begins at the process id, so that two test runs seldom try the same
+    /// offset.
     /// </summary>
     private static int _taken = Environment.ProcessId;
 

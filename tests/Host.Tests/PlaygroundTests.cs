@@ -7,7 +7,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Tests the playground as a separate process: when it is killed or terminated, when one of its stores is stopped, and when it can't start.
+/// Tests the playground as a separate process: when it is killed or terminated, when one of its stores is stopped, and
+/// when it can't start.
 /// </summary>
 public class PlaygroundTests
 {
@@ -136,7 +137,8 @@ public class PlaygroundTests
     }
 
     /// <summary>
-    /// Writes increasing numbers to one key. The stored value must be the last acknowledged one, or that of a later attempt.
+    /// Writes increasing numbers to one key. The stored value must be the last acknowledged one, or that of a later
+    /// attempt.
     /// </summary>
     private static async Task WriteAsync(
         IRawClient client,

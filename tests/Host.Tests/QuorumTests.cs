@@ -27,9 +27,9 @@ public class QuorumTests
         // Store 1 keeps running, because it has PD. Each command is a new client, and has to connect to PD first.
         await Task.WhenAll(cluster.Nodes.Skip(1).Select(n => byKill ? n.KillAsync() : n.StopAsync()));
 
-        // If store 1 was the leader, it takes a while to notice that it has lost its quorum. On a busy machine, the response to a write can
-        // also be so late that the client reports an unknown outcome. The calls are therefore repeated until they fail with the
-        // expected error.
+        // If store 1 was the leader, it takes a while to notice that it has lost its quorum. On a busy machine, the
+        // response to a write can also be so late that the client reports an unknown outcome. The calls are therefore
+        // repeated until they fail with the expected error.
         foreach (
             var failure in new[]
             {

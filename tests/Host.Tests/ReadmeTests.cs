@@ -6,7 +6,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Runs the code of the README and of the pages that it links to. CodeBlockTests compares it with them.</summary>
+/// <summary>
+/// Runs the code of the README and of the pages that it links to. CodeBlockTests compares it with them.
+/// </summary>
 [Collection(nameof(SharedPlayground))]
 public class ReadmeTests(SharedPlayground cluster)
 {

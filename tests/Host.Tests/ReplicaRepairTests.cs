@@ -11,7 +11,9 @@ using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Follows the procedures "Repair replicas that differ" and "Replace a damaged store" in docs/operating/operations.md.</summary>
+/// <summary>
+/// Follows the procedures "Repair replicas that differ" and "Replace a damaged store" in docs/operating/operations.md.
+/// </summary>
 [Trait("Tier", "Full")]
 public class ReplicaRepairTests(ITestOutputHelper print)
 {
@@ -178,7 +180,9 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         engines.Data.Write(batch);
     }
 
-    /// <summary>Overwrites 16 bytes in the largest table file of a stopped store, beyond the rows that a new leader samples.</summary>
+    /// <summary>
+    /// Overwrites 16 bytes in the largest table file of a stopped store, beyond the rows that a new leader samples.
+    /// </summary>
     private static void OverwriteBlock(string directory)
     {
         // RocksDB writes its log to table files when it is opened.

@@ -199,7 +199,9 @@ public sealed class RequestMonitoringTests : ILoggerFactory, ILogger
         return puts;
     }
 
-    /// <summary>Makes one call of a client with a sampled span, and returns that. Other tests' calls are not sampled.</summary>
+    /// <summary>
+    /// Makes one call of a client with a sampled span, and returns that. Other tests' calls are not sampled.
+    /// </summary>
     private static async Task<Activity> TraceAsync(Func<Task> call)
     {
         using var parent = new Activity("test").Start();

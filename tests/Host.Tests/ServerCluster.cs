@@ -16,7 +16,9 @@ internal sealed class ServerCluster : IAsyncDisposable
     private readonly TapNetwork? _network;
     private readonly ITestOutputHelper? _print;
 
-    /// <param name="network">Node n runs on host n + 1 of this network. Null: all nodes use this machine's loopback address.</param>
+    /// <param name="network">
+    /// Node n runs on host n + 1 of this network. Null: all nodes use this machine's loopback address.
+    /// </param>
     public ServerCluster(int nodes, ITestOutputHelper? print = null, TapNetwork? network = null)
     {
         _nodes = new TkvProcess?[nodes];
@@ -37,7 +39,8 @@ internal sealed class ServerCluster : IAsyncDisposable
     public Func<int, IReadOnlyDictionary<string, string>?> Environment { get; init; } = _ => null;
 
     /// <summary>
-    /// The directory that contains the nodes' data directories. Null: a temporary directory, which is deleted with the cluster.
+    /// The directory that contains the nodes' data directories. Null: a temporary directory, which is deleted with the
+    /// cluster.
     /// </summary>
     public string? Root { get; init; }
 
@@ -70,7 +73,9 @@ internal sealed class ServerCluster : IAsyncDisposable
     private string AddressOf(int node, int port) =>
         _network is null ? $"127.0.0.1:{port + _portOffset + node}" : $"{_network.AddressOf(node + 1)}:{port}";
 
-    /// <param name="seeds">The nodes that the node contacts to join the cluster. Null: the members of the meta group. Empty: none.</param>
+    /// <param name="seeds">
+    /// The nodes that the node contacts to join the cluster. Null: the members of the meta group. Empty: none.
+    /// </param>
     public TkvProcess Launch(int node, string arguments = "", string? seeds = null)
     {
         var seed = (seeds ?? Seeds) is { Length: > 0 } given ? $"--seed {given}" : "";
@@ -119,8 +124,8 @@ internal sealed class ServerCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Returns the output of <c>ctl cluster show</c> for one node, or for the last member if the node has no PD: members that are Up and
-    /// reachable, the number of all members, and PD's node.
+    /// Returns the output of <c>ctl cluster show</c> for one node, or for the last member if the node has no PD:
+    /// members that are Up and reachable, the number of all members, and PD's node.
     /// </summary>
     public async Task<(IReadOnlyList<string> Up, int All, string Pd)> ShowAsync(int from)
     {
@@ -154,7 +159,9 @@ internal sealed class ServerCluster : IAsyncDisposable
                 $"nodes {string.Join(", ", nodes)} are the cluster:\n{string.Join('\n', nodes.Select(n => this[n].Output))}"
         );
 
-    /// <summary>Stops the nodes, and prints the last lines of their output. xUnit shows them if the test fails.</summary>
+    /// <summary>
+    /// Stops the nodes, and prints the last lines of their output. xUnit shows them if the test fails.
+    /// </summary>
     public async ValueTask DisposeAsync()
     {
         await Task.WhenAll(_nodes.OfType<TkvProcess>().Select(n => n.DisposeAsync().AsTask()));

@@ -46,7 +46,8 @@ public class ServerTests(ITestOutputHelper print)
         await cluster.StartAsync(next);
         await cluster.AreMembersAsync(0, 1, 2);
 
-        // Pause PD's node for longer than any lease and any failure detection, then resume it. It joins the cluster again by itself.
+        // Pause PD's node for longer than any lease and any failure detection, then resume it. It joins the cluster
+        // again by itself.
         var paused = cluster.NodeAt((await cluster.ShowAsync(next)).Pd);
         await cluster[paused].SignalAsync("STOP");
         await load.TimestampsAsync(1);
@@ -197,8 +198,8 @@ public class ServerTests(ITestOutputHelper print)
     }
 
     /// <summary>
-    /// While the first node runs, the second one fails because the port is in use. After the first one was killed, the second one reports
-    /// which store has its address, and how to remove that store.
+    /// While the first node runs, the second one fails because the port is in use. After the first one was killed, the
+    /// second one reports which store has its address, and how to remove that store.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -289,8 +290,8 @@ public class ServerTests(ITestOutputHelper print)
     }
 
     /// <summary>
-    /// A rolling replacement continues as soon as a node is ready. If this node were ready, the loss of one more directory would lose
-    /// the cluster.
+    /// A rolling replacement continues as soon as a node is ready. If this node were ready, the loss of one more
+    /// directory would lose the cluster.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]

@@ -1,6 +1,8 @@
 namespace TiKvActors.Host.Tests;
 
-/// <summary>The playground of all tests that only need some cluster. They run one after the other, each with keys of its own.</summary>
+/// <summary>
+/// The playground of all tests that only need some cluster. They run one after the other, each with keys of its own.
+/// </summary>
 public sealed class SharedPlayground : IAsyncLifetime
 {
     private PlaygroundProcess _playground = null!;

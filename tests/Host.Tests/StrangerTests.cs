@@ -6,7 +6,9 @@ using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Tests a node against an attacker that can connect to the port of its actor protocol, which is open on loopback.</summary>
+/// <summary>
+/// Tests a node against an attacker that can connect to the port of its actor protocol, which is open on loopback.
+/// </summary>
 public sealed class StrangerTests
 {
     private const int LastSerializer = 40;
@@ -75,8 +77,8 @@ public sealed class StrangerTests
     }
 
     /// <summary>
-    /// Returns messages that would overflow the stack of a node that reads them with Akka's own serializers, or that follows the actor path
-    /// in them.
+    /// Returns messages that would overflow the stack of a node that reads them with Akka's own serializers, or that
+    /// follows the actor path in them.
     /// </summary>
     private static IEnumerable<object> Fatal()
     {

@@ -22,8 +22,8 @@ internal sealed class TimestampOrder
 }
 
 /// <summary>
-/// Requests timestamps from some endpoints, and keeps trying while there is no PD. Each timestamp must be greater than all that the clients
-/// with the same <see cref="TimestampOrder"/> had received before the request.
+/// Requests timestamps from some endpoints, and keeps trying while there is no PD. Each timestamp must be greater than
+/// all that the clients with the same <see cref="TimestampOrder"/> had received before the request.
 /// </summary>
 internal sealed class TimestampLoad : IAsyncDisposable
 {

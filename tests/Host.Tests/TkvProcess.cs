@@ -11,7 +11,9 @@ internal class TkvProcess : IAsyncDisposable
     private readonly List<string> _output = [];
     private readonly TaskCompletionSource<string> _ready = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <param name="within">A command that executes the command after it in the same process, such as <c>ip netns exec</c>.</param>
+    /// <param name="within">
+    /// A command that executes the command after it in the same process, such as <c>ip netns exec</c>.
+    /// </param>
     public TkvProcess(string arguments, IReadOnlyDictionary<string, string>? environment = null, string? within = null)
         : this(StartOf(arguments, environment, within)) { }
 
@@ -43,7 +45,8 @@ internal class TkvProcess : IAsyncDisposable
     }
 
     /// <summary>
-    /// Completes when the process serves clients. Fails if the process ends before that; <see cref="Output"/> then says why.
+    /// Completes when the process serves clients. Fails if the process ends before that; <see cref="Output"/> then says
+    /// why.
     /// </summary>
     public Task Ready => _ready.Task;
 

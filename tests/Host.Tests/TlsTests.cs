@@ -8,7 +8,9 @@ using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Tests a cluster and its commands over TLS, with the settings that docs/operating/operations.md shows.</summary>
+/// <summary>
+/// Tests a cluster and its commands over TLS, with the settings that docs/operating/operations.md shows.
+/// </summary>
 public sealed class TlsTests(ITestOutputHelper print) : IDisposable
 {
     private const string DocumentedDirectory = "/etc/tikvactors";
@@ -196,7 +198,9 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
         Assert.Contains(name, output, StringComparison.Ordinal);
     }
 
-    /// <summary>Returns the documented settings, with certificates for this test in place of the documented files.</summary>
+    /// <summary>
+    /// Returns the documented settings, with certificates for this test in place of the documented files.
+    /// </summary>
     private string Settings()
     {
         var page = File.ReadAllText(Path.Combine(Repository.Root, "docs", "operating", "operations.md"));

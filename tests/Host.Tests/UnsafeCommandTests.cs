@@ -4,7 +4,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Tests the dialog of <c>ctl unsafe recover</c>, on a playground that has lost one of its two stores.</summary>
+/// <summary>
+/// Tests the dialog of <c>ctl unsafe recover</c>, on a playground that has lost one of its two stores.
+/// </summary>
 [Trait("Tier", "Full")]
 public class UnsafeCommandTests
 {

@@ -188,7 +188,9 @@ public sealed class ClusterVersionTests
             }
         );
 
-    /// <summary>Starts a new process of a node, whose program supports the cluster versions up to the given one.</summary>
+    /// <summary>
+    /// Starts a new process of a node, whose program supports the cluster versions up to the given one.
+    /// </summary>
     private ClusterVersionStatus Start(string node, uint newest)
     {
         Stop(node);

@@ -203,7 +203,9 @@ public sealed class KeyspacesTests
         Assert.Equal([7ul, 9ul], new[] { merge.RegionId, merge.MergeIntoRegionId }.Order());
     }
 
-    /// <summary>Region 3 has raw keys, and regions 7 and 9 have transactional keys. Region 5 is the gap between the two kinds.</summary>
+    /// <summary>
+    /// Region 3 has raw keys, and regions 7 and 9 have transactional keys. Region 5 is the gap between the two kinds.
+    /// </summary>
     private void ReportRegionsBetweenKeyKinds(ulong size)
     {
         Report(3, "r000000", "r000001", size);

@@ -14,8 +14,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Placement.Tests;
 
 /// <summary>
-/// Sends PD random requests, many of them malformed. An exception would restart PD, and one on replay would stop the cluster for good.
-/// TKV_SEED and TKV_FUZZ_SECONDS work as for <see cref="Fuzz"/>.
+/// Sends PD random requests, many of them malformed. An exception would restart PD, and one on replay would stop the
+/// cluster for good. TKV_SEED and TKV_FUZZ_SECONDS work as for <see cref="Fuzz"/>.
 /// </summary>
 public sealed class PdFuzzTests
 {
@@ -200,7 +200,9 @@ public sealed class PdFuzzTests
                 );
         }
 
-        /// <summary>Checks that both the journal and a snapshot lead to PD's state, and goes on with one of them.</summary>
+        /// <summary>
+        /// Checks that both the journal and a snapshot lead to PD's state, and goes on with one of them.
+        /// </summary>
         private void Restart()
         {
             var snapshot = _pd.ToSnapshot();

@@ -468,7 +468,8 @@ public sealed class PdStateTests
     public void Scattering_begins_an_operator_for_each_region()
     {
         Bootstrap();
-        // Give the region a third peer. Otherwise PD begins an add-replica operator, and does not scatter a region that has an operator.
+        // Give the region a third peer. Otherwise PD begins an add-replica operator, and does not scatter a region that
+        // has an operator.
         var region = Part(4, "", "", 2);
         region.Peers.Add(new Peer { Id = 42, StoreId = 3 });
         Heartbeat(region);

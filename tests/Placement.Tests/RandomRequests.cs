@@ -12,8 +12,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Placement.Tests;
 
 /// <summary>
-/// Creates requests of every type for PD. Their ids, keys and names come from small sets, so that many of them pass PD's first checks and
-/// meet what earlier ones have left. Any field can be missing, 0 or huge.
+/// Creates requests of every type for PD. Their ids, keys and names come from small sets, so that many of them pass
+/// PD's first checks and meet what earlier ones have left. Any field can be missing, 0 or huge.
 /// </summary>
 /// <param name="regions">The regions that PD knows. Requests name them, and report changed copies.</param>
 internal sealed class RandomRequests(Random random, RegionTable regions)

@@ -9,7 +9,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement.Tests;
 
-/// <summary>Tests the states of stores, their removal, and the steps that PD sends to the leaders of their regions.</summary>
+/// <summary>
+/// Tests the states of stores, their removal, and the steps that PD sends to the leaders of their regions.
+/// </summary>
 public sealed class StoreRegistryTests
 {
     private const ulong Cluster = 42;
@@ -91,7 +93,9 @@ public sealed class StoreRegistryTests
         Assert.Equal("c:1", Status(1).Store.Address);
     }
 
-    /// <summary>All machines were restarted and got new addresses. Each store repeats its registration until it succeeds.</summary>
+    /// <summary>
+    /// All machines were restarted and got new addresses. Each store repeats its registration until it succeeds.
+    /// </summary>
     [Fact]
     public void Stores_may_exchange_their_addresses()
     {
@@ -109,7 +113,9 @@ public sealed class StoreRegistryTests
         Assert.Equal(ErrorType.DuplicatedEntry, Register(4, "a:1").Error.Type);
     }
 
-    /// <summary>PD has either registered the original itself, or has just started and has not heard from it yet.</summary>
+    /// <summary>
+    /// PD has either registered the original itself, or has just started and has not heard from it yet.
+    /// </summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
@@ -148,7 +154,8 @@ public sealed class StoreRegistryTests
         _now += TimeSpan.FromSeconds(0.1);
         Assert.Null(Register(1, "b:1", process: 11).Error);
         Assert.Equal("b:1", Status(1).Store.Address);
-        // A store that restarts at its old address need not wait. Neither does a store that PD has not heard from for 20 seconds.
+        // A store that restarts at its old address need not wait. Neither does a store that PD has not heard from for
+        // 20 seconds.
         Assert.Null(Register(1, "b:1", process: 12).Error);
         _now += TimeSpan.FromSeconds(20);
         Assert.Null(Register(1, "c:1", process: 13).Error);
@@ -360,7 +367,8 @@ public sealed class StoreRegistryTests
     }
 
     /// <summary>
-    /// A node stops with its store. If two of the three members of the meta group stopped this way, PD would lose its quorum.
+    /// A node stops with its store. If two of the three members of the meta group stopped this way, PD would lose its
+    /// quorum.
     /// </summary>
     [Fact]
     public void Removed_store_becomes_a_tombstone_only_after_its_node_has_left_the_meta_group()

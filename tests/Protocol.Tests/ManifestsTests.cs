@@ -44,8 +44,9 @@ public partial class ManifestsTests
     }
 
     /// <summary>
-    /// The requests and responses without a manifest, because actors do not exchange them. The gRPC layer answers these requests by sending
-    /// other ones to the actors. PutRowsRequest, RegionResponse and SlowRequest are only parts of other messages.
+    /// The requests and responses without a manifest, because actors do not exchange them. The gRPC layer answers these
+    /// requests by sending other ones to the actors. PutRowsRequest, RegionResponse and SlowRequest are only parts of
+    /// other messages.
     /// </summary>
     internal static readonly string[] OfGrpcAlone =
     [

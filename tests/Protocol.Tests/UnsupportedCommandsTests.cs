@@ -7,7 +7,9 @@ namespace TiKvActors.Protocol.Tests;
 
 public class UnsupportedCommandsTests
 {
-    /// <summary>The cases of kvproto's batches that the generated classes lack: number, name, and type of the response.</summary>
+    /// <summary>
+    /// The cases of kvproto's batches that the generated classes lack: number, name, and type of the response.
+    /// </summary>
     public static TheoryData<int, string, string> Cases
     {
         get

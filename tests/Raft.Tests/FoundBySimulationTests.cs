@@ -6,7 +6,8 @@ namespace TiKvActors.Raft.Tests;
 /// <summary>Defects that the simulation has found, each in as few steps as possible.</summary>
 public class FoundBySimulationTests
 {
-    // The other peers could destroy a removed voter, and then forget in a crash that its removal was committed. They still needed its vote.
+    // The other peers could destroy a removed voter, and then forget in a crash that its removal was committed. They
+    // still needed its vote.
     [Fact]
     public void Commit_of_a_configuration_change_is_durable_before_it_is_announced_or_applied()
     {
@@ -32,8 +33,8 @@ public class FoundBySimulationTests
         Assert.Equal(index, group[1].Node.CommittedIndex);
     }
 
-    // The only voter left had the shorter log, and did not know that the removal of the other peers was applied. These peers refused to
-    // vote for it, and did not campaign themselves.
+    // The only voter left had the shorter log, and did not know that the removal of the other peers was applied. These
+    // peers refused to vote for it, and did not campaign themselves.
     [Fact]
     public void Candidate_learns_the_commit_index_from_its_voters()
     {
@@ -63,7 +64,8 @@ public class FoundBySimulationTests
         Assert.True(group[2].Node.IsLeader);
     }
 
-    // Two candidates without pre-vote never reached the same term: the candidate that was behind did not learn the term of the other one.
+    // Two candidates without pre-vote never reached the same term: the candidate that was behind did not learn the term
+    // of the other one.
     [Fact]
     public void Candidate_that_is_behind_learns_the_current_term()
     {
@@ -82,8 +84,8 @@ public class FoundBySimulationTests
         Assert.Equal(group[2].Node.Term, group[1].Node.Term);
     }
 
-    // Only one store had applied the split that created the group. On the other stores, the parent's peer was removed before the split, or
-    // got a later snapshot.
+    // Only one store had applied the split that created the group. On the other stores, the parent's peer was removed
+    // before the split, or got a later snapshot.
     [Fact]
     public void Group_in_which_only_one_voter_has_data_becomes_available()
     {

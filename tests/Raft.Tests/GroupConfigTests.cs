@@ -104,8 +104,8 @@ public class GroupConfigTests
         Assert.Contains("joint", problem);
     }
 
-    // After random changes, no peer is both voter and learner, every majority of a configuration shares a voter with every majority of the
-    // next one, and the state survives a round trip.
+    // After random changes, no peer is both voter and learner, every majority of a configuration shares a voter with
+    // every majority of the next one, and the state survives a round trip.
     [Fact]
     public void Random_changes_keep_the_configuration_valid() =>
         Check.One(
@@ -139,7 +139,9 @@ public class GroupConfigTests
         && group.Voters.Length > 0
         && GroupConfig.From(group.ToConfState()).ToConfState().Equals(group.ToConfState());
 
-    /// <summary>Tries every set of peers as a majority of one configuration, and the remaining peers as a majority of the other.</summary>
+    /// <summary>
+    /// Tries every set of peers as a majority of one configuration, and the remaining peers as a majority of the other.
+    /// </summary>
     private static bool MajoritiesMeet(GroupConfig a, GroupConfig b)
     {
         var all = a.Members.Union(b.Members).ToArray();

@@ -201,7 +201,8 @@ public class LogTests
         Assert.Equal(4, log.Slice(6, 9, long.MaxValue).Count);
     }
 
-    // The table stores runs of equal terms. It agrees with a plain list of terms after random appends and truncations at either end.
+    // The table stores runs of equal terms. It agrees with a plain list of terms after random appends and truncations
+    // at either end.
     [Fact]
     public void Term_table_agrees_with_a_list_of_terms() =>
         Check.One(

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft.Tests;
 
 /// <summary>
-/// Tests what the Raft paper ("In Search of an Understandable Consensus Algorithm", extended version) and Ongaro's thesis ("Consensus:
-/// Bridging Theory and Practice") demand. The comments name the sections.
+/// Tests what the Raft paper ("In Search of an Understandable Consensus Algorithm", extended version) and Ongaro's
+/// thesis ("Consensus: Bridging Theory and Practice") demand. The comments name the sections.
 /// </summary>
 public class PaperTests
 {
@@ -80,7 +80,8 @@ public class PaperTests
         Assert.Equal(5UL, group[1].Node.LastIndex);
     }
 
-    // 5.2: a server that hears nothing for an election timeout increments its term, votes for itself and asks all others.
+    // 5.2: a server that hears nothing for an election timeout increments its term, votes for itself and asks all
+    // others.
     [Fact]
     public void A_follower_campaigns_after_an_election_timeout()
     {
@@ -179,8 +180,8 @@ public class PaperTests
         Assert.Equal((RaftRole.Follower, 2UL), (group[1].Node.Role, group[1].Node.LeaderId));
     }
 
-    // 5.3: a follower refuses an append if it lacks the entry before it. Otherwise it deletes the first conflicting entry and all that
-    // follow it, and appends the new ones (figure 7).
+    // 5.3: a follower refuses an append if it lacks the entry before it. Otherwise it deletes the first conflicting
+    // entry and all that follow it, and appends the new ones (figure 7).
     [Fact]
     public void Conflicting_entries_are_replaced()
     {
@@ -205,7 +206,8 @@ public class PaperTests
         Assert.Equal(8UL, group[1].Node.LastIndex);
     }
 
-    // 5.3: a follower's commit index follows the leader's, but only up to the last entry that this append has confirmed.
+    // 5.3: a follower's commit index follows the leader's, but only up to the last entry that this append has
+    // confirmed.
     [Fact]
     public void Follower_commits_only_entries_that_match_those_of_the_leader()
     {
@@ -247,7 +249,8 @@ public class PaperTests
         Assert.Equal(1, rejections);
     }
 
-    // 5.4.1: a voter refuses a candidate whose log is less up to date: a lower last term, or a shorter log with the same.
+    // 5.4.1: a voter refuses a candidate whose log is less up to date: a lower last term, or a shorter log with the
+    // same.
     [
         Theory,
         InlineData(7, 6, true),
@@ -269,8 +272,8 @@ public class PaperTests
         Assert.Equal(isRejected && lastTerm <= 6, Assert.Single(group.InTransit).Reject);
     }
 
-    // 5.4.2, figure 8: an entry of an earlier term is not committed by counting replicas, only by an entry of the leader's own term that
-    // follows it.
+    // 5.4.2, figure 8: an entry of an earlier term is not committed by counting replicas, only by an entry of the
+    // leader's own term that follows it.
     [Fact]
     public void Entries_of_earlier_terms_are_committed_only_with_an_entry_of_the_current_term()
     {
@@ -316,7 +319,8 @@ public class PaperTests
         Assert.Equal(old + 1, group[1].Node.CommittedIndex);
     }
 
-    // Thesis 10.2.1: the leader writes to its disk while it replicates the entry, and counts itself only when its own write is durable.
+    // Thesis 10.2.1: the leader writes to its disk while it replicates the entry, and counts itself only when its own
+    // write is durable.
     [Fact]
     public void Leader_counts_itself_only_when_its_own_write_is_durable()
     {
@@ -334,8 +338,8 @@ public class PaperTests
         Assert.Equal(index, group[1].Node.CommittedIndex);
     }
 
-    // Thesis 10.2.1: a majority of followers can commit an entry before the leader's own write is durable. The leader does not apply the
-    // entry before that.
+    // Thesis 10.2.1: a majority of followers can commit an entry before the leader's own write is durable. The leader
+    // does not apply the entry before that.
     [Fact]
     public void Leader_applies_an_entry_only_when_its_own_write_is_durable()
     {
@@ -429,8 +433,8 @@ public class PaperTests
 
     private static ConfChangeSingle Single(ConfChangeType type, ulong id) => new() { ChangeType = type, NodeId = id };
 
-    // 6: elections use the latest configuration. Here that is the latest applied one, so a peer does not campaign while it has a committed
-    // change that it has not applied.
+    // 6: elections use the latest configuration. Here that is the latest applied one, so a peer does not campaign while
+    // it has a committed change that it has not applied.
     [Fact]
     public void Peer_does_not_campaign_before_it_has_applied_a_committed_configuration_change()
     {
@@ -461,8 +465,8 @@ public class PaperTests
         Assert.Contains(group.Leader.Config.Id, new ulong[] { 2, 3 });
     }
 
-    // 6, thesis 4.2.3: a server that has heard its leader within the minimum election timeout ignores vote requests, so a removed server
-    // does not disrupt the group.
+    // 6, thesis 4.2.3: a server that has heard its leader within the minimum election timeout ignores vote requests, so
+    // a removed server does not disrupt the group.
     [Fact]
     public void Peer_that_hears_its_leader_ignores_vote_requests()
     {
@@ -478,8 +482,8 @@ public class PaperTests
         Assert.Equal(term, group[2].Node.Term);
     }
 
-    // 7: a follower that needs an entry which the leader has discarded gets a snapshot; it keeps the rest of its log if the snapshot is a
-    // prefix of it.
+    // 7: a follower that needs an entry which the leader has discarded gets a snapshot; it keeps the rest of its log if
+    // the snapshot is a prefix of it.
     [Fact]
     public void A_follower_behind_the_compacted_log_gets_a_snapshot()
     {
@@ -500,8 +504,8 @@ public class PaperTests
         Assert.Equal(group[1].Node.AppliedIndex, group[3].Node.TruncatedIndex);
     }
 
-    // 8, thesis 6.4: a leader commits an empty entry first, and answers a read only after a round of heartbeats has shown that it still
-    // leads.
+    // 8, thesis 6.4: a leader commits an empty entry first, and answers a read only after a round of heartbeats has
+    // shown that it still leads.
     [Fact]
     public void Read_waits_for_a_heartbeat_round_and_a_committed_entry_of_the_current_term()
     {
@@ -537,7 +541,8 @@ public class PaperTests
         Assert.Empty(group[1].Reads);
     }
 
-    // Thesis 6.4.1: the lease begins when the heartbeats that a majority has answered were sent. It is shorter than the election timeout.
+    // Thesis 6.4.1: the lease begins when the heartbeats that a majority has answered were sent. It is shorter than the
+    // election timeout.
     [Fact]
     public void Lease_is_counted_from_the_time_at_which_heartbeats_were_sent()
     {
@@ -556,7 +561,8 @@ public class PaperTests
         Assert.True(group[1].Config.LeaseDuration < group[1].Config.ElectionTimeout);
     }
 
-    // 5.2: heartbeats are appends without entries. So an append renews the lease as well, and no heartbeat follows for a while.
+    // 5.2: heartbeats are appends without entries. So an append renews the lease as well, and no heartbeat follows for
+    // a while.
     [Fact]
     public void Appends_take_the_place_of_heartbeats()
     {
@@ -575,8 +581,8 @@ public class PaperTests
         }
     }
 
-    // Thesis 3.10: leadership is transferred by bringing the target's log up to date and telling it to campaign at once. The other peers
-    // vote for it although their leader lives.
+    // Thesis 3.10: leadership is transferred by bringing the target's log up to date and telling it to campaign at
+    // once. The other peers vote for it although their leader lives.
     [Fact]
     public void Leadership_is_transferred_at_once()
     {
@@ -593,8 +599,9 @@ public class PaperTests
         Assert.True(group[3].Node.IsLeader);
     }
 
-    // Thesis 3.10: if the transfer does not succeed within an election timeout it is given up, and the leader serves again. Its lease does
-    // not return in this term, because the target may still get the message that makes it campaign.
+    // Thesis 3.10: if the transfer does not succeed within an election timeout it is given up, and the leader serves
+    // again. Its lease does not return in this term, because the target may still get the message that makes it
+    // campaign.
     [Fact]
     public void Leader_gets_its_lease_back_in_a_new_term_after_a_failed_transfer()
     {
@@ -654,8 +661,8 @@ public class PaperTests
         Assert.Equal(Refusal.NoLeader, group.Propose(1, "x").Refusal);
     }
 
-    // Thesis 9.6: a candidate raises its term only after a majority has said that it could win, so one that was cut off comes back without
-    // disruption.
+    // Thesis 9.6: a candidate raises its term only after a majority has said that it could win, so one that was cut off
+    // comes back without disruption.
     [Fact]
     public void A_peer_that_was_cut_off_does_not_raise_the_term()
     {

@@ -2,7 +2,9 @@ using TiKvActors.Protocol.Eraftpb;
 
 namespace TiKvActors.Raft.Tests;
 
-/// <summary>Tests the reasons that a node reports to <see cref="RaftConfig.OnEvent"/>. Each situation below leads to one reason.</summary>
+/// <summary>
+/// Tests the reasons that a node reports to <see cref="RaftConfig.OnEvent"/>. Each situation below leads to one reason.
+/// </summary>
 public class RaftEventTests
 {
     private static readonly Dictionary<(RaftEventKind Kind, string Reason), Action<TestGroup>> _situations = new()

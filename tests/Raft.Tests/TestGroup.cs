@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Raft.Tests;
 
 /// <summary>
-/// The peers of one group and the messages between them. The test advances the time and delivers the messages. Every group begins at index
-/// 5 of term 5.
+/// The peers of one group and the messages between them. The test advances the time and delivers the messages. Every
+/// group begins at index 5 of term 5.
 /// </summary>
 internal sealed class TestGroup
 {

@@ -1,6 +1,8 @@
 namespace TiKvActors.Tests.Shared;
 
-/// <summary>These tests measure the memory of the process, or pause it to collect garbage, so no other tests run beside them.</summary>
+/// <summary>
+/// These tests measure the memory of the process, or pause it to collect garbage, so no other tests run beside them.
+/// </summary>
 [CollectionDefinition(Name, DisableParallelization = true)]
 public sealed class AloneCollection
 {

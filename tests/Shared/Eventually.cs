@@ -11,7 +11,9 @@ internal static class Eventually
     public static Task TrueAsync(Func<bool> condition, string what) => TrueAsync(condition, () => what);
 
     /// <param name="condition">Called repeatedly, so it must have no side effects.</param>
-    /// <param name="what">Returns the error message. Called only on failure, so it can describe the actual state.</param>
+    /// <param name="what">
+    /// Returns the error message. Called only on failure, so it can describe the actual state.
+    /// </param>
     public static Task TrueAsync(Func<bool> condition, Func<string> what) =>
         TrueAsync(() => Task.FromResult(condition()), what);
 

@@ -3,9 +3,9 @@ using System.Diagnostics;
 namespace TiKvActors.Tests.Shared;
 
 /// <summary>
-/// Runs a decoder on randomly damaged inputs, for one second or for TKV_FUZZ_SECONDS. TKV_SEED selects other random numbers. The test fails
-/// if the decoder throws an exception, or allocates far more memory than the input has bytes. The caller catches the exceptions that the
-/// decoder documents.
+/// Runs a decoder on randomly damaged inputs, for one second or for TKV_FUZZ_SECONDS. TKV_SEED selects other random
+/// numbers. The test fails if the decoder throws an exception, or allocates far more memory than the input has bytes.
+/// The caller catches the exceptions that the decoder documents.
 /// </summary>
 internal static class Fuzz
 {
@@ -26,7 +26,9 @@ internal static class Fuzz
         );
 
     /// <param name="overhead">The number of bytes that one run may allocate for any input.</param>
-    /// <param name="perByte">The number of bytes that one run may allocate in addition, for each byte of its input.</param>
+    /// <param name="perByte">
+    /// The number of bytes that one run may allocate in addition, for each byte of its input.
+    /// </param>
     public static void Run(
         Random random,
         IReadOnlyList<byte[]> corpus,

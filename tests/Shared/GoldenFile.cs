@@ -4,8 +4,9 @@ using System.Text;
 namespace TiKvActors.Tests.Shared;
 
 /// <summary>
-/// A text file of commands and their expected output. Each block has a command, a line <c>----</c>, and the output. With
-/// <c>TKV_REWRITE=1</c>, the tests write the actual output into the files; review the difference before you commit it.
+/// A text file of commands and their expected output. Each block has a command, a line <c>----</c>, and the output.
+/// With <c>TKV_REWRITE=1</c>, the tests write the actual output into the files; review the difference before you commit
+/// it.
 /// </summary>
 internal sealed class GoldenFile
 {
@@ -26,7 +27,9 @@ internal sealed class GoldenFile
     public static GoldenFile Open(string file) => new(PathOf(file));
 
     /// <summary>Executes the commands in the file, and compares their output with the recorded output.</summary>
-    /// <param name="execute">Executes a command and returns its output. An empty output is recorded as <c>ok</c>.</param>
+    /// <param name="execute">
+    /// Executes a command and returns its output. An empty output is recorded as <c>ok</c>.
+    /// </param>
     public void Check(Func<string, string> execute)
     {
         var recorded = File.ReadAllText(_path);

@@ -7,7 +7,8 @@ using Command = TiKvActors.Protocol.MetaCommand.Types;
 namespace TiKvActors.Tests.Shared;
 
 /// <summary>
-/// A step of a random history. Positions are relative to the events that were accepted before, so that many appends are valid.
+/// A step of a random history. Positions are relative to the events that were accepted before, so that many appends are
+/// valid.
 /// </summary>
 /// <param name="Kind">The kind of command, see <see cref="MetaModel.ToCommand"/>.</param>
 /// <param name="A">A position, count or time, depending on the kind.</param>
@@ -25,7 +26,9 @@ internal sealed record MetaStep(int Kind, int Id, int A, int B, int Writer)
 /// <summary>A simple model of the meta group's state machine.</summary>
 internal sealed class MetaModel
 {
-    /// <summary>Ids that are prefixes of others, that end at the borders of memcomparable groups, and an empty one.</summary>
+    /// <summary>
+    /// Ids that are prefixes of others, that end at the borders of memcomparable groups, and an empty one.
+    /// </summary>
     public static readonly string[] Ids = ["a", "ab", "abcdefgh", "abcdefghi", ""];
 
     private static readonly string[] Writers = ["first", "second", ""];
@@ -55,7 +58,8 @@ internal sealed class MetaModel
         var id = Ids[step.Id];
         return step.Kind switch
         {
-            // Kind 0 appends the next events. Kind 1 appends at another position, like a retry or another incarnation of the writer.
+            // Kind 0 appends the next events. Kind 1 appends at another position, like a retry or another incarnation
+            // of the writer.
             0 => new MetaCommand { AppendEvents = Append(id, Highest(id) + 1, step.B, Writers[step.Writer]) },
             1 => new MetaCommand { AppendEvents = Append(id, Highest(id) + 3 - step.A, step.B, Writers[step.Writer]) },
             2 => new MetaCommand

@@ -1,8 +1,8 @@
 namespace TiKvActors.Tests.Shared;
 
 /// <summary>
-/// Creates damaged copies of valid inputs: with changed bits and bytes, with parts removed, repeated or moved, with huge length fields, or
-/// joined from two inputs.
+/// Creates damaged copies of valid inputs: with changed bits and bytes, with parts removed, repeated or moved, with
+/// huge length fields, or joined from two inputs.
 /// </summary>
 internal sealed class Mutations(Random random, IReadOnlyList<byte[]> corpus)
 {

@@ -23,7 +23,9 @@ internal sealed class MvccRows : IDisposable
     /// <param name="onlyMemory">True if reads must fail when they would have to pass many deleted rows.</param>
     public IDataSnapshot Snapshot(bool onlyMemory = false) => _engines.Data.NewSnapshot(onlyMemory);
 
-    /// <param name="value">The value. If it has more than 255 bytes, it is written to the column family default.</param>
+    /// <param name="value">
+    /// The value. If it has more than 255 bytes, it is written to the column family default.
+    /// </param>
     public void Put(string key, ulong startTs, ulong commitTs, string value)
     {
         var isShort = value.Length <= WriteRecord.MaxShortValueBytes;

@@ -8,7 +8,8 @@ internal static class TableFiles
     private const int Step = 4_000;
 
     /// <summary>
-    /// The offset of the first flipped bit. The first block, of 16 KiB, stays intact, because the store reads it when it opens.
+    /// The offset of the first flipped bit. The first block, of 16 KiB, stays intact, because the store reads it when
+    /// it opens.
     /// </summary>
     private const int First = 20_000;
 

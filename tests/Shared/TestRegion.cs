@@ -28,7 +28,9 @@ internal sealed class TestRegion
     /// <summary>The highest timestamp at which the region was read; null if it is not known.</summary>
     public ulong? HighestReadTs { get; set; } = 0;
 
-    /// <summary>Changes the leader. The new one knows of earlier writes only that they are no newer than a timestamp.</summary>
+    /// <summary>
+    /// Changes the leader. The new one knows of earlier writes only that they are no newer than a timestamp.
+    /// </summary>
     public void ChangeLeader(ulong issuedTs) =>
         _known = new KnownWrites(_proposed = new ProposedWrites(Places), issuedTs);
 
@@ -44,7 +46,9 @@ internal sealed class TestRegion
         new(new DataStateSnapshot(State), view, [], [], cleared: _cleared, appliedIndex: _applied);
 
     /// <param name="maxSteps">The number of steps after which the store crashes.</param>
-    /// <returns>The last decision (a response, or that the request waits for a lock), or the reason why the request was refused.</returns>
+    /// <returns>
+    /// The last decision (a response, or that the request waits for a lock), or the reason why the request was refused.
+    /// </returns>
     public (TxnDecision? Decision, int Steps, string? Refusal) Execute(
         IRegionRequest message,
         int maxSteps = int.MaxValue
@@ -71,8 +75,8 @@ internal sealed class TestRegion
     }
 
     /// <summary>
-    /// Decides the command twice, as happens to a request that waits for a lock: the first decision must not change the second. The writes
-    /// must be the same whether the locks are known or have to be read.
+    /// Decides the command twice, as happens to a request that waits for a lock: the first decision must not change the
+    /// second. The writes must be the same whether the locks are known or have to be read.
     /// </summary>
     private TxnDecision Decide(TxnCommand command)
     {

@@ -1,8 +1,8 @@
 namespace TiKvActors.Tests.Shared;
 
 /// <summary>
-/// The tier of this test run. A test that repeats something for many seeds or rounds does fewer of them in the default tier. A test that
-/// belongs to the full tier alone has <c>[Trait("Tier", "Full")]</c> instead.
+/// The tier of this test run. A test that repeats something for many seeds or rounds does fewer of them in the default
+/// tier. A test that belongs to the full tier alone has <c>[Trait("Tier", "Full")]</c> instead.
 /// </summary>
 internal static class Tier
 {

@@ -1,8 +1,9 @@
 namespace TiKvActors.Tests.Shared;
 
 /// <summary>
-/// A clock that advances only when a test says so. Timers fire on the thread that advances the clock, and so does the code that awaits
-/// them. If the transport answers at once, a whole call therefore runs on one thread, and a call that would hang is detected reliably.
+/// A clock that advances only when a test says so. Timers fire on the thread that advances the clock, and so does the
+/// code that awaits them. If the transport answers at once, a whole call therefore runs on one thread, and a call that
+/// would hang is detected reliably.
 /// </summary>
 internal sealed class VirtualTime : TimeProvider
 {
@@ -70,7 +71,9 @@ internal sealed class VirtualTime : TimeProvider
             return task.GetAwaiter().GetResult();
         });
 
-    /// <summary>Advances the clock by a time span, and fires the timers that are due within it on this thread.</summary>
+    /// <summary>
+    /// Advances the clock by a time span, and fires the timers that are due within it on this thread.
+    /// </summary>
     public void RunFor(TimeSpan time) =>
         OnThisThread(() =>
         {

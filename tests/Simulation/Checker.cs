@@ -4,13 +4,15 @@ using TiKvActors.Raft;
 namespace TiKvActors.Simulation;
 
 /// <summary>
-/// Records what happened in a run, and checks every peer against it after every step: election safety, leader completeness, log matching,
-/// state machine safety (Raft paper, figure 3), durability of committed entries, and linearizability of what clients see.
+/// Records what happened in a run, and checks every peer against it after every step: election safety, leader
+/// completeness, log matching, state machine safety (Raft paper, figure 3), durability of committed entries, and
+/// linearizability of what clients see.
 /// </summary>
 internal sealed class Checker
 {
     /// <summary>
-    /// A committed entry, as the first peer that committed it had it. The state is set when the first peer has applied it.
+    /// A committed entry, as the first peer that committed it had it. The state is set when the first peer has applied
+    /// it.
     /// </summary>
     private sealed class Committed(ulong term, ulong byLeaderOf)
     {
@@ -56,8 +58,8 @@ internal sealed class Checker
     }
 
     /// <summary>
-    /// Checks the entries of a write that has just been synced. If two peers have an entry with the same index and term, the entries are
-    /// equal, and so are the terms of the entries before them.
+    /// Checks the entries of a write that has just been synced. If two peers have an entry with the same index and
+    /// term, the entries are equal, and so are the terms of the entries before them.
     /// </summary>
     public void ObserveEntries(SimNode node, IReadOnlyList<Entry> entries)
     {
@@ -153,8 +155,8 @@ internal sealed class Checker
     }
 
     /// <summary>
-    /// Checks a completed operation for linearizability. The order of operations is their order in the log, which must agree with real
-    /// time. A write takes effect at its own log position; a read shows the state after its position.
+    /// Checks a completed operation for linearizability. The order of operations is their order in the log, which must
+    /// agree with real time. A write takes effect at its own log position; a read shows the state after its position.
     /// </summary>
     /// <param name="floor">The value of <see cref="CompletedPosition"/> when the operation was invoked.</param>
     public void ObserveCompletion(Operation operation, ulong floor, ulong position, long value)
@@ -196,8 +198,8 @@ internal sealed class Checker
             return;
         }
         _world.Coverage.Count("elections won");
-        // Check only what leaders of earlier terms committed. After a pause, a peer may still win an old term, and lack what later leaders
-        // have committed.
+        // Check only what leaders of earlier terms committed. After a pause, a peer may still win an old term, and lack
+        // what later leaders have committed.
         var first = Math.Max(raft.TruncatedIndex, _bootstrapIndex) + 1;
         for (var index = first; index <= LastCommitted && At(index).ByLeaderOf < raft.Term; index++)
         {

@@ -33,8 +33,8 @@ internal sealed record Operation(
 }
 
 /// <summary>
-/// Runs one operation after the other, each on the node that it takes for the leader. After a timeout, the client gives up, and the outcome
-/// is unknown.
+/// Runs one operation after the other, each on the node that it takes for the leader. After a timeout, the client gives
+/// up, and the outcome is unknown.
 /// </summary>
 internal sealed class Client(Cluster cluster)
 {

@@ -3,10 +3,14 @@ using TiKvActors.Raft;
 
 namespace TiKvActors.Simulation;
 
-/// <summary>The peers of one Raft group, their network, the clients, and the settings that were drawn from the seed.</summary>
+/// <summary>
+/// The peers of one Raft group, their network, the clients, and the settings that were drawn from the seed.
+/// </summary>
 internal sealed class Cluster
 {
-    /// <summary>The log position that every group starts with (TiKV's RAFT_INIT_LOG_INDEX and RAFT_INIT_LOG_TERM).</summary>
+    /// <summary>
+    /// The log position that every group starts with (TiKV's RAFT_INIT_LOG_INDEX and RAFT_INIT_LOG_TERM).
+    /// </summary>
     private const ulong BootstrapIndex = 5,
         BootstrapTerm = 5;
 
@@ -92,7 +96,9 @@ internal sealed class Cluster
         return node;
     }
 
-    /// <summary>Draws the settings of the run. Many limits are small, so that every queue and window is sometimes full.</summary>
+    /// <summary>
+    /// Draws the settings of the run. Many limits are small, so that every queue and window is sometimes full.
+    /// </summary>
     private RaftConfig DrawSettings()
     {
         var random = World.Random;

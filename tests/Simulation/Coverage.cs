@@ -1,7 +1,8 @@
 namespace TiKvActors.Simulation;
 
 /// <summary>
-/// Counts how often a run met each fault, fail point and rare path. It shows when the simulation no longer reaches one of them.
+/// Counts how often a run met each fault, fail point and rare path. It shows when the simulation no longer reaches one
+/// of them.
 /// </summary>
 internal sealed class Coverage
 {

@@ -4,8 +4,9 @@ using TiKvActors.Raft;
 namespace TiKvActors.Simulation;
 
 /// <summary>
-/// The two engines of a peer. A write to the journal is durable once it is synced; the one in flight at a crash may survive or not. The
-/// data engine is synced only now and then. A crash takes it back to the last sync or to any state since then.
+/// The two engines of a peer. A write to the journal is durable once it is synced; the one in flight at a crash may
+/// survive or not. The data engine is synced only now and then. A crash takes it back to the last sync or to any state
+/// since then.
 /// </summary>
 internal sealed class Disk
 {
@@ -16,7 +17,9 @@ internal sealed class Disk
 
     private Ready? _writeInFlight;
 
-    /// <summary>Called when entries are durable. It is not called for entries that a crash lost together with their write.</summary>
+    /// <summary>
+    /// Called when entries are durable. It is not called for entries that a crash lost together with their write.
+    /// </summary>
     public Action<IReadOnlyList<Entry>>? Written { get; set; }
 
     /// <param name="initial">
@@ -46,7 +49,9 @@ internal sealed class Disk
 
     public Entry At(ulong index) => _entries[(int)(index - TruncatedIndex) - 1];
 
-    /// <summary>Returns whether this peer would have the entry, or a snapshot that covers it, after a restart.</summary>
+    /// <summary>
+    /// Returns whether this peer would have the entry, or a snapshot that covers it, after a restart.
+    /// </summary>
     public bool Holds(ulong index, ulong term) => index < TruncatedIndex || TermAt(index) == term;
 
     public void Begin(Ready ready) => _writeInFlight = ready;
@@ -85,7 +90,9 @@ internal sealed class Disk
         TruncatedTerm = term;
     }
 
-    /// <summary>Simulates a power failure: loses or keeps the write in flight, and loses some of the unsynced states.</summary>
+    /// <summary>
+    /// Simulates a power failure: loses or keeps the write in flight, and loses some of the unsynced states.
+    /// </summary>
     public void Crash(World world)
     {
         if (_writeInFlight is not null)

@@ -94,7 +94,8 @@ internal sealed class Nemesis
     }
 
     /// <summary>
-    /// Does what PD does in a real cluster: leaves joint configurations that would otherwise stay, and destroys peers that were removed.
+    /// Does what PD does in a real cluster: leaves joint configurations that would otherwise stay, and destroys peers
+    /// that were removed.
     /// </summary>
     private void ScheduleHousekeeping()
     {
@@ -155,8 +156,8 @@ internal sealed class Nemesis
 
     private void CrashAndRestart(SimNode node, string fault)
     {
-        // In half of the cases, restart the peer almost at once. The data that it lost must not matter even if the other peers have not
-        // noticed the crash.
+        // In half of the cases, restart the peer almost at once. The data that it lost must not matter even if the
+        // other peers have not noticed the crash.
         var downTime = _world.Between(TimeSpan.Zero, _world.Chance(0.5) ? _timeout / 10 : _timeout * 4);
         var inWrite = _world.Chance(0.4);
         Count(inWrite ? fault + ", during a write" : fault);
@@ -170,8 +171,8 @@ internal sealed class Nemesis
     }
 
     /// <summary>
-    /// Crashes each new leader after a few messages, which reach only some of its followers. The logs diverge, and keep uncommitted entries
-    /// of many terms (figure 8 of the Raft paper).
+    /// Crashes each new leader after a few messages, which reach only some of its followers. The logs diverge, and keep
+    /// uncommitted entries of many terms (figure 8 of the Raft paper).
     /// </summary>
     private void ChurnLeaders()
     {
@@ -266,8 +267,9 @@ internal sealed class Nemesis
     }
 
     /// <summary>
-    /// Leaves the leader only the followers that it needs for its lease. Then isolates the leader, and restarts these followers or makes
-    /// them campaign. A follower that breaks its promise would elect another leader while the old lease still holds.
+    /// Leaves the leader only the followers that it needs for its lease. Then isolates the leader, and restarts these
+    /// followers or makes them campaign. A follower that breaks its promise would elect another leader while the old
+    /// lease still holds.
     /// </summary>
     private void AttackLease()
     {
@@ -304,8 +306,9 @@ internal sealed class Nemesis
     }
 
     /// <summary>
-    /// Transfers the leadership, and then cuts all links to the old leader, which must no longer serve reads by its lease. Sometimes the
-    /// message that makes the new leader campaign arrives only after the old leader has given up the transfer.
+    /// Transfers the leadership, and then cuts all links to the old leader, which must no longer serve reads by its
+    /// lease. Sometimes the message that makes the new leader campaign arrives only after the old leader has given up
+    /// the transfer.
     /// </summary>
     private void AttackTransfer()
     {

@@ -3,7 +3,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Simulation;
 
 /// <summary>
-/// The network between the peers. Drops, duplicates, delays and reorders messages; links can be cut in one direction or in both.
+/// The network between the peers. Drops, duplicates, delays and reorders messages; links can be cut in one direction or
+/// in both.
 /// </summary>
 internal sealed class Network(World world, SimProfile profile, TimeSpan electionTimeout)
 {
@@ -17,7 +18,8 @@ internal sealed class Network(World world, SimProfile profile, TimeSpan election
     public void Heal() => _cut.Clear();
 
     /// <summary>
-    /// If set, delays the next MsgTimeoutNow, which makes its receiver campaign, and runs an action right before the delivery.
+    /// If set, delays the next MsgTimeoutNow, which makes its receiver campaign, and runs an action right before the
+    /// delivery.
     /// </summary>
     public (TimeSpan Delay, Action Before)? LateOffer { get; set; }
 

@@ -1,6 +1,8 @@
 namespace TiKvActors.Simulation;
 
-/// <summary>Situations that must occur in a run of many seeds of the Raft level. Without them, the run proves little.</summary>
+/// <summary>
+/// Situations that must occur in a run of many seeds of the Raft level. Without them, the run proves little.
+/// </summary>
 internal static class RaftProbes
 {
     public static readonly IReadOnlyList<string> All =

@@ -5,8 +5,8 @@ using TiKvActors.Simulation.Timestamps;
 namespace TiKvActors.Simulation;
 
 /// <summary>
-/// A level of simulation: groups of the Raft core, whole stores without and with merges of regions, the timestamp oracle, or etcd's API.
-/// The same seed means a different run on each level.
+/// A level of simulation: groups of the Raft core, whole stores without and with merges of regions, the timestamp
+/// oracle, or etcd's API. The same seed means a different run on each level.
 /// </summary>
 internal sealed record SimLevel(
     string Name,
@@ -45,7 +45,8 @@ internal sealed record SimLevel(
 
     public SimResult Run(int seed, string? profile, int steps, TextWriter? trace)
     {
-        // Simulated clients may never continue after an await. The synchronization context of a test would wait for them for ever.
+        // Simulated clients may never continue after an await. The synchronization context of a test would wait for
+        // them for ever.
         var context = SynchronizationContext.Current;
         SynchronizationContext.SetSynchronizationContext(null);
         try

@@ -13,7 +13,8 @@ internal sealed partial class SimNode
     private bool _isApplying;
 
     /// <summary>
-    /// Incremented when a snapshot replaces the state that entries are applied to. Results of earlier generations are ignored.
+    /// Incremented when a snapshot replaces the state that entries are applied to. Results of earlier generations are
+    /// ignored.
     /// </summary>
     private int _applierGeneration;
 
@@ -122,7 +123,8 @@ internal sealed partial class SimNode
     {
         if (ready.Snapshot is not null)
         {
-            // The snapshot replaces the applied state: drop the entries that were still to be applied, and the results of earlier ones.
+            // The snapshot replaces the applied state: drop the entries that were still to be applied, and the results
+            // of earlier ones.
             _toApply.Clear();
             _isApplying = false;
             _applierGeneration++;
@@ -257,7 +259,10 @@ internal sealed partial class SimNode
         });
     }
 
-    /// <summary>Syncs the data, then truncates the log in memory up to a random applied index, and only then the journal on disk.</summary>
+    /// <summary>
+    /// Syncs the data, then truncates the log in memory up to a random applied index, and only then the journal on
+    /// disk.
+    /// </summary>
     public void Compact()
     {
         if (_state != NodeState.Running || Disk.HasJournal is false || Raft!.DurableIndex == 0)

@@ -4,7 +4,8 @@ using TiKvActors.Raft;
 namespace TiKvActors.Simulation;
 
 /// <summary>
-/// Simulates one peer in virtual time: the real Raft core, and what a store does around it (writes, appliers, reads, snapshots).
+/// Simulates one peer in virtual time: the real Raft core, and what a store does around it (writes, appliers, reads,
+/// snapshots).
 /// <code>
 /// Running -> Stalling (handles one more input, whose output leaves late) -> Paused -> Running
 ///    |_________________________________ Down ________________________________|          Destroyed: for ever
@@ -40,8 +41,8 @@ internal sealed partial class SimNode
         Id = id;
         Disk = disk;
         disk.Written = entries => cluster.Checker.ObserveEntries(this, entries);
-        // The rates of any two clocks stay within the drift bound. The extremes are picked often, because they are the most likely to
-        // show bugs.
+        // The rates of any two clocks stay within the drift bound. The extremes are picked often, because they are the
+        // most likely to show bugs.
         var spread = 1 / (1 - cluster.Settings.ClockDriftBound) - 1;
         _clockRate = 1 + spread * _world.Pick([0.0, 0.999, _world.Random.NextDouble()]);
     }
@@ -121,8 +122,8 @@ internal sealed partial class SimNode
 
     /// <summary>Stops the process until <see cref="Resume"/>. Its clock goes on, and inputs wait.</summary>
     /// <param name="midStep">
-    /// Whether the pause comes in the middle of a step: the peer handles one more input, but the output of that step leaves only after
-    /// the pause.
+    /// Whether the pause comes in the middle of a step: the peer handles one more input, but the output of that step
+    /// leaves only after the pause.
     /// </param>
     public void Pause(TimeSpan length, bool midStep)
     {
@@ -168,7 +169,9 @@ internal sealed partial class SimNode
             Execute(() => Raft!.Step(message, LocalNow));
     }
 
-    /// <summary>Runs an action on the Raft core, or after the pause if the peer is paused. Does nothing if the peer is down.</summary>
+    /// <summary>
+    /// Runs an action on the Raft core, or after the pause if the peer is paused. Does nothing if the peer is down.
+    /// </summary>
     public void Do(Action<RaftNode, TimeSpan> action)
     {
         if (IsUp)
@@ -209,8 +212,8 @@ internal sealed partial class SimNode
     }
 
     /// <summary>
-    /// Runs an action outside of the process, such as a timer or the end of a disk write. It also runs while the process is paused, but not
-    /// after a crash.
+    /// Runs an action outside of the process, such as a timer or the end of a disk write. It also runs while the
+    /// process is paused, but not after a crash.
     /// </summary>
     private void Later(TimeSpan delay, Action action)
     {
@@ -263,7 +266,8 @@ internal sealed partial class SimNode
     }
 
     /// <summary>
-    /// The delay before messages that are sent now leave the process: the rest of a pause in the middle of a step, or zero.
+    /// The delay before messages that are sent now leave the process: the rest of a pause in the middle of a step, or
+    /// zero.
     /// </summary>
     private TimeSpan DepartsIn => _outputsHeldUntil > _world.Now ? _outputsHeldUntil - _world.Now : TimeSpan.Zero;
 }

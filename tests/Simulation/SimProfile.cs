@@ -9,7 +9,9 @@ internal sealed record SimProfile
     public double Drop { get; init; } = 0.02;
     public double Duplicate { get; init; } = 0.02;
 
-    /// <summary>The share of messages that take up to two election timeouts, so that they arrive out of order and out of date.</summary>
+    /// <summary>
+    /// The share of messages that take up to two election timeouts, so that they arrive out of order and out of date.
+    /// </summary>
     public double Straggle { get; init; } = 0.01;
 
     /// <summary>Mean time between two faults, in election timeouts.</summary>
@@ -81,7 +83,8 @@ internal sealed record SimProfile
     ];
 
     /// <summary>
-    /// Returns the profile with this name. Without a name, the seeds take the profiles in turn, so that a range of seeds covers them all.
+    /// Returns the profile with this name. Without a name, the seeds take the profiles in turn, so that a range of
+    /// seeds covers them all.
     /// </summary>
     public static SimProfile For(int seed, string? name) =>
         name is null ? All[(int)((uint)seed % (uint)All.Count)] : All.First(p => p.Name == name);

@@ -4,12 +4,15 @@ using System.Runtime.InteropServices;
 
 namespace TiKvActors.Simulation;
 
-/// <summary>Runs the simulation as a test. <c>./tkv sim</c> runs more seeds, replays a single one, and prints its trace.</summary>
+/// <summary>
+/// Runs the simulation as a test. <c>./tkv sim</c> runs more seeds, replays a single one, and prints its trace.
+/// </summary>
 public class SimulationTests
 {
     /// <summary>
-    /// Leaves the CPU to tests with real deadlines. The process can't be started with a low priority: on a busy machine it would then miss
-    /// the test runner's deadline for connecting. On Linux each thread has its own priority, and new threads inherit it.
+    /// Leaves the CPU to tests with real deadlines. The process can't be started with a low priority: on a busy machine
+    /// it would then miss the test runner's deadline for connecting. On Linux each thread has its own priority, and new
+    /// threads inherit it.
     /// </summary>
     public SimulationTests()
     {
@@ -136,8 +139,8 @@ public class SimulationTests
     }
 
     /// <summary>
-    /// The mutations are tested by hand, with the script tests/Simulation/mutate. It stops at the first mutation that no longer matches the
-    /// sources, so this test checks them all.
+    /// The mutations are tested by hand, with the script tests/Simulation/mutate. It stops at the first mutation that
+    /// no longer matches the sources, so this test checks them all.
     /// </summary>
     [Fact]
     public void Every_mutation_matches_the_sources()
@@ -157,8 +160,13 @@ public class SimulationTests
             var file = lines.Single(l => l.StartsWith("file: "))["file: ".Length..];
             var text = File.ReadAllText(Path.Combine(root, "src", file.Contains('/') ? file : "Raft/" + file));
             var old = string.Join('\n', lines.Where(l => l[0] == '<').Select(l => l[1..]));
-            Assert.True(text.Split(old).Length == 2, $"{lines[0]}: its old text is not once in {file}");
+            Assert.True(
+                WithoutSpace(text).Split(WithoutSpace(old)).Length == 2,
+                $"{lines[0]}: its old text is not once in {file}"
+            );
         }
+
+        static string WithoutSpace(string code) => string.Concat(code.Split());
     }
 
     [Theory]

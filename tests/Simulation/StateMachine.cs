@@ -5,7 +5,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Simulation;
 
 /// <summary>
-/// The applied state of a replica: registers, configuration, applied index, and a hash of all applied entries. Immutable.
+/// The applied state of a replica: registers, configuration, applied index, and a hash of all applied entries.
+/// Immutable.
 /// </summary>
 internal sealed record StateMachine(ulong Applied, ulong AppliedTerm, ulong Hash, long[] Registers, ConfState ConfState)
 {

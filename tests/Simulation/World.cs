@@ -3,7 +3,9 @@ namespace TiKvActors.Simulation;
 /// <summary>Thrown when a property is violated. The message says which one, and with which values.</summary>
 internal sealed class ViolationException(string message) : Exception(message);
 
-/// <summary>The virtual time of a run, the queue of its events, and its only source of random numbers. Single-threaded.</summary>
+/// <summary>
+/// The virtual time of a run, the queue of its events, and its only source of random numbers. Single-threaded.
+/// </summary>
 internal sealed class World(int seed, TextWriter? trace)
 {
     private readonly PriorityQueue<Action, (long Time, long Order)> _events = new();

@@ -7,8 +7,8 @@ using TiKvActors.Storage.Journal;
 namespace TiKvActors.Storage.Tests;
 
 /// <summary>
-/// Flips a bit in a file of a store. Then the store must refuse to open and name the file, or a read of the damaged data must throw, or all
-/// data must be unchanged. The environment variable <c>TKV_FLIPS</c> sets the number of flips.
+/// Flips a bit in a file of a store. Then the store must refuse to open and name the file, or a read of the damaged
+/// data must throw, or all data must be unchanged. The environment variable <c>TKV_FLIPS</c> sets the number of flips.
 /// </summary>
 public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDisposable
 {
@@ -23,7 +23,9 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
 
     public void Dispose() => _copy.Dispose();
 
-    /// <summary>The data engine may lose the unsynced rows at the end of its log, so this test does not damage that log.</summary>
+    /// <summary>
+    /// The data engine may lose the unsynced rows at the end of its log, so this test does not damage that log.
+    /// </summary>
     [Fact]
     public void Flipped_bit_is_detected_or_makes_no_difference()
     {
@@ -63,7 +65,9 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
             Assert.True(outcomes.ContainsKey(seen), $"never \"{seen}\": {told}");
     }
 
-    /// <summary>RocksDB alone would take such a record for the end of the file, and open the store in an earlier state.</summary>
+    /// <summary>
+    /// RocksDB alone would take such a record for the end of the file, and open the store in an earlier state.
+    /// </summary>
     [Theory]
     [InlineData("raft")]
     [InlineData("data")]
@@ -107,8 +111,8 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
             var file = Path.Combine(_copy.Directory, name);
             var kept = File.ReadAllBytes(file);
             File.Delete(file);
-            // The files were copied from a running store, so a table file may already be obsolete or not be in use yet. The store opens
-            // without it.
+            // The files were copied from a running store, so a table file may already be obsolete or not be in use yet.
+            // The store opens without it.
             if (Record.Exception(() => _copy.Reopen()) is not { } exception)
             {
                 Assert.Equal("equal", Outcome($"{file} is gone"));
@@ -128,7 +132,9 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
         Assert.True(refused > 0, $"no {kind} was missed");
     }
 
-    /// <summary>A power failure may leave an incomplete record at the end. RocksDB has not acted on such a record yet.</summary>
+    /// <summary>
+    /// A power failure may leave an incomplete record at the end. RocksDB has not acted on such a record yet.
+    /// </summary>
     [Theory]
     [InlineData("cut")]
     [InlineData("zeros")]
@@ -210,7 +216,9 @@ public sealed class BitFlipTests : IClassFixture<BitFlipTests.Original>, IDispos
         }
     }
 
-    /// <summary>The files that a crashed store has left: several table files in both engines, and records in the logs.</summary>
+    /// <summary>
+    /// The files that a crashed store has left: several table files in both engines, and records in the logs.
+    /// </summary>
     public sealed class Original : IDisposable
     {
         private readonly TestStore _store = new(open: false);

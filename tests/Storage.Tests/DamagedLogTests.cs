@@ -3,7 +3,9 @@ using TiKvActors.Storage.Journal;
 
 namespace TiKvActors.Storage.Tests;
 
-/// <summary>Tests write-ahead logs after a power failure or on a bad disk: a torn end is normal, damage before it is not.</summary>
+/// <summary>
+/// Tests write-ahead logs after a power failure or on a bad disk: a torn end is normal, damage before it is not.
+/// </summary>
 public sealed class DamagedLogTests : IDisposable
 {
     private readonly TestStore _store = new();
@@ -74,7 +76,9 @@ public sealed class DamagedLogTests : IDisposable
         Assert.Empty(_copy.Engines.LogDamages);
     }
 
-    /// <summary>This includes the last record. It was acknowledged, so it must not be taken for an incomplete write.</summary>
+    /// <summary>
+    /// This includes the last record. It was acknowledged, so it must not be taken for an incomplete write.
+    /// </summary>
     [Theory]
     [InlineData(200, 1)]
     [InlineData(100_000, 97)]
@@ -96,7 +100,9 @@ public sealed class DamagedLogTests : IDisposable
         }
     }
 
-    /// <summary>A last record with several wrong bits looks like an incomplete write. Only the watermark shows the loss.</summary>
+    /// <summary>
+    /// A last record with several wrong bits looks like an incomplete write. Only the watermark shows the loss.
+    /// </summary>
     [Fact]
     public async Task Several_wrong_bits_in_the_last_record_are_taken_for_a_torn_end()
     {
@@ -178,8 +184,8 @@ public sealed class DamagedLogTests : IDisposable
     }
 
     /// <summary>
-    /// The power fails just after RocksDB has begun a new log, and the new log reaches the disk before the end of the old one. With the
-    /// writes of the new log, the applied index would cover rows that are missing.
+    /// The power fails just after RocksDB has begun a new log, and the new log reaches the disk before the end of the
+    /// old one. With the writes of the new log, the applied index would cover rows that are missing.
     /// </summary>
     [Theory]
     [InlineData("nothing")]
@@ -283,7 +289,8 @@ public sealed class DamagedLogTests : IDisposable
     }
 
     /// <summary>
-    /// Leaves the copy as it was before the first flush had ended: indexes 1 to 6 are in the older log, 7 to 10 in the newer.
+    /// Leaves the copy as it was before the first flush had ended: indexes 1 to 6 are in the older log, 7 to 10 in the
+    /// newer.
     /// </summary>
     private (string OlderLog, long BytesAtIndex5) CopyWithTwoLogs()
     {
@@ -324,7 +331,9 @@ public sealed class DamagedLogTests : IDisposable
         );
     }
 
-    /// <summary>Like <see cref="CopiedLog"/>, for a crash before the journal's last write was known to be durable.</summary>
+    /// <summary>
+    /// Like <see cref="CopiedLog"/>, for a crash before the journal's last write was known to be durable.
+    /// </summary>
     private string CopiedLogDuringLastSync()
     {
         var log = CopiedLog("raft");
@@ -332,7 +341,9 @@ public sealed class DamagedLogTests : IDisposable
         return log;
     }
 
-    /// <summary>Copies the files as a crash would leave them. Returns the path of the engine's largest log in the copy.</summary>
+    /// <summary>
+    /// Copies the files as a crash would leave them. Returns the path of the engine's largest log in the copy.
+    /// </summary>
     private string CopiedLog(string engine)
     {
         _store.CopyTo(_copy);

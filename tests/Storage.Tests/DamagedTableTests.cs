@@ -7,7 +7,9 @@ using static TiKvActors.Storage.Tests.TestStore;
 
 namespace TiKvActors.Storage.Tests;
 
-/// <summary>Tests a data engine with a damaged table file. It must stay writable, although RocksDB can't compact the file.</summary>
+/// <summary>
+/// Tests a data engine with a damaged table file. It must stay writable, although RocksDB can't compact the file.
+/// </summary>
 public sealed class DamagedTableTests : IDisposable
 {
     private const int Rows = 400;

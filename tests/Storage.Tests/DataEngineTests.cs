@@ -50,8 +50,8 @@ public sealed class DataEngineTests : IDisposable
     }
 
     /// <summary>
-    /// RocksDB estimates the rows in memory from a random sample of a few dozen, so one estimate in a hundred is off by half. The sum over
-    /// many ranges is not.
+    /// RocksDB estimates the rows in memory from a random sample of a few dozen, so one estimate in a hundred is off by
+    /// half. The sum over many ranges is not.
     /// </summary>
     [Theory]
     [InlineData(500, 1, 0, false)]
@@ -222,7 +222,8 @@ public sealed class DataEngineTests : IDisposable
     }
 
     /// <summary>
-    /// RocksDB opens only some of the files at first. A read from memory would find no value for keys in the other files.
+    /// RocksDB opens only some of the files at first. A read from memory would find no value for keys in the other
+    /// files.
     /// </summary>
     [Fact]
     public void Memory_only_snapshot_refuses_keys_in_files_that_are_not_open()

@@ -14,9 +14,9 @@ using TiKvActors.Storage.Raw;
 namespace TiKvActors.Storage.Tests;
 
 /// <summary>
-/// The contents of the golden directories golden/v1-api-v1 and golden/v1-api-v1ttl, and the code that has written them. They belong to
-/// store 1 of cluster 77. This store runs PD and is the only member of its regions, so a node can start with these directories
-/// (tests/Actors.Tests does).
+/// The contents of the golden directories golden/v1-api-v1 and golden/v1-api-v1ttl, and the code that has written them.
+/// They belong to store 1 of cluster 77. This store runs PD and is the only member of its regions, so a node can start
+/// with these directories (tests/Actors.Tests does).
 /// <code>
 /// region 2  [    , m)  Normal     applied up to entry 9; the next start applies entry 10, a put of "last"
 /// region 4  [m   , t)  Applying   a snapshot at entry 20 of term 8, whose rows are in staging/; the journal is not reset yet
@@ -25,8 +25,8 @@ namespace TiKvActors.Storage.Tests;
 /// pd                   a snapshot after two events, and every kind of event
 /// stores               two stores
 /// </code>
-/// In API mode v1ttl, values have an expiry time, and the second value of region 2 has expired. golden/v2-api-v1 has the same contents in
-/// format 2. There, the identity and PD's last event also say that the cluster has raw keys.
+/// In API mode v1ttl, values have an expiry time, and the second value of region 2 has expired. golden/v2-api-v1 has
+/// the same contents in format 2. There, the identity and PD's last event also say that the cluster has raw keys.
 /// </summary>
 internal static class GoldenDirectory
 {

@@ -12,10 +12,11 @@ using TiKvActors.Storage.Raw;
 namespace TiKvActors.Storage.Tests;
 
 /// <summary>
-/// Opens directories that released versions have written. Every later version must be able to open them. They were written once, with
+/// Opens directories that released versions have written. Every later version must be able to open them. They were
+/// written once, with
 /// <code>TKV_WRITE_GOLDEN=1 dotnet test tests/Storage.Tests --filter GoldenDirectoryTests</code>
-/// into the test's output folder, and then copied to this project. <see cref="GoldenDirectory"/> describes all of them except golden/v1.
-/// Never replace a directory: add a new one for each new format.
+/// into the test's output folder, and then copied to this project. <see cref="GoldenDirectory"/> describes all of them
+/// except golden/v1. Never replace a directory: add a new one for each new format.
 /// </summary>
 public class GoldenDirectoryTests
 {
@@ -180,7 +181,9 @@ public class GoldenDirectoryTests
         Assert.Single(journal.ReadEvents("region/6/7", 1, long.MaxValue, long.MaxValue));
     }
 
-    /// <summary>Checks PD's events and snapshot. Reads them through the plugins and the serializer, as PD does when it recovers.</summary>
+    /// <summary>
+    /// Checks PD's events and snapshot. Reads them through the plugins and the serializer, as PD does when it recovers.
+    /// </summary>
     private static async Task PdIsThere(TestStore store, APIVersion mode, KeyKind kind)
     {
         using var system = PersistenceTests.Start(store);

@@ -3,7 +3,9 @@ using TiKvActors.Storage.Journal;
 
 namespace TiKvActors.Storage.Tests;
 
-/// <summary>Simulates two nodes that write, crash and restart, while their reports are lost, repeated and reordered.</summary>
+/// <summary>
+/// Simulates two nodes that write, crash and restart, while their reports are lost, repeated and reordered.
+/// </summary>
 public sealed class JournalWitnessTests
 {
     private const int Seeds = 500;

@@ -4,7 +4,9 @@ using TiKvActors.Storage.Journal;
 
 namespace TiKvActors.Storage.Tests;
 
-/// <summary>Tests directories whose files are all intact, but which have fewer writes than the store had made durable.</summary>
+/// <summary>
+/// Tests directories whose files are all intact, but which have fewer writes than the store had made durable.
+/// </summary>
 public sealed class LostWritesTests : IDisposable
 {
     private readonly TestStore _store = new();
@@ -65,7 +67,9 @@ public sealed class LostWritesTests : IDisposable
         }
     }
 
-    /// <summary>The last record adds a table file with the states of regions. The watermark is in another column family.</summary>
+    /// <summary>
+    /// The last record adds a table file with the states of regions. The watermark is in another column family.
+    /// </summary>
     [Fact]
     public async Task Truncated_manifest_is_noticed_and_can_be_put_back()
     {
@@ -144,7 +148,9 @@ public sealed class LostWritesTests : IDisposable
         );
     }
 
-    /// <summary>A power failure can leave anything in the files of the marks, and directories of earlier builds have none.</summary>
+    /// <summary>
+    /// A power failure can leave anything in the files of the marks, and directories of earlier builds have none.
+    /// </summary>
     [Theory]
     [InlineData(-1)]
     [InlineData(0)]

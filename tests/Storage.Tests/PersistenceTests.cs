@@ -10,7 +10,8 @@ using TiKvActors.Protocol.Eraftpb;
 namespace TiKvActors.Storage.Tests;
 
 /// <summary>
-/// Tests the journal and the snapshot store with real persistent actors, also after the actor system or the engines were restarted.
+/// Tests the journal and the snapshot store with real persistent actors, also after the actor system or the engines
+/// were restarted.
 /// </summary>
 public sealed class PersistenceTests : IDisposable
 {
@@ -251,7 +252,9 @@ public sealed class PersistenceTests : IDisposable
     private async Task<ulong[]> Entries(string persistenceId) =>
         (await Peer(persistenceId).Ask<State>(new GetState(), Patience)).Entries;
 
-    /// <summary>Waits until the plugin has handled all earlier messages, and has finished all reads that it did not defer.</summary>
+    /// <summary>
+    /// Waits until the plugin has handled all earlier messages, and has finished all reads that it did not defer.
+    /// </summary>
     private async Task AllReadsDone(IActorRef plugin)
     {
         await plugin.Ask<ActorIdentity>(new Identify(null), Patience);
@@ -285,7 +288,9 @@ public sealed class PersistenceTests : IDisposable
 
     private sealed record Rejected(string Reason);
 
-    /// <summary>Stores a Raft log as a peer does: an event for each batch of entries, and a snapshot when the log is truncated.</summary>
+    /// <summary>
+    /// Stores a Raft log as a peer does: an event for each batch of entries, and a snapshot when the log is truncated.
+    /// </summary>
     private sealed class RaftLog : ReceivePersistentActor
     {
         private readonly SortedSet<ulong> _entries = [];
@@ -308,8 +313,8 @@ public sealed class PersistenceTests : IDisposable
             {
                 _waiting = Sender;
                 _deleteTo = truncate.DeleteTo;
-                // Set the snapshot's number here. Eventsourced.SaveSnapshot would use the actor's last number, and recovery would skip the
-                // events that are still in the log.
+                // Set the snapshot's number here. Eventsourced.SaveSnapshot would use the actor's last number, and
+                // recovery would skip the events that are still in the log.
                 var metadata = new Akka.Persistence.SnapshotMetadata(
                     PersistenceId,
                     truncate.DeleteTo > 0 ? truncate.DeleteTo : LastSequenceNr,

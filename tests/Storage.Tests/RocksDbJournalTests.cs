@@ -6,7 +6,8 @@ using Entry = TiKvActors.Protocol.Eraftpb.Entry;
 namespace TiKvActors.Storage.Tests;
 
 /// <summary>
-/// Tests the local journal beyond <see cref="JournalPluginTests"/>. <see cref="PersistenceTests"/> tests it under real persistent actors.
+/// Tests the local journal beyond <see cref="JournalPluginTests"/>. <see cref="PersistenceTests"/> tests it under real
+/// persistent actors.
 /// </summary>
 public sealed class RocksDbJournalTests : JournalPluginTests
 {

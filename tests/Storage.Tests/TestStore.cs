@@ -55,8 +55,8 @@ internal sealed class TestStore : IDisposable
     }
 
     /// <summary>
-    /// Copies the files as a killed process would leave them. Waits until RocksDB has no work in the background, which creates and deletes
-    /// files.
+    /// Copies the files as a killed process would leave them. Waits until RocksDB has no work in the background, which
+    /// creates and deletes files.
     /// </summary>
     public void CopyTo(TestStore copy)
     {

@@ -10,8 +10,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Stress;
 
 /// <summary>
-/// A cluster for tests with faults: each store runs in its own process, on free ports, with its data in a directory that the
-/// caller chooses.
+/// A cluster for tests with faults: each store runs in its own process, on free ports, with its data in a directory
+/// that the caller chooses.
 /// </summary>
 internal sealed class ProcessCluster : IAsyncDisposable
 {
@@ -115,8 +115,8 @@ internal sealed class ProcessCluster : IAsyncDisposable
     public Task HealAsync() => Task.WhenAll(_nodes.Select(n => n.IsPaused ? n.ResumeAsync() : n.StartAsync()));
 
     /// <summary>
-    /// Waits until PD and the stores agree: the regions cover all keys, each region has replicas on the stores that PD names and on no
-    /// others, and its replicas have the same bytes at the same applied index.
+    /// Waits until PD and the stores agree: the regions cover all keys, each region has replicas on the stores that PD
+    /// names and on no others, and its replicas have the same bytes at the same applied index.
     /// </summary>
     /// <returns>Null if they agree. Otherwise what differs after a minute.</returns>
     public async Task<string?> DifferenceOfReplicasAsync(CancellationToken cancellation)

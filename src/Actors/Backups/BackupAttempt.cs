@@ -3,7 +3,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Backups;
 
-/// <summary>One attempt at a scheduled backup: it deletes abandoned backups, makes the new one, and then deletes expired ones.</summary>
+/// <summary>
+/// One attempt at a scheduled backup: it deletes abandoned backups, makes the new one, and then deletes expired ones.
+/// </summary>
 internal sealed class BackupAttempt(IBackupClient client, StartBackup order, CancellationToken cancellationToken)
 {
     private string? _deletionError;

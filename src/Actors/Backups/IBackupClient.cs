@@ -14,7 +14,9 @@ public sealed record StoredBackup(
     bool OmitsImports = false
 );
 
-/// <summary>The calls of the backup library that PD needs. The node's host implements them, because they need a client.</summary>
+/// <summary>
+/// The calls of the backup library that PD needs. The node's host implements them, because they need a client.
+/// </summary>
 public interface IBackupClient
 {
     Task<IReadOnlyList<StoredBackup>> ListAsync(string location, CancellationToken cancellationToken);

@@ -5,10 +5,10 @@ using TiKvActors.Actors.Journal;
 namespace TiKvActors.Actors.Dispatchers;
 
 /// <summary>
-/// A fixed pool of threads for one dispatcher, whose actors may block on the disk. To use it, set this type as <c>executor</c> in the
-/// dispatcher's settings, and the number of threads as <c>threads</c>. Idle threads sleep. The threads of Akka.NET's own pool
-/// (<c>fork-join-executor</c>) keep looking for work, which costs more than the work itself if several nodes share a machine
-/// (bench/README.md).
+/// A fixed pool of threads for one dispatcher, whose actors may block on the disk. To use it, set this type as
+/// <c>executor</c> in the dispatcher's settings, and the number of threads as <c>threads</c>. Idle threads sleep. The
+/// threads of Akka.NET's own pool (<c>fork-join-executor</c>) keep looking for work, which costs more than the work
+/// itself if several nodes share a machine (bench/README.md).
 /// </summary>
 public sealed class DedicatedThreads(Config config, IDispatcherPrerequisites prerequisites)
     : ExecutorServiceConfigurator(config, prerequisites)
@@ -23,7 +23,9 @@ public sealed class DedicatedThreads(Config config, IDispatcherPrerequisites pre
         private int _idle;
         private bool _isShutDown;
 
-        /// <exception cref="RejectedExecutionException">The executor is shut down. The dispatcher then creates a new one.</exception>
+        /// <exception cref="RejectedExecutionException">
+        /// The executor is shut down. The dispatcher then creates a new one.
+        /// </exception>
         public override void Execute(IRunnable run)
         {
             lock (_lock)
@@ -31,8 +33,8 @@ public sealed class DedicatedThreads(Config config, IDispatcherPrerequisites pre
                 if (_isShutDown)
                     throw new RejectedExecutionException($"the threads of {Id} have been shut down");
                 _work.Enqueue(run);
-                // A woken thread counts as idle until it has the lock. The work item for which it was woken is still in the queue until
-                // then.
+                // A woken thread counts as idle until it has the lock. The work item for which it was woken is still in
+                // the queue until then.
                 if (_work.Count > _idle && _started < threads)
                     StartThread();
                 else if (_idle > 0)

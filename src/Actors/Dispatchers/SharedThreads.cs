@@ -7,11 +7,11 @@ using Akka.Dispatch;
 namespace TiKvActors.Actors.Dispatchers;
 
 /// <summary>
-/// The threads that several dispatchers of an actor system share, for actors that don't block. A write passes through about twenty actors,
-/// and waking a thread for each of them would cost more than their work. So a running thread also does the work that comes up meanwhile,
-/// and another one wakes only if too much is waiting (<see cref="SharedWork"/>). To use them, set this type as <c>executor</c> in the
-/// dispatchers' settings. With <c>gathers = on</c>, the dispatcher's actors let a few others run first, so that they find more messages to
-/// handle together.
+/// The threads that several dispatchers of an actor system share, for actors that don't block. A write passes through
+/// about twenty actors, and waking a thread for each of them would cost more than their work. So a running thread also
+/// does the work that comes up meanwhile, and another one wakes only if too much is waiting (<see cref="SharedWork"/>).
+/// To use them, set this type as <c>executor</c> in the dispatchers' settings. With <c>gathers = on</c>, the
+/// dispatcher's actors let a few others run first, so that they find more messages to handle together.
 /// </summary>
 public sealed class SharedThreads(Config config, IDispatcherPrerequisites prerequisites)
     : ExecutorServiceConfigurator(config, prerequisites)
@@ -31,7 +31,9 @@ public sealed class SharedThreads(Config config, IDispatcherPrerequisites prereq
     {
         private volatile bool _isShutDown;
 
-        /// <exception cref="RejectedExecutionException">The executor is shut down. The dispatcher then creates a new one.</exception>
+        /// <exception cref="RejectedExecutionException">
+        /// The executor is shut down. The dispatcher then creates a new one.
+        /// </exception>
         public override void Execute(IRunnable run)
         {
             if (_isShutDown)
@@ -53,7 +55,8 @@ public sealed class SharedThreads(Config config, IDispatcherPrerequisites prereq
         private readonly SharedWork _work = new(Math.Max(2, Environment.ProcessorCount));
 
         /// <summary>
-        /// Released outside of the lock: a woken thread often takes the core of the one that woke it, and would then wait for its lock.
+        /// Released outside of the lock: a woken thread often takes the core of the one that woke it, and would then
+        /// wait for its lock.
         /// </summary>
         private readonly Semaphore _wakeUps = new(0, int.MaxValue);
 

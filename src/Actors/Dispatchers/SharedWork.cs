@@ -3,8 +3,8 @@ using Akka.Dispatch;
 namespace TiKvActors.Actors.Dispatchers;
 
 /// <summary>
-/// The work that waits for the threads of <see cref="SharedThreads"/>. Decides what runs next, and whether more threads have to run. Knows
-/// no threads and no clock; times are in milliseconds. Not thread-safe.
+/// The work that waits for the threads of <see cref="SharedThreads"/>. Decides what runs next, and whether more threads
+/// have to run. Knows no threads and no clock; times are in milliseconds. Not thread-safe.
 /// </summary>
 /// <param name="maxThreads">The number of threads that are useful if none of them is blocked.</param>
 internal sealed class SharedWork(int maxThreads)
@@ -19,7 +19,8 @@ internal sealed class SharedWork(int maxThreads)
     private const int LongWorkMilliseconds = 10;
 
     /// <summary>
-    /// If no work was taken for this time, all running threads may be blocked, and may even wait for work that is queued here.
+    /// If no work was taken for this time, all running threads may be blocked, and may even wait for work that is
+    /// queued here.
     /// </summary>
     private const int BlockedMilliseconds = 1000;
 

@@ -10,8 +10,9 @@ using TiKvActors.Regions.Transactions;
 namespace TiKvActors.Actors.Gateway;
 
 /// <summary>
-/// Enforces that a cluster of API mode v1 has either raw or transactional keys (<see cref="Store.KeyKindKnown"/>), and refuses requests for
-/// the other kind. The first write decides the kind. Until the store knows the decision, writes wait here.
+/// Enforces that a cluster of API mode v1 has either raw or transactional keys (<see cref="Store.KeyKindKnown"/>), and
+/// refuses requests for the other kind. The first write decides the kind. Until the store knows the decision, writes
+/// wait here.
 /// </summary>
 internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, TimeSpan backoff)
 {
@@ -49,7 +50,10 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, T
         return false;
     }
 
-    /// <summary>Ends the wait of all writes, after the store has answered or its time is over. Fails those that may not continue.</summary>
+    /// <summary>
+    /// Ends the wait of all writes, after the store has answered or its time is over. Fails those that may not
+    /// continue.
+    /// </summary>
     /// <returns>The requests that may continue.</returns>
     public IEnumerable<RegionRequest> Take(object answer)
     {

@@ -7,7 +7,8 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Actors.Gateway;
 
 /// <summary>
-/// Handles <c>GetLockWaitInfo</c>: returns which transactions wait for which locks, in the regions that this store leads.
+/// Handles <c>GetLockWaitInfo</c>: returns which transactions wait for which locks, in the regions that this store
+/// leads.
 /// </summary>
 internal static class LockWaitInfo
 {

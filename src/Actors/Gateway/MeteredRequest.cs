@@ -5,13 +5,16 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Actors.Gateway;
 
 /// <summary>
-/// A request or a batch for the gateway, from a sender in this process that passes the responses on to a client. Their memory stays
-/// reserved until the sender releases it. A batch is answered with <see cref="MeteredResponses"/>, a single request with its response.
+/// A request or a batch for the gateway, from a sender in this process that passes the responses on to a client. Their
+/// memory stays reserved until the sender releases it. A batch is answered with <see cref="MeteredResponses"/>, a
+/// single request with its response.
 /// </summary>
 /// <param name="Memory">The sender's account of the node's <see cref="MemoryQuota"/> for responses.</param>
 public sealed record MeteredRequest(IMessage Request, MemoryAccount Memory)
 {
-    /// <summary>When the message was made, as a timestamp of <see cref="TimeProvider.System"/>. Requests are timed from here.</summary>
+    /// <summary>
+    /// When the message was made, as a timestamp of <see cref="TimeProvider.System"/>. Requests are timed from here.
+    /// </summary>
     internal long ArrivedAt { get; } = TimeProvider.System.GetTimestamp();
 }
 

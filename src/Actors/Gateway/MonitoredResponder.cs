@@ -4,7 +4,9 @@ using TiKvActors.Regions.Monitoring.Requests;
 
 namespace TiKvActors.Actors.Gateway;
 
-/// <summary>Reports the end of a request to the <see cref="RequestMonitor"/>, before the client can have the response.</summary>
+/// <summary>
+/// Reports the end of a request to the <see cref="RequestMonitor"/>, before the client can have the response.
+/// </summary>
 internal sealed class MonitoredResponder(IResponder inner, RequestMonitor monitor, WatchedRequest request) : IResponder
 {
     public void Respond(IMessage response)

@@ -16,14 +16,16 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Actors.Gateway;
 
 /// <summary>
-/// The entry point for client requests, at <c>/user/tikv/kv</c>. If the context of a request names a region, the gateway sends it to this
-/// store's peer of that region. Otherwise it routes the request to the regions of its keys, on any store. Requests for the same region that
-/// arrive at the same time are sent to the peer in one message, whether they came in a batch or not. Each request is answered as soon as it
-/// is done.
+/// The entry point for client requests, at <c>/user/tikv/kv</c>. If the context of a request names a region, the
+/// gateway sends it to this store's peer of that region. Otherwise it routes the request to the regions of its keys, on
+/// any store. Requests for the same region that arrive at the same time are sent to the peer in one message, whether
+/// they came in a batch or not. Each request is answered as soon as it is done.
 /// </summary>
 internal sealed class RequestGateway : UntypedActor
 {
-    /// <summary>The gateway sends this message to itself. It arrives after everything that is already in the mailbox.</summary>
+    /// <summary>
+    /// The gateway sends this message to itself. It arrives after everything that is already in the mailbox.
+    /// </summary>
     private sealed class MailboxDrained
     {
         public static readonly MailboxDrained Instance = new();
@@ -192,8 +194,8 @@ internal sealed class RequestGateway : UntypedActor
             : new GetHealthFeedbackResponse { RegionError = WithoutStore(0) };
 
     /// <param name="isAdmitted">
-    /// True for a part of a routed request, which was already admitted as a whole. If parts had to be admitted, too, routed requests could
-    /// take all places and then wait for places for their parts.
+    /// True for a part of a routed request, which was already admitted as a whole. If parts had to be admitted, too,
+    /// routed requests could take all places and then wait for places for their parts.
     /// </param>
     private void Accept(IRegionRequest message, IResponder responder, long arrivedAt, bool isAdmitted = false)
     {
@@ -287,8 +289,8 @@ internal sealed class RequestGateway : UntypedActor
     }
 
     /// <summary>
-    /// Returns the error for requests while this node has no running store: it is starting, was removed, or is disabled. A client that asks
-    /// for a region then looks for it on another store.
+    /// Returns the error for requests while this node has no running store: it is starting, was removed, or is
+    /// disabled. A client that asks for a region then looks for it on another store.
     /// </summary>
     private Protocol.Errorpb.Error WithoutStore(ulong regionId)
     {
@@ -303,8 +305,8 @@ internal sealed class RequestGateway : UntypedActor
         RequestScope.Fail(message, RegionErrors.ServerIsBusy(why, _settings.Peer.BusyBackoff));
 
     /// <summary>
-    /// Sends the collected requests to their peers after the messages that are now in the mailbox. Collecting them saves work, because each
-    /// message wakes the peer and then a reader.
+    /// Sends the collected requests to their peers after the messages that are now in the mailbox. Collecting them
+    /// saves work, because each message wakes the peer and then a reader.
     /// </summary>
     private void ScheduleSendToPeers()
     {
@@ -335,8 +337,8 @@ internal sealed class RequestGateway : UntypedActor
         );
 
     /// <summary>
-    /// Routes a request that names no region. Its parts are sent through this gateway, too, so it is awaited outside of the actor. The
-    /// result comes back as a <see cref="Routed"/> message.
+    /// Routes a request that names no region. Its parts are sent through this gateway, too, so it is awaited outside of
+    /// the actor. The result comes back as a <see cref="Routed"/> message.
     /// </summary>
     private void Route(IRegionRequest message, RequestScope scope, RequestRouter router, RequestTimeline? timeline)
     {
@@ -360,16 +362,16 @@ internal sealed class RequestGateway : UntypedActor
     }
 
     /// <summary>
-    /// Returns the error for a request that could not be routed. The outcome of a write is unknown, because a part of it may have reached
-    /// its store.
+    /// Returns the error for a request that could not be routed. The outcome of a write is unknown, because a part of
+    /// it may have reached its store.
     /// </summary>
     private static Protocol.Errorpb.Error RoutingError(IRegionRequest message, string why) =>
         RequestRouter.IsWrite(message) ? RegionErrors.UndeterminedResult(why) : RegionErrors.Other(why);
 
     private int MaxResponseBytes(Context? context) =>
         context is { MaxResponseBytes: > 0 }
-            // A sender in the same process has no frame limit. Check IsLocal and not the sender's path, which costs more, because it may have
-            // to be created first.
+            // A sender in the same process has no frame limit. Check IsLocal and not the sender's path, which costs
+            // more, because it may have to be created first.
             ? (int)
                 Math.Min(
                     context.MaxResponseBytes,

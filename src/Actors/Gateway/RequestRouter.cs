@@ -12,16 +12,18 @@ using TiKvActors.Regions.Transactions.Reads;
 namespace TiKvActors.Actors.Gateway;
 
 /// <summary>
-/// Routes requests that name no region. It finds the regions of their keys, sends each region its part of the request, and combines the
-/// answers. It reacts to region errors until the deadline. This is not an actor: it runs on the thread pool,
-/// so the parts that it uses are thread-safe.
+/// Routes requests that name no region. It finds the regions of their keys, sends each region its part of the request,
+/// and combines the answers. It reacts to region errors until the deadline. This is not an actor: it runs on the thread
+/// pool, so the parts that it uses are thread-safe.
 /// </summary>
 internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, TimeSpan defaultDeadline)
 {
     private readonly RegionRouter _raw = transport.NewRouter(new RawKeySpace(mode, KeyspaceId.Default));
     private readonly RegionRouter _txn = transport.NewRouter(new TxnKeySpace(mode, KeyspaceId.Default));
 
-    /// <summary>A part of a request was refused. The response to that part is the response to the whole request.</summary>
+    /// <summary>
+    /// A part of a request was refused. The response to that part is the response to the whole request.
+    /// </summary>
     private sealed class PartRefusedException(IRegionResponse response) : Exception
     {
         public IRegionResponse Response => response;
@@ -51,7 +53,9 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
 
     /// <param name="maxResponseBytes">The maximum size of the response that the caller accepts.</param>
     /// <param name="tryReserveRow">See <see cref="RequestScope.TryReserveRow"/>. Null if memory is not limited.</param>
-    /// <param name="traceParent">The request's span on this node, which becomes the parent of its parts. Null if it has none.</param>
+    /// <param name="traceParent">
+    /// The request's span on this node, which becomes the parent of its parts. Null if it has none.
+    /// </param>
     public async Task<IMessage> RouteAsync(
         IRegionRequest request,
         int maxResponseBytes,
@@ -207,7 +211,8 @@ internal sealed class RequestRouter(ActorTransport transport, APIVersion mode, T
     }
 
     /// <summary>
-    /// Returns whether the request was refused as a whole. The response then has a single pair with an error and without a key.
+    /// Returns whether the request was refused as a whole. The response then has a single pair with an error and
+    /// without a key.
     /// </summary>
     private static bool IsRefused(IPairsResponse response) => response.Rows is [{ Key.IsEmpty: true, Error: not null }];
 

@@ -10,7 +10,8 @@ namespace TiKvActors.Actors.Gateway;
 
 /// <summary>The account in which the responses for one sender reserve their memory.</summary>
 /// <param name="IsMetered">
-/// True if the sender releases the memory (<see cref="MeteredRequest"/>). Otherwise it is released when the response is sent.
+/// True if the sender releases the memory (<see cref="MeteredRequest"/>). Otherwise it is released when the response is
+/// sent.
 /// </param>
 internal readonly record struct ResponseMemory(MemoryAccount Account, bool IsMetered);
 
@@ -19,7 +20,9 @@ internal abstract class ReservingResponder(ResponseMemory memory) : IResponder
 {
     private const int LargeBytes = 1 << 20;
 
-    /// <summary>The fraction of the quota that large responses may fill. The rest keeps them from starving small ones.</summary>
+    /// <summary>
+    /// The fraction of the quota that large responses may fill. The rest keeps them from starving small ones.
+    /// </summary>
     private const double ForLargeResponses = 0.75;
 
     protected ResponseMemory Memory => memory;
@@ -55,8 +58,9 @@ internal sealed class DirectResponder(IActorRef sender, ResponseMemory memory) :
     {
         if (!Memory.IsMetered || response is IRegionResponse { RegionError: not null })
             Release();
-        // Forget the sender. The sender of an Ask keeps a reference to the response, and this responder lives until all requests of its
-        // batch are done. The response would otherwise stay on the heap although its memory no longer counts against the quota.
+        // Forget the sender. The sender of an Ask keeps a reference to the response, and this responder lives until all
+        // requests of its batch are done. The response would otherwise stay on the heap although its memory no longer
+        // counts against the quota.
         Interlocked.Exchange(ref _sender, ActorRefs.Nobody).Tell(response);
     }
 }
@@ -85,8 +89,8 @@ internal sealed class AdmittedResponder(IResponder inner, Admission admission, i
 }
 
 /// <summary>
-/// Collects the responses for one sender of batches. A response is sent as soon as it is ready, together with all others that are ready at
-/// that time. The gateway is notified once, and again only after it has taken all responses.
+/// Collects the responses for one sender of batches. A response is sent as soon as it is ready, together with all
+/// others that are ready at that time. The gateway is notified once, and again only after it has taken all responses.
 /// </summary>
 internal sealed class BatchReplies(IActorRef sender, IActorRef gateway, ResponseMemory memory)
 {
@@ -112,7 +116,9 @@ internal sealed class BatchReplies(IActorRef sender, IActorRef gateway, Response
     }
 
     /// <summary>Sends all responses that are ready. Only the gateway may call it.</summary>
-    /// <param name="maxBytes">The size at which a message is complete. The last response in it may exceed that size.</param>
+    /// <param name="maxBytes">
+    /// The size at which a message is complete. The last response in it may exceed that size.
+    /// </param>
     public void Flush(int maxBytes)
     {
         Volatile.Write(ref _announced, 0);

@@ -7,8 +7,9 @@ using TiKvActors.Regions.Monitoring.Heat;
 namespace TiKvActors.Actors.Heat;
 
 /// <summary>
-/// <c>/user/tikv/heat</c>: records the load and size of the regions that the node's store leads, and joins the records of all nodes into
-/// heat maps. It reads the counters of the peers itself, so it sends nothing to them, to the store or to PD.
+/// <c>/user/tikv/heat</c>: records the load and size of the regions that the node's store leads, and joins the records
+/// of all nodes into heat maps. It reads the counters of the peers itself, so it sends nothing to them, to the store or
+/// to PD.
 /// </summary>
 /// <param name="counters">Null on a node without a store.</param>
 /// <param name="storeAddresses">Returns host:port of the cluster's stores, as far as the node knows them.</param>
@@ -83,7 +84,9 @@ internal sealed class HeatKeeper(
         );
     }
 
-    /// <summary>Returns the members of the Akka cluster, and the stores. A store that has crashed is no longer a member.</summary>
+    /// <summary>
+    /// Returns the members of the Akka cluster, and the stores. A store that has crashed is no longer a member.
+    /// </summary>
     private List<string> FindNodes()
     {
         var system = (ExtendedActorSystem)Context.System;

@@ -14,7 +14,9 @@ public static class ConfigReads
     public static long? ReadByteSize(this Config config, string key) =>
         Read(config, key, "a size, such as 16 MiB", c => c.GetByteSize(key));
 
-    /// <summary>Returns whether a setting says <c>auto</c>: the node derives its value from the resources that it has.</summary>
+    /// <summary>
+    /// Returns whether a setting says <c>auto</c>: the node derives its value from the resources that it has.
+    /// </summary>
     public static bool IsAuto(this Config config, string key) => config.GetString(key) == "auto";
 
     /// <exception cref="FormatException">The value is not a number.</exception>

@@ -4,7 +4,9 @@ using Akka.Serialization;
 
 namespace TiKvActors.Actors.Journal;
 
-/// <summary>Serializes and deserializes payloads. Uses Akka's transport information, because an event may hold actor references.</summary>
+/// <summary>
+/// Serializes and deserializes payloads. Uses Akka's transport information, because an event may hold actor references.
+/// </summary>
 public sealed class PayloadCodec(ExtendedActorSystem system)
 {
     private readonly Akka.Serialization.Serialization _serialization = system.Serialization;

@@ -10,9 +10,15 @@ public static class ResourceBudgetReader
 
     extension(ResourceBudget)
     {
-        /// <summary>Returns the part of this process's resources that <c>tikv.resources</c> gives to the node.</summary>
-        /// <param name="config">The configuration of an actor system; missing settings come from reference.conf.</param>
-        /// <exception cref="ArgumentException">A value is out of range; the message names the setting and the value.</exception>
+        /// <summary>
+        /// Returns the part of this process's resources that <c>tikv.resources</c> gives to the node.
+        /// </summary>
+        /// <param name="config">
+        /// The configuration of an actor system; missing settings come from reference.conf.
+        /// </param>
+        /// <exception cref="ArgumentException">
+        /// A value is out of range; the message names the setting and the value.
+        /// </exception>
         public static ResourceBudget From(Config config)
         {
             var resources = config.WithFallback(StorageHocon.Reference()).GetConfig("tikv.resources");

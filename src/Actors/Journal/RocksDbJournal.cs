@@ -8,9 +8,9 @@ using TiKvActors.Storage.Journal;
 namespace TiKvActors.Actors.Journal;
 
 /// <summary>
-/// The journal plugin <c>akka.persistence.journal.rocksdb</c>. Writes events to the <see cref="JournalEngine"/> of the system's
-/// <see cref="StorageExtension"/>. Serializes on the journal actor's thread and reads on the replay dispatcher. Rejects an event that
-/// cannot be serialized; any other error fails the whole write.
+/// The journal plugin <c>akka.persistence.journal.rocksdb</c>. Writes events to the <see cref="JournalEngine"/> of the
+/// system's <see cref="StorageExtension"/>. Serializes on the journal actor's thread and reads on the replay
+/// dispatcher. Rejects an event that cannot be serialized; any other error fails the whole write.
 /// </summary>
 public sealed class RocksDbJournal : AsyncWriteJournal
 {

@@ -7,8 +7,8 @@ using TiKvActors.Storage.Journal;
 namespace TiKvActors.Actors.Journal;
 
 /// <summary>
-/// The snapshot store plugin <c>akka.persistence.snapshot-store.rocksdb</c>. It uses the same engine and group commit as the journal, so a
-/// saved snapshot is durable. A new snapshot replaces an older one with the same sequence number.
+/// The snapshot store plugin <c>akka.persistence.snapshot-store.rocksdb</c>. It uses the same engine and group commit
+/// as the journal, so a saved snapshot is durable. A new snapshot replaces an older one with the same sequence number.
 /// </summary>
 public sealed class RocksDbSnapshotStore : SnapshotStore
 {

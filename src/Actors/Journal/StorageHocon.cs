@@ -2,7 +2,9 @@ using Akka.Configuration;
 
 namespace TiKvActors.Actors.Journal;
 
-/// <summary>The embedded reference.conf, with all settings of the storage and of the <c>rocksdb</c> journal and snapshot store.</summary>
+/// <summary>
+/// The embedded reference.conf, with all settings of the storage and of the <c>rocksdb</c> journal and snapshot store.
+/// </summary>
 public static class StorageHocon
 {
     /// <summary>The id of the journal plugin, for a persistent actor's <c>JournalPluginId</c>.</summary>
@@ -11,7 +13,9 @@ public static class StorageHocon
     /// <summary>The id of the snapshot store plugin, for a persistent actor's <c>SnapshotPluginId</c>.</summary>
     public const string SnapshotPluginId = "akka.persistence.snapshot-store.rocksdb";
 
-    /// <summary>Returns reference.conf, as the fallback for the configuration of an actor system that uses the journal.</summary>
+    /// <summary>
+    /// Returns reference.conf, as the fallback for the configuration of an actor system that uses the journal.
+    /// </summary>
     public static Config Reference() =>
         ConfigurationFactory.FromResource("TiKvActors.Actors.Journal.reference.conf", typeof(StorageHocon).Assembly);
 }

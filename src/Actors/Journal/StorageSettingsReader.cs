@@ -9,13 +9,21 @@ public static class StorageSettingsReader
 {
     extension(StorageSettings)
     {
-        /// <param name="config">The configuration of an actor system; missing settings come from reference.conf.</param>
-        /// <exception cref="ArgumentException">A value is out of range; the message names the setting and the value.</exception>
+        /// <param name="config">
+        /// The configuration of an actor system; missing settings come from reference.conf.
+        /// </param>
+        /// <exception cref="ArgumentException">
+        /// A value is out of range; the message names the setting and the value.
+        /// </exception>
         public static StorageSettings From(Config config) => StorageSettings.From(config, ResourceBudget.From(config));
 
-        /// <param name="config">The configuration of an actor system; missing settings come from reference.conf.</param>
+        /// <param name="config">
+        /// The configuration of an actor system; missing settings come from reference.conf.
+        /// </param>
         /// <param name="budget">The values of settings that say <c>auto</c>.</param>
-        /// <exception cref="ArgumentException">A value is out of range; the message names the setting and the value.</exception>
+        /// <exception cref="ArgumentException">
+        /// A value is out of range; the message names the setting and the value.
+        /// </exception>
         public static StorageSettings From(Config config, ResourceBudget budget)
         {
             var storage = config.WithFallback(StorageHocon.Reference()).GetConfig("tikv.storage");

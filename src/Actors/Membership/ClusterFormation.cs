@@ -3,17 +3,17 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// Decides whether this node forms the cluster or joins it (docs/internals/adr/0002-cluster-formation.md), for the life of one actor
-/// system. It works in rounds: read the newest incarnation, ask the voters, decide.
+/// Decides whether this node forms the cluster or joins it (docs/internals/adr/0002-cluster-formation.md), for the life
+/// of one actor system. It works in rounds: read the newest incarnation, ask the voters, decide.
 /// <code>
 ///   Idle ──► Reading ──► Asking ──► Idle        has joined, has to restart, or has nothing to do yet
 ///              ▲           │
 ///              └── Committing ◄─┘               only on the leader of the meta group; the next read shows which incarnation is the newest
 /// </code>
-/// The number of an incarnation is the revision of its record. A system is a member of the incarnation that it founded, or else of the one
-/// that another member of the same cluster reports. It never assumes the incarnation that it tried to join, because the node it asked may
-/// have restarted in another one by then. The caller passes in the time and random numbers. Actions to carry out are collected in
-/// <see cref="Actions"/>.
+/// The number of an incarnation is the revision of its record. A system is a member of the incarnation that it founded,
+/// or else of the one that another member of the same cluster reports. It never assumes the incarnation that it tried
+/// to join, because the node it asked may have restarted in another one by then. The caller passes in the time and
+/// random numbers. Actions to carry out are collected in <see cref="Actions"/>.
 /// </summary>
 internal sealed class ClusterFormation
 {
@@ -53,7 +53,8 @@ internal sealed class ClusterFormation
     private TimeSpan _joiningSince;
 
     /// <summary>
-    /// Since when this system has counted itself as a member without confirmation from the voters; null if they confirm it.
+    /// Since when this system has counted itself as a member without confirmation from the voters; null if they confirm
+    /// it.
     /// </summary>
     private TimeSpan? _unconfirmedSince;
 
@@ -81,12 +82,14 @@ internal sealed class ClusterFormation
     public IReadOnlyList<string> Voters { get; set; }
 
     /// <summary>
-    /// Returns whether the members at these addresses form a majority of the meta group. Until this is set, all members count as voters.
+    /// Returns whether the members at these addresses form a majority of the meta group. Until this is set, all members
+    /// count as voters.
     /// </summary>
     public Func<IReadOnlyCollection<string>, bool> IsMajority { get; set; }
 
     /// <summary>
-    /// The number of the incarnation that this system is a member of; 0 if it is not a member, or the number is not known yet.
+    /// The number of the incarnation that this system is a member of; 0 if it is not a member, or the number is not
+    /// known yet.
     /// </summary>
     public ulong Incarnation { get; private set; }
 
@@ -128,7 +131,8 @@ internal sealed class ClusterFormation
 
         if (_view.Phase == MemberPhase.Downed)
         {
-            // The meta group answers, so a new actor system of this node can join. Before that, this one continues to serve what it can.
+            // The meta group answers, so a new actor system of this node can join. Before that, this one continues to
+            // serve what it can.
             Restart(Downed);
             return;
         }
@@ -141,7 +145,8 @@ internal sealed class ClusterFormation
             return;
         if (!_view.IsMember && _self.Equals(_founder))
         {
-            // This system founded the newest incarnation, and no other system can join it before its founder. So form the cluster now.
+            // This system founded the newest incarnation, and no other system can join it before its founder. So form
+            // the cluster now.
             Actions.Add(new FormationAction.Join(_self.Address));
             EndRound(now);
         }
@@ -158,8 +163,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Called when a commit has ended, even if its outcome is unknown. The next round reads the record and shows which incarnation is
-    /// the newest.
+    /// Called when a commit has ended, even if its outcome is unknown. The next round reads the record and shows which
+    /// incarnation is the newest.
     /// </summary>
     public void CommitEnded(TimeSpan now)
     {
@@ -202,7 +207,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Called when the system at an address has quarantined this one. It ignores this system's messages until this one is restarted.
+    /// Called when the system at an address has quarantined this one. It ignores this system's messages until this one
+    /// is restarted.
     /// </summary>
     public void Quarantined(string by, ClusterView view)
     {
@@ -218,9 +224,10 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Called when this system has reached the one at an address, and has refused the connection because it has quarantined that system.
-    /// Usually the other system learns of its quarantine, and restarts. If it has quarantined this one as well, neither learns anything,
-    /// and no message passes between them, not even those of the meta group. Then the side without a majority of the voters gives way.
+    /// Called when this system has reached the one at an address, and has refused the connection because it has
+    /// quarantined that system. Usually the other system learns of its quarantine, and restarts. If it has quarantined
+    /// this one as well, neither learns anything, and no message passes between them, not even those of the meta group.
+    /// Then the side without a majority of the voters gives way.
     /// </summary>
     public void ConnectionRefused(string address, ClusterView view, TimeSpan now)
     {
@@ -289,7 +296,8 @@ internal sealed class ClusterFormation
     private void EndRound(TimeSpan now)
     {
         Current = Step.Idle;
-        // Asking a voter is what shows whether its connections are still refused: nothing else may have a message for it.
+        // Asking a voter is what shows whether its connections are still refused: nothing else may have a message for
+        // it.
         var isRefusing = _refusals.Values.Any(series => now - series.Last <= _settings.QuarantineTimeout);
         var settled = _view.Phase == MemberPhase.Up && Incarnation != 0 && _unconfirmedSince is null && !isRefusing;
         _nextRound = now + (settled ? _settings.CheckInterval : _settings.RetryInterval);
@@ -321,8 +329,9 @@ internal sealed class ClusterFormation
 
     private void DecideOutside(bool leads, bool complete, TimeSpan now)
     {
-        // Consider only voters that are Up. Others may be left over from a cluster that will never have a member that is Up.
-        // One that is unconfirmed is about to restart, and so would every system that joins its part of the cluster.
+        // Consider only voters that are Up. Others may be left over from a cluster that will never have a member that
+        // is Up. One that is unconfirmed is about to restart, and so would every system that joins its part of the
+        // cluster.
         var contacts = _voters
             .Where(v =>
                 _answers.TryGetValue(v, out var answer) && IsUpIn(answer, _newestIncarnation) && !answer.IsUnconfirmed
@@ -346,8 +355,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Joins the cluster through one of these members. Akka repeats the join by itself, so another member is tried only after the
-    /// join timeout.
+    /// Joins the cluster through one of these members. Akka repeats the join by itself, so another member is tried only
+    /// after the join timeout.
     /// </summary>
     private void JoinOneOf(List<string> contacts, TimeSpan now)
     {
@@ -359,8 +368,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Whether this node may found a new incarnation. A majority of the voters, including this node, must have answered, and none of them
-    /// may be a member of the newest incarnation.
+    /// Whether this node may found a new incarnation. A majority of the voters, including this node, must have
+    /// answered, and none of them may be a member of the newest incarnation.
     /// </summary>
     private bool CanFoundCluster =>
         IsVoter && _answers.Values.All(IsOutside) && IsMajority([_self.Address, .. _answers.Keys]);
@@ -405,8 +414,9 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Returns whether more of an incarnation's voters are apart from this system than with it. If the numbers are equal, the part with the
-    /// lowest address goes on. Voters that don't answer count for neither part: they may be gone for good.
+    /// Returns whether more of an incarnation's voters are apart from this system than with it. If the numbers are
+    /// equal, the part with the lowest address goes on. Voters that don't answer count for neither part: they may be
+    /// gone for good.
     /// </summary>
     private bool IsOutnumbered(List<MembershipResponse> fellows)
     {
@@ -422,8 +432,8 @@ internal sealed class ClusterFormation
     }
 
     /// <summary>
-    /// Returns whether the voter is a member of this system's cluster. Both must see each other as members: a system that has started to
-    /// join two clusters is known to both, but sees only one of them.
+    /// Returns whether the voter is a member of this system's cluster. Both must see each other as members: a system
+    /// that has started to join two clusters is known to both, but sees only one of them.
     /// </summary>
     private bool IsOfMyCluster(MembershipResponse answer) =>
         answer.KnowsAsker && answer.Incarnation != 0 && _view.Members.Contains(answer.From);

@@ -16,8 +16,9 @@ internal abstract record CrashAction(SystemAddress Member)
 }
 
 /// <summary>
-/// Decides which members of the Akka cluster to remove because their process has crashed (docs/internals/adr/0010-crashed-members.md). A
-/// process that is only slow or paused keeps its port open, so it is never removed here.
+/// Decides which members of the Akka cluster to remove because their process has crashed
+/// (docs/internals/adr/0010-crashed-members.md). A process that is only slow or paused keeps its port open, so it is
+/// never removed here.
 /// <code>
 ///   Probing ──(the port refuses connections)──► Crashed ──(this node leads the meta group)──► Recording ──► Recorded
 /// </code>

@@ -18,8 +18,8 @@ internal enum IdentityVerdict
 internal sealed record IdentityDecision(IdentityVerdict Verdict, string Why = "");
 
 /// <summary>
-/// Decides whether a node may take part in the cluster of the nodes in its configuration. Each of those nodes reports which cluster its own
-/// directory belongs to (docs/internals/adr/0002-cluster-formation.md, "Identity"). Does no I/O.
+/// Decides whether a node may take part in the cluster of the nodes in its configuration. Each of those nodes reports
+/// which cluster its own directory belongs to (docs/internals/adr/0002-cluster-formation.md, "Identity"). Does no I/O.
 /// </summary>
 /// <param name="self">host:port of the node.</param>
 /// <param name="listed">Addresses in <c>tikv.meta.members</c>.</param>
@@ -48,7 +48,9 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
     }
 
     /// <param name="own">What the node's directory says.</param>
-    /// <param name="members">Addresses of all present and former members of the node's own meta group; empty if it is in none.</param>
+    /// <param name="members">
+    /// Addresses of all present and former members of the node's own meta group; empty if it is in none.
+    /// </param>
     public IdentityDecision Decide(ClusterIdentity own, IReadOnlyCollection<string> members)
     {
         if (Others.Count == 0 || IsBlank(own))
@@ -64,7 +66,8 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
         {
             if (!_answers.TryGetValue(other, out var answer))
             {
-                // Assume that a group member which doesn't answer still belongs to this group. About any other node nothing is known yet.
+                // Assume that a group member which doesn't answer still belongs to this group. About any other node
+                // nothing is known yet.
                 if (members.Contains(other))
                     expected++;
                 else if (!isMember)
@@ -90,8 +93,9 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
         // A single node with a wrong directory must not make the healthy nodes refuse to start.
         if (foreign.Count > same + expected + open)
             return new IdentityDecision(IdentityVerdict.Refused, WhyRefused(own, foreign[0]));
-        // If no node of its own cluster answers, a group member may found a cluster only if most of the configured nodes can belong to its
-        // group. New nodes count only if this node is in the list. Otherwise they are about to found a group without it.
+        // If no node of its own cluster answers, a group member may found a cluster only if most of the configured
+        // nodes can belong to its group. New nodes count only if this node is in the list. Otherwise they are about to
+        // found a group without it.
         var vouched = expected + (listed.Contains(self) ? 1 + blank : 0);
         return same > 0 || (isMember && 2 * vouched > listed.Count)
             ? new IdentityDecision(IdentityVerdict.Confirmed)

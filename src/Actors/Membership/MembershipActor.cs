@@ -14,10 +14,10 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// The actor <c>/system/tikv-membership</c>. Runs <see cref="ClusterFormation"/>: carries out its actions, and passes in the time, the
-/// state of the Akka cluster, and the answers of the meta group and its voters. While the node is outside the cluster, this happens only
-/// after <see cref="IdentityCheck"/> has confirmed that the node's directory belongs to it. Also removes members whose process has crashed,
-/// as <see cref="CrashedMembers"/> decides.
+/// The actor <c>/system/tikv-membership</c>. Runs <see cref="ClusterFormation"/>: carries out its actions, and passes
+/// in the time, the state of the Akka cluster, and the answers of the meta group and its voters. While the node is
+/// outside the cluster, this happens only after <see cref="IdentityCheck"/> has confirmed that the node's directory
+/// belongs to it. Also removes members whose process has crashed, as <see cref="CrashedMembers"/> decides.
 /// </summary>
 internal sealed class MembershipActor : UntypedActor, IWithTimers
 {
@@ -25,7 +25,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     public const string Record = "cluster-incarnation";
 
     /// <summary>
-    /// The name of the meta group's record of the last crashed member that was removed from the cluster, as a <see cref="SystemAddress"/>.
+    /// The name of the meta group's record of the last crashed member that was removed from the cluster, as a
+    /// <see cref="SystemAddress"/>.
     /// </summary>
     private const string CrashRecord = "crashed-member";
 
@@ -106,8 +107,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     ) => Akka.Actor.Props.Create(() => new MembershipActor(cluster, settings, group, listed, membership));
 
     /// <summary>
-    /// Returns the members' addresses without duplicates. While a member is being replaced, the old and the new one can have the
-    /// same address.
+    /// Returns the members' addresses without duplicates. While a member is being replaced, the old and the new one can
+    /// have the same address.
     /// </summary>
     private static IReadOnlyList<string> VotersOf(IReadOnlyList<MetaMember> members) =>
         [.. members.Select(m => m.Address).Distinct()];
@@ -244,7 +245,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             Context.ActorSelection(NodePaths.Membership(Context.System, address)).Tell(request, Self);
     }
 
-    /// <summary>Lets the formation continue. Outside the cluster, does so only if the node may take part in it.</summary>
+    /// <summary>
+    /// Lets the formation continue. Outside the cluster, does so only if the node may take part in it.
+    /// </summary>
     private void Advance(TimeSpan now)
     {
         if (View().Phase != MemberPhase.Outside || IsIdentityAccepted())
@@ -292,9 +295,12 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     }
 
     /// <summary>
-    /// Checks the cluster version before this node joins. It doesn't record the version, because the node may yet join another cluster.
+    /// Checks the cluster version before this node joins. It doesn't record the version, because the node may yet join
+    /// another cluster.
     /// </summary>
-    /// <param name="isSame">Whether the identities prove that the responding node belongs to this node's cluster.</param>
+    /// <param name="isSame">
+    /// Whether the identities prove that the responding node belongs to this node's cluster.
+    /// </param>
     private bool MayJoin(MembershipResponse response, bool isSame)
     {
         // A node that is not Up may still have to learn the cluster's version, so a low one proves nothing.
@@ -308,9 +314,9 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     }
 
     /// <summary>
-    /// Removes an unreachable client from the cluster at once. The client may join again later. The split-brain resolver would act a little
-    /// later. If the client could still communicate with another node, the resolver would also remove the node that can't reach the client,
-    /// as indirectly connected.
+    /// Removes an unreachable client from the cluster at once. The client may join again later. The split-brain
+    /// resolver would act a little later. If the client could still communicate with another node, the resolver would
+    /// also remove the node that can't reach the client, as indirectly connected.
     /// </summary>
     private void RemoveIfClient(Member member)
     {
@@ -378,7 +384,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     private void Disconnected(Address address)
     {
-        // Only a member of the meta group can become its leader. A member that is exiting ends its process in order, and is removed anyway.
+        // Only a member of the meta group can become its leader. A member that is exiting ends its process in order,
+        // and is removed anyway.
         if (
             _group.MemberAt(HostAndPort(_cluster.SelfAddress)) is not null
             && _cluster.State.Members.FirstOrDefault(m => m.Address == address && m.Status != MemberStatus.Exiting)
@@ -406,14 +413,17 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
             case CrashAction.Remove:
                 var address = Address.Parse(NodePaths.Root(Context.System, member.Address));
                 _cluster.Down(address);
-                // Akka removes a member that is down only if it is also unreachable. This event tells it so; the failure detector would
-                // need seconds. Provider.Quarantine doesn't always publish the event while remoting tries to connect to the member.
+                // Akka removes a member that is down only if it is also unreachable. This event tells it so; the
+                // failure detector would need seconds. Provider.Quarantine doesn't always publish the event while
+                // remoting tries to connect to the member.
                 Context.System.EventStream.Publish(new QuarantinedEvent(address, (int)member.Uid));
                 break;
         }
     }
 
-    /// <summary>Returns whether the machine refuses connections to this port, because no process listens there.</summary>
+    /// <summary>
+    /// Returns whether the machine refuses connections to this port, because no process listens there.
+    /// </summary>
     private static async Task<bool> IsRefusedAsync(string address)
     {
         var port = address.LastIndexOf(':');
@@ -441,8 +451,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     }
 
     /// <summary>
-    /// Records the crash. This succeeds only if a majority of the meta group accepts it, so a node on the smaller side of a network
-    /// partition can't remove the members on the other side.
+    /// Records the crash. This succeeds only if a majority of the meta group accepts it, so a node on the smaller side
+    /// of a network partition can't remove the members on the other side.
     /// </summary>
     private async Task<bool> RecordCrashAsync(SystemAddress member)
     {
@@ -459,8 +469,8 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     }
 
     /// <summary>
-    /// Returns whether a handshake has failed because this system has quarantined the one that answered. Akka reports that only by the text
-    /// of the error.
+    /// Returns whether a handshake has failed because this system has quarantined the one that answered. Akka reports
+    /// that only by the text of the error.
     /// </summary>
     private static bool IsQuarantineOfOther(AssociationErrorEvent error) =>
         error.Cause.GetBaseException().Message.Contains("that has been quarantined", StringComparison.Ordinal);

@@ -15,9 +15,13 @@ public enum RestartCause
     /// <summary>This system counts itself as a member, but the cluster doesn't know it or no longer exists.</summary>
     Forgotten,
 
-    /// <summary>This system has quarantined a PD node that keeps running, and its own cluster lacks a majority of the PD nodes.</summary>
+    /// <summary>
+    /// This system has quarantined a PD node that keeps running, and its own cluster lacks a majority of the PD nodes.
+    /// </summary>
     Isolated,
 }
 
-/// <summary>Why an actor system has to be restarted. It can't be a member any more, but a new system on the same directory can.</summary>
+/// <summary>
+/// Why an actor system has to be restarted. It can't be a member any more, but a new system on the same directory can.
+/// </summary>
 public sealed record RestartReason(RestartCause Cause, string Why);

@@ -7,12 +7,15 @@ using TiKvActors.Actors.Nodes;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// Makes this actor system a member of the cluster: forms the cluster or joins it, and reports when the system has to be restarted.
-/// <see cref="Tikv"/> starts it. A system without a store, such as a client's, has to start it itself. Thread-safe.
+/// Makes this actor system a member of the cluster: forms the cluster or joins it, and reports when the system has to
+/// be restarted. <see cref="Tikv"/> starts it. A system without a store, such as a client's, has to start it itself.
+/// Thread-safe.
 /// </summary>
 public sealed class TikvMembership : IExtension
 {
-    /// <summary>The name of every member's actor system. Akka delivers messages only to a system with the name in their address.</summary>
+    /// <summary>
+    /// The name of every member's actor system. Akka delivers messages only to a system with the name in their address.
+    /// </summary>
     public const string SystemName = "tikv";
 
     private readonly TaskCompletionSource<RestartReason> _restartNeeded = new(
@@ -60,23 +63,26 @@ public sealed class TikvMembership : IExtension
         system.SystemActorOf(VersionReporter.Props(this), VersionReporter.Name);
     }
 
-    /// <exception cref="ArgumentException">No meta group is configured, or <c>akka.cluster.seed-nodes</c> is not empty.</exception>
+    /// <exception cref="ArgumentException">
+    /// No meta group is configured, or <c>akka.cluster.seed-nodes</c> is not empty.
+    /// </exception>
     /// <exception cref="ConfigurationException">
     /// <c>akka.actor.provider</c> is not <c>cluster</c>, or the system's name is not <see cref="SystemName"/>.
     /// </exception>
     public static TikvMembership Get(ActorSystem system) => system.WithExtension<TikvMembership, Provider>();
 
     /// <summary>
-    /// Completes when this actor system can't be a member any more. Its owner then has to terminate it and start a new one with the same
-    /// configuration. Until then the stores here continue to serve, unless <c>akka.cluster.run-coordinated-shutdown-when-down</c> has
-    /// already terminated the system, which completes this task as well. Never completes if the system left the cluster or was terminated
-    /// at its owner's request.
+    /// Completes when this actor system can't be a member any more. Its owner then has to terminate it and start a new
+    /// one with the same configuration. Until then the stores here continue to serve, unless
+    /// <c>akka.cluster.run-coordinated-shutdown-when-down</c> has already terminated the system, which completes this
+    /// task as well. Never completes if the system left the cluster or was terminated at its owner's request.
     /// </summary>
     public Task<RestartReason> RestartNeeded => _restartNeeded.Task;
 
     /// <summary>
-    /// Completes with the reason and the remedy if this node's data directory belongs to another cluster than the configured nodes, or if
-    /// the program is too old or too new for the cluster. The node can't be a member, and its owner has to terminate it.
+    /// Completes with the reason and the remedy if this node's data directory belongs to another cluster than the
+    /// configured nodes, or if the program is too old or too new for the cluster. The node can't be a member, and its
+    /// owner has to terminate it.
     /// </summary>
     public Task<string> Refused => _refused.Task;
 

@@ -5,8 +5,8 @@ using Akka.Remote;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// A failure detector that never suspects a member (<c>akka.cluster.failure-detector.implementation-class</c>). For members that only use
-/// the cluster. Otherwise a client's suspicion could cause other members to be downed.
+/// A failure detector that never suspects a member (<c>akka.cluster.failure-detector.implementation-class</c>). For
+/// members that only use the cluster. Otherwise a client's suspicion could cause other members to be downed.
 /// </summary>
 public sealed class TrustingFailureDetector : FailureDetector
 {

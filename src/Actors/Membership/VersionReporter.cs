@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Actors.Membership;
 
 /// <summary>
-/// The actor <c>/system/tikv-version</c>, on every member of the cluster. Reports the program's version to PD, and learns the cluster
-/// version from the answers. Tells the system's owner if the program doesn't support that version.
+/// The actor <c>/system/tikv-version</c>, on every member of the cluster. Reports the program's version to PD, and
+/// learns the cluster version from the answers. Tells the system's owner if the program doesn't support that version.
 /// </summary>
 internal sealed class VersionReporter(TikvMembership membership) : UntypedActor, IWithTimers
 {
@@ -59,7 +59,9 @@ internal sealed class VersionReporter(TikvMembership membership) : UntypedActor,
         }
     }
 
-    /// <summary>Sends the report to PD's node, because a member without a node of its own has no proxy for PD.</summary>
+    /// <summary>
+    /// Sends the report to PD's node, because a member without a node of its own has no proxy for PD.
+    /// </summary>
     private void SendReport()
     {
         if (ClusterAdministration.State(_cluster) is not { Pd.Length: > 0 } state)

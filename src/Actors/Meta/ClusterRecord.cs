@@ -5,8 +5,8 @@ using TiKvActors.Regions.Meta;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// The meta group's record of the cluster whose PD it stores: a <see cref="ClusterIdentityDecided"/>, written once. Members without a store
-/// learn the cluster id from it.
+/// The meta group's record of the cluster whose PD it stores: a <see cref="ClusterIdentityDecided"/>, written once.
+/// Members without a store learn the cluster id from it.
 /// </summary>
 internal static class ClusterRecord
 {

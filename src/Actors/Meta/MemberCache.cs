@@ -7,10 +7,10 @@ using TiKvActors.Regions.Meta;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// Caches the member list of the meta group, as far as this node knows it. It starts with the configured list. Newer tables replace it;
-/// they come with answers from members, or from a member's own rows. The cache is kept in the file <c>members</c> of the data directory, if
-/// there is one, so that a node with an old configured list finds the group after a restart. It is only a hint, so the file is replaced as
-/// a whole and not synced. Thread-safe.
+/// Caches the member list of the meta group, as far as this node knows it. It starts with the configured list. Newer
+/// tables replace it; they come with answers from members, or from a member's own rows. The cache is kept in the file
+/// <c>members</c> of the data directory, if there is one, so that a node with an old configured list finds the group
+/// after a restart. It is only a hint, so the file is replaced as a whole and not synced. Thread-safe.
 /// </summary>
 internal sealed class MemberCache
 {
@@ -52,7 +52,9 @@ internal sealed class MemberCache
         }
     }
 
-    /// <summary>Records that a member was reached at this address. Applies until a new table changes the member's entry.</summary>
+    /// <summary>
+    /// Records that a member was reached at this address. Applies until a new table changes the member's entry.
+    /// </summary>
     /// <returns>Whether this changed the member list.</returns>
     public bool RecordAddress(ulong id, string address)
     {

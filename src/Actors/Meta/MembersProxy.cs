@@ -6,8 +6,8 @@ using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// The actor <c>/user/tikv/members</c>, which runs on every node. It forwards administrative requests to the meta group, because
-/// administrative clients know nodes, but not the group's members.
+/// The actor <c>/user/tikv/members</c>, which runs on every node. It forwards administrative requests to the meta
+/// group, because administrative clients know nodes, but not the group's members.
 /// </summary>
 internal sealed class MembersProxy(MetaSettings settings) : UntypedActor
 {

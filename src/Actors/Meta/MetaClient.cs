@@ -9,7 +9,8 @@ using TiKvActors.Regions.Meta;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// Sends requests to the meta group, from any node. Calls with the same persistence id are answered in order. Thread-safe.
+/// Sends requests to the meta group, from any node. Calls with the same persistence id are answered in order.
+/// Thread-safe.
 /// </summary>
 internal sealed class MetaClient : IExtension
 {
@@ -118,7 +119,9 @@ internal sealed class MetaClient : IExtension
     public async Task<MetaAnswer> QueryAsync(string persistenceId, MetaQuery query) =>
         (await CallAsync(persistenceId, new MetaRequest { Query = query }).ConfigureAwait(false)).Answer;
 
-    /// <summary>Sends an administrative request about the group's members to the leader, and returns its answer.</summary>
+    /// <summary>
+    /// Sends an administrative request about the group's members to the leader, and returns its answer.
+    /// </summary>
     /// <exception cref="MetaGroupException">There was no answer in time.</exception>
     /// <exception cref="AskTimeoutException">The actor system ends.</exception>
     public async Task<MetaMembersResponse> AskAboutMembersAsync(MetaMembersRequest request) =>

@@ -18,13 +18,14 @@ namespace TiKvActors.Actors.Meta;
 
 /// <summary>
 /// The part of the meta group's member that changes the group's members. Administrators' requests change the table
-/// (<see cref="MemberTable"/>). All members read the table from their rows, and the leader takes the next step towards it
-/// (<see cref="MemberPlan"/>).
+/// (<see cref="MemberTable"/>). All members read the table from their rows, and the leader takes the next step towards
+/// it (<see cref="MemberPlan"/>).
 /// </summary>
 internal sealed partial class MetaGroup
 {
     /// <summary>
-    /// How long a member counts as alive after a sign of life. This is several heartbeats, so that a slow member doesn't block a change.
+    /// How long a member counts as alive after a sign of life. This is several heartbeats, so that a slow member
+    /// doesn't block a change.
     /// </summary>
     private static readonly TimeSpan _livenessTimeout = TimeSpan.FromSeconds(3);
 
@@ -35,8 +36,8 @@ internal sealed partial class MetaGroup
     private static readonly TimeSpan _transferTimeout = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// How long a member that was started at a new address waits for an answer from its old address before it reports the new one to the
-    /// group. Later it keeps asking the old address at this interval.
+    /// How long a member that was started at a new address waits for an answer from its old address before it reports
+    /// the new one to the group. Later it keeps asking the old address at this interval.
     /// </summary>
     private static readonly TimeSpan _oldAddressTimeout = TimeSpan.FromSeconds(3);
 
@@ -80,7 +81,8 @@ internal sealed partial class MetaGroup
     private readonly HashSet<ulong> _answering = [];
 
     /// <summary>
-    /// Whether this directory has been admitted to the group. Only then does its member answer hellos according to the group's table.
+    /// Whether this directory has been admitted to the group. Only then does its member answer hellos according to the
+    /// group's table.
     /// </summary>
     private bool _isAdmitted;
 
@@ -193,7 +195,9 @@ internal sealed partial class MetaGroup
         }
     }
 
-    /// <summary>Returns whether this member is a voter. Until then, only the other members count towards a majority.</summary>
+    /// <summary>
+    /// Returns whether this member is a voter. Until then, only the other members count towards a majority.
+    /// </summary>
     private bool IsVoterIn(Region? region) =>
         region is not null && RegionState.FindPeer(region, _self) is { Role: not Protocol.Metapb.PeerRole.Learner };
 
@@ -207,8 +211,8 @@ internal sealed partial class MetaGroup
     }
 
     /// <summary>
-    /// Reports this member's new address to the group, but first asks at the old one. If a member answers there, this node runs on a copy
-    /// of that member's directory.
+    /// Reports this member's new address to the group, but first asks at the old one. If a member answers there, this
+    /// node runs on a copy of that member's directory.
     /// </summary>
     private void Move(string oldAddress)
     {
@@ -238,7 +242,8 @@ internal sealed partial class MetaGroup
         header?.FromStoreId == _self && header.ToStoreId == _self && token == _admission.Membership.Token;
 
     /// <summary>
-    /// Stops this member, because another process runs with the same directory or a copy of it. Only one of them may vote.
+    /// Stops this member, because another process runs with the same directory or a copy of it. Only one of them may
+    /// vote.
     /// </summary>
     private void StopAsDuplicate(Address other)
     {
@@ -276,8 +281,9 @@ internal sealed partial class MetaGroup
     }
 
     /// <summary>
-    /// Contacts members at their configured addresses if the table has different ones. If most members have moved at once, no leader can be
-    /// elected to update the table. A member that receives such a message from a configured address uses that address from then on.
+    /// Contacts members at their configured addresses if the table has different ones. If most members have moved at
+    /// once, no leader can be elected to update the table. A member that receives such a message from a configured
+    /// address uses that address from then on.
     /// </summary>
     private void TryConfiguredAddresses()
     {
@@ -304,8 +310,8 @@ internal sealed partial class MetaGroup
     }
 
     /// <summary>
-    /// Asks the group for its table of members. Without rows of its own, this member can't tell otherwise whether it still belongs to
-    /// the group.
+    /// Asks the group for its table of members. Without rows of its own, this member can't tell otherwise whether it
+    /// still belongs to the group.
     /// </summary>
     private void RequestMemberTable()
     {
@@ -376,8 +382,8 @@ internal sealed partial class MetaGroup
     }
 
     /// <summary>
-    /// Returns the table before its first change: the first configuration with the members' current addresses. This member's own entry
-    /// keeps its old address, because <see cref="PublishAddress"/> reports the move.
+    /// Returns the table before its first change: the first configuration with the members' current addresses. This
+    /// member's own entry keeps its old address, because <see cref="PublishAddress"/> reports the move.
     /// </summary>
     private MetaMemberTable FirstTable() =>
         _admission.Membership.First is { Count: > 0 } first
@@ -498,7 +504,8 @@ internal sealed partial class MetaGroup
         var now = _services.Clock.Now;
         if (_view is null)
             _leaderSince = now;
-        // Ignore followers that have acknowledged nothing in this term, because a new leader first assumes that all followers are active.
+        // Ignore followers that have acknowledged nothing in this term, because a new leader first assumes that all
+        // followers are active.
         foreach (var follower in status.Followers.Where(f => f is { RecentlyActive: true, MatchIndex: > 0 }))
             _lastHeardAt[follower.Id] = now;
         _view = new MemberView(
@@ -511,8 +518,8 @@ internal sealed partial class MetaGroup
         var move = _rows.PdSites is { } sites ? _announcer?.Announce(sites, status, _view, now) : null;
         if (_stepDeadline is { } until && now < until)
             return;
-        // Plan only if the table and the configuration were read together and are still current. The epoch in the request keeps the step
-        // from being applied to a later configuration.
+        // Plan only if the table and the configuration were read together and are still current. The epoch in the
+        // request keeps the step from being applied to a later configuration.
         if (
             _rows.Book is { Table: var table }
             && region.Equals(status.Region)

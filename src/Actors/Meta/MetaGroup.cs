@@ -76,9 +76,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
             .WithDispatcher("tikv.dispatchers.store");
 
     /// <summary>
-    /// Returns the id of the node's member. The configured list may be older than the group's current members, or newer than the directory.
-    /// So a directory that may have voted keeps its id, and any other one gets the id that the list has for the node. Must be called before
-    /// the member starts.
+    /// Returns the id of the node's member. The configured list may be older than the group's current members, or newer
+    /// than the directory. So a directory that may have voted keeps its id, and any other one gets the id that the list
+    /// has for the node. Must be called before the member starts.
     /// </summary>
     /// <param name="address">host:port of the node.</param>
     /// <returns>Null if the node has no member.</returns>
@@ -89,8 +89,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
         var id = listed.FirstOrDefault(m => m.Address == address)?.Id;
         if (engines.MetaMembership is not { } membership)
             return id;
-        // A member receives no Raft messages before it is added or has the group's region state. A removed member has only a
-        // tombstone left.
+        // A member receives no Raft messages before it is added or has the group's region state. A removed member has
+        // only a tombstone left.
         var mayHaveVoted = engines.Data.ReadRegionState(MetaRegion.Id) is { } state
             ? PeerStates.StartOf(engines.Data, membership.MemberId, state) is not null
             : membership.Added;
@@ -128,7 +128,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
 
         if (membership is { First.Count: 0, Added: false } && state is not (null or { State: PeerState.Tombstone }))
         {
-            // The directory is from a version that could not change the configuration, so the current configuration is the first one.
+            // The directory is from a version that could not change the configuration, so the current configuration is
+            // the first one.
             membership.First.Add(
                 state.Region.Peers.Select(p => listed.FirstOrDefault(m => m.Id == p.Id) ?? new MetaMember { Id = p.Id })
             );
@@ -176,7 +177,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
     private ulong ClusterId => _client.Identity.Current?.ClusterId ?? 0;
 
     /// <summary>
-    /// Returns the first configuration. Once the group is founded, it never changes, except for addresses in the configured list.
+    /// Returns the first configuration. Once the group is founded, it never changes, except for addresses in the
+    /// configured list.
     /// </summary>
     private IReadOnlyList<MetaMember> FirstConfiguration(Loaded loaded) =>
         loaded is { State: not null, Membership.First: { Count: > 0 } first }
@@ -343,7 +345,9 @@ internal sealed partial class MetaGroup : PeerSupervisor
     // ---- Serving
 
     /// <param name="state">The region state found on disk at the start.</param>
-    /// <param name="start">The peer to start; null for a member that has no data yet, and for one that was removed.</param>
+    /// <param name="start">
+    /// The peer to start; null for a member that has no data yet, and for one that was removed.
+    /// </param>
     private void Serve(RegionLocalState? state, PeerStart? start)
     {
         Become(Serving);
@@ -448,7 +452,8 @@ internal sealed partial class MetaGroup : PeerSupervisor
             _ => null,
         };
         if (wanted is not null)
-            // These writes are accepted even if the disk is full. They are small, and without them PD would stop for the whole cluster.
+            // These writes are accepted even if the disk is full. They are small, and without them PD would stop for
+            // the whole cluster.
             peer.Tell(new PeerMessage.Submit([wanted]));
         else
             reply.Send(

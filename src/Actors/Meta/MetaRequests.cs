@@ -50,7 +50,9 @@ internal sealed class MetaRead(MetaReply reply, Context context, TimeSpan deadli
     public override void FailRead(string why) => Fail(RegionErrors.Other(why));
 }
 
-/// <summary>A configuration change planned by <see cref="MemberPlan"/>, proposed through this node's peer, which is the leader.</summary>
+/// <summary>
+/// A configuration change planned by <see cref="MemberPlan"/>, proposed through this node's peer, which is the leader.
+/// </summary>
 /// <param name="end">
 /// Called with null if the change is applied, otherwise with the reason why it failed or its outcome is unknown.
 /// May be called on any thread.

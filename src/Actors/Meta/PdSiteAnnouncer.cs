@@ -7,8 +7,8 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// Carries out the choices of a <see cref="PdSiteChooser"/> in one term of the meta group's leader: tells all nodes the site in which PD
-/// serves, and passes the leadership to that site (docs/internals/adr/0013-sites.md).
+/// Carries out the choices of a <see cref="PdSiteChooser"/> in one term of the meta group's leader: tells all nodes the
+/// site in which PD serves, and passes the leadership to that site (docs/internals/adr/0013-sites.md).
 /// </summary>
 internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
 {
@@ -18,7 +18,9 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
     private readonly PdSiteChooser _chooser = new();
     private TimeSpan? _leadsSince;
 
-    /// <summary>Returns the site of each member of the meta group, by the roles of its node; empty if it is not known.</summary>
+    /// <summary>
+    /// Returns the site of each member of the meta group, by the roles of its node; empty if it is not known.
+    /// </summary>
     public Dictionary<ulong, string> SitesOfMembers() =>
         group.Members.ToDictionary(
             member => member.Id,

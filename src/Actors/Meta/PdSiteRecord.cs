@@ -5,14 +5,17 @@ using TiKvActors.Regions.Meta;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// The meta group's record of the sites in which PD should run. PD derives them from its placement rules and writes them here, because
-/// the group's leader needs them while there is no PD.
+/// The meta group's record of the sites in which PD should run. PD derives them from its placement rules and writes
+/// them here, because the group's leader needs them while there is no PD.
 /// </summary>
 internal sealed class PdSiteRecord(MetaClient group)
 {
     private const string Name = "pd/sites";
 
-    /// <summary>The record is compared at this interval, because a write may have failed, or an earlier PD may have written late.</summary>
+    /// <summary>
+    /// The record is compared at this interval, because a write may have failed, or an earlier PD may have written
+    /// late.
+    /// </summary>
     private static readonly TimeSpan _checkInterval = TimeSpan.FromSeconds(10);
 
     private PreferredSites? _wanted;

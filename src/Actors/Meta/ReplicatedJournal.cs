@@ -13,10 +13,10 @@ using Query = TiKvActors.Protocol.MetaQuery.Types;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// The Akka.Persistence plugin <c>akka.persistence.journal.replicated</c>. When a write is acknowledged, it is durable on a majority of the
-/// meta group. If two incarnations of a persistent actor run at the same time, at most one of them can go on writing. Usable on every node
-/// that has <c>tikv.meta.members</c>. Writes fail but are never rejected, even if an event can't be serialized: a failure always stops the
-/// actor, while an actor could ignore a rejection.
+/// The Akka.Persistence plugin <c>akka.persistence.journal.replicated</c>. When a write is acknowledged, it is durable
+/// on a majority of the meta group. If two incarnations of a persistent actor run at the same time, at most one of them
+/// can go on writing. Usable on every node that has <c>tikv.meta.members</c>. Writes fail but are never rejected, even
+/// if an event can't be serialized: a failure always stops the actor, while an actor could ignore a rejection.
 /// </summary>
 public class ReplicatedJournal : AsyncWriteJournal
 {
@@ -47,8 +47,8 @@ public class ReplicatedJournal : AsyncWriteJournal
     }
 
     /// <exception cref="MetaGroupException">
-    /// The journal cannot be read, or its events don't continue the snapshot that this incarnation of PD has loaded: a newer incarnation
-    /// has saved another snapshot since, and deleted the events before it.
+    /// The journal cannot be read, or its events don't continue the snapshot that this incarnation of PD has loaded: a
+    /// newer incarnation has saved another snapshot since, and deleted the events before it.
     /// </exception>
     public override async Task ReplayMessagesAsync(
         IActorContext context,
@@ -114,7 +114,8 @@ public class ReplicatedJournal : AsyncWriteJournal
             bytes += events.Sum(e => (long)e.Payload.Length);
         }
 
-        // Start all appends before the journal handles its next message, so that later requests are executed after them.
+        // Start all appends before the journal handles its next message, so that later requests are executed after
+        // them.
         await Task.WhenAll(
                 appends.Select(a => _group.ExecuteAsync(a.PersistenceId, new MetaCommand { AppendEvents = a }))
             )

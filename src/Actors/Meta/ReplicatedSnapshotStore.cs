@@ -12,14 +12,17 @@ using Query = TiKvActors.Protocol.MetaQuery.Types;
 namespace TiKvActors.Actors.Meta;
 
 /// <summary>
-/// The Akka.Persistence plugin <c>akka.persistence.snapshot-store.replicated</c>, for use with <see cref="ReplicatedJournal"/>. It keeps
-/// one snapshot per sequence number; a later one with the same number replaces it. A large snapshot is divided into parts, because an entry
-/// of the group's log has a maximum size. All parts but the first one are snapshots of another persistence id. They are saved before the
-/// first part, and deleted after it.
+/// The Akka.Persistence plugin <c>akka.persistence.snapshot-store.replicated</c>, for use with
+/// <see cref="ReplicatedJournal"/>. It keeps one snapshot per sequence number; a later one with the same number
+/// replaces it. A large snapshot is divided into parts, because an entry of the group's log has a maximum size. All
+/// parts but the first one are snapshots of another persistence id. They are saved before the first part, and deleted
+/// after it.
 /// </summary>
 public sealed class ReplicatedSnapshotStore : SnapshotStore
 {
-    /// <summary>The sequence number of a part is that of the snapshot times this, plus the number of the part.</summary>
+    /// <summary>
+    /// The sequence number of a part is that of the snapshot times this, plus the number of the part.
+    /// </summary>
     private const long MaxParts = 1 << 16;
 
     private readonly int _partBytes;

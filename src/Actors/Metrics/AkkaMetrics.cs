@@ -5,7 +5,9 @@ using TiKvActors.Regions;
 
 namespace TiKvActors.Actors.Metrics;
 
-/// <summary>The metrics of a node's actor system: its view of the Akka cluster, the mailboxes of its actors, and dead letters.</summary>
+/// <summary>
+/// The metrics of a node's actor system: its view of the Akka cluster, the mailboxes of its actors, and dead letters.
+/// </summary>
 internal static class AkkaMetrics
 {
     private static readonly MemberStatus[] _statuses =
@@ -45,7 +47,8 @@ internal static class AkkaMetrics
     }
 
     /// <summary>
-    /// Returns the children of the root, each with its descendants. The store's children count by their kind, such as <c>store/region</c>.
+    /// Returns the children of the root, each with its descendants. The store's children count by their kind, such as
+    /// <c>store/region</c>.
     /// </summary>
     private static IEnumerable<(string Actor, int Messages)> Mailboxes(IActorRef root)
     {
@@ -63,7 +66,9 @@ internal static class AkkaMetrics
         }
     }
 
-    /// <summary>Returns a name without its numbers. Akka's names for actors that were given none begin with a dollar sign.</summary>
+    /// <summary>
+    /// Returns a name without its numbers. Akka's names for actors that were given none begin with a dollar sign.
+    /// </summary>
     private static string KindOf(string name) =>
         name.StartsWith('$') ? "other" : name.AsSpan().TrimEnd("-0123456789").ToString();
 

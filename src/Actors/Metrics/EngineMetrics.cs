@@ -5,8 +5,8 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Metrics;
 
 /// <summary>
-/// The metrics of both RocksDB engines. As in TiKV, the label <c>db</c> is <c>kv</c> for the data and <c>raft</c> for the journal. There
-/// are no values while the engines are closed, and counters restart at 0 when they are reopened.
+/// The metrics of both RocksDB engines. As in TiKV, the label <c>db</c> is <c>kv</c> for the data and <c>raft</c> for
+/// the journal. There are no values while the engines are closed, and counters restart at 0 when they are reopened.
 /// </summary>
 /// <param name="engines">Returns null while the engines are closed.</param>
 internal sealed class EngineMetrics(Func<StoreEngines?> engines)

@@ -11,8 +11,8 @@ using TiKvActors.Actors.Tls;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// Replaces Akka's TLS handler of one connection before the handshake. Akka's sends no intermediate certificates, and keeps a connection
-/// open after the other end's certificate has expired.
+/// Replaces Akka's TLS handler of one connection before the handshake. Akka's sends no intermediate certificates, and
+/// keeps a connection open after the other end's certificate has expired.
 /// </summary>
 /// <param name="target">The node to which the connection is opened; null for an incoming connection.</param>
 internal sealed class ActorHandshake(ActorTls tls, Address? target, ILoggingAdapter log) : ChannelHandlerAdapter

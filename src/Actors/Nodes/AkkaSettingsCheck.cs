@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Serialization;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// Refuses settings of Akka that apply to the whole actor system, and with which a node would lose data or could not read it again. Where
-/// Akka allows it, the node's actors and plugins have settings of their own instead.
+/// Refuses settings of Akka that apply to the whole actor system, and with which a node would lose data or could not
+/// read it again. Where Akka allows it, the node's actors and plugins have settings of their own instead.
 /// </summary>
 internal static class AkkaSettingsCheck
 {
@@ -34,7 +34,10 @@ internal static class AkkaSettingsCheck
         }
     }
 
-    /// <summary>Journals record the serializer of each event, so they could be read only as long as another one stays configured.</summary>
+    /// <summary>
+    /// Journals record the serializer of each event, so they could be read only as long as another one stays
+    /// configured.
+    /// </summary>
     private static void CheckSerializer(ExtendedActorSystem system)
     {
         var serializer = system.Serialization.FindSerializerForType(typeof(RaftAdvanced));

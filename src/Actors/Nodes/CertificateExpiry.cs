@@ -10,7 +10,9 @@ public static class CertificateExpiry
 {
     private static readonly TimeSpan _notice = TimeSpan.FromDays(30);
 
-    /// <summary>Returns the end of a sentence, such as "expires at 2027-01-31 12:00 UTC"; null if it is too early for a warning.</summary>
+    /// <summary>
+    /// Returns the end of a sentence, such as "expires at 2027-01-31 12:00 UTC"; null if it is too early for a warning.
+    /// </summary>
     public static string? Describe(X509Certificate2 certificate, DateTimeOffset now)
     {
         var begin = new DateTimeOffset(certificate.NotBefore);

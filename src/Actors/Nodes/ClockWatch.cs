@@ -6,7 +6,9 @@ using TiKvActors.Regions;
 
 namespace TiKvActors.Actors.Nodes;
 
-/// <summary>Reads the clocks of other nodes for this node's <see cref="AgreedTime"/>, and lets them read this machine's.</summary>
+/// <summary>
+/// Reads the clocks of other nodes for this node's <see cref="AgreedTime"/>, and lets them read this machine's.
+/// </summary>
 internal sealed class ClockWatch : UntypedActor, IWithTimers
 {
     public const string Name = "clock";

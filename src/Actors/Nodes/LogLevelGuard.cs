@@ -3,8 +3,12 @@ using Akka.Event;
 
 namespace TiKvActors.Actors.Nodes;
 
-/// <summary>A setup of a node's actor system with which its host refuses log levels, for example those that its logger drops.</summary>
-/// <param name="whyNot">Returns why the node can't log at a level, with the remedy; null if it can. Called on any thread.</param>
+/// <summary>
+/// A setup of a node's actor system with which its host refuses log levels, for example those that its logger drops.
+/// </summary>
+/// <param name="whyNot">
+/// Returns why the node can't log at a level, with the remedy; null if it can. Called on any thread.
+/// </param>
 public sealed class LogLevelGuard(Func<LogLevel, string?> whyNot) : Setup
 {
     internal string? WhyNot(LogLevel level) => whyNot(level);

@@ -12,9 +12,10 @@ namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
 /// An adapter for Akka.Remote's TCP transport that closes incoming connections when file descriptors are short
-/// (<see cref="FileDescriptors"/>). Akka has no such limit, and tells adapters of a connection only later, on another thread. So this one
-/// reaches the listening channel by reflection, and checks each connection before the next is accepted. As the only adapter that
-/// gets the transport itself, it also installs <see cref="OutgoingHandshakes"/> and <see cref="ActorHandshake"/>.
+/// (<see cref="FileDescriptors"/>). Akka has no such limit, and tells adapters of a connection only later, on another
+/// thread. So this one reaches the listening channel by reflection, and checks each connection before the next is
+/// accepted. As the only adapter that gets the transport itself, it also installs <see cref="OutgoingHandshakes"/> and
+/// <see cref="ActorHandshake"/>.
 /// </summary>
 public sealed class NodeConnectionLimit : ITransportAdapterProvider
 {
@@ -38,7 +39,9 @@ public sealed class NodeConnectionLimit : ITransportAdapterProvider
         private readonly FieldInfo _serverChannel;
         private readonly Acceptor _acceptor;
 
-        /// <summary>The node that is being connected to. A channel knows only its IP address, but a certificate has its name.</summary>
+        /// <summary>
+        /// The node that is being connected to. A channel knows only its IP address, but a certificate has its name.
+        /// </summary>
         private readonly AsyncLocal<Address> _target = new();
 
         public LimitedTransport(Transport tcp)
@@ -106,7 +109,8 @@ public sealed class NodeConnectionLimit : ITransportAdapterProvider
 
         private bool Admit(Socket socket)
         {
-            // Nodes are refused last, so without this limit a flood on their port would lock out clients and administrators.
+            // Nodes are refused last, so without this limit a flood on their port would lock out clients and
+            // administrators.
             if (Volatile.Read(ref _open) < FileDescriptors.Limit / 8)
                 return FileDescriptors.Admit(socket, ConnectionKind.Node);
             FileDescriptors.CountRefusal();

@@ -8,8 +8,8 @@ using Kind = TiKvActors.Protocol.NodeEvent.Types.Kind;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// <c>/user/tikv/events</c>: records the warnings and errors of the node's log, and changes of the Akka cluster, as events. It is apart
-/// from <see cref="NodeMonitor"/> so that a flood of warnings delays no report.
+/// <c>/user/tikv/events</c>: records the warnings and errors of the node's log, and changes of the Akka cluster, as
+/// events. It is apart from <see cref="NodeMonitor"/> so that a flood of warnings delays no report.
 /// </summary>
 internal sealed class NodeEventWatch : UntypedActor
 {
@@ -44,7 +44,8 @@ internal sealed class NodeEventWatch : UntypedActor
             case LogEvent entry:
                 Record(entry);
                 break;
-            // A node that joins is told of all members as if they had just joined. So each node records only its own arrival.
+            // A node that joins is told of all members as if they had just joined. So each node records only its own
+            // arrival.
             case ClusterEvent.MemberUp { Member: var member } when member.UniqueAddress == _cluster!.SelfUniqueAddress:
                 Record(
                     member,

@@ -9,8 +9,8 @@ using TiKvActors.Regions.Monitoring.History;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// <c>/user/tikv/monitor</c>: samples the node's figures, answers <see cref="NodeReportRequest"/>, and changes the log level. It runs on
-/// every node, whether the engines are open or not, and needs neither PD nor other nodes.
+/// <c>/user/tikv/monitor</c>: samples the node's figures, answers <see cref="NodeReportRequest"/>, and changes the log
+/// level. It runs on every node, whether the engines are open or not, and needs neither PD nor other nodes.
 /// </summary>
 internal sealed class NodeMonitor : UntypedActor, IWithTimers
 {
@@ -22,7 +22,9 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     /// <summary>How long another node may take to answer.</summary>
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(2);
 
-    /// <summary>Round trips are measured at the long interval on an idle node, and at the short one while reports are read.</summary>
+    /// <summary>
+    /// Round trips are measured at the long interval on an idle node, and at the short one while reports are read.
+    /// </summary>
     private static readonly TimeSpan _idleProbeInterval = TimeSpan.FromSeconds(30);
     private static readonly TimeSpan _busyProbeInterval = TimeSpan.FromSeconds(1);
 

@@ -18,7 +18,9 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
     private const int MaxKeyBytes = 256;
     private const int MaxErrorLength = 1000;
 
-    /// <summary>How long a report waits for peers and shards of this node. Those that take longer are left out.</summary>
+    /// <summary>
+    /// How long a report waits for peers and shards of this node. Those that take longer are left out.
+    /// </summary>
     private static readonly TimeSpan _patience = TimeSpan.FromMilliseconds(500);
 
     private readonly NodeRecords _records = NodeRecords.Get(system);
@@ -30,7 +32,9 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
     /// <summary>Returns the name of a level as reports and requests have it.</summary>
     public static string NameOf(LogLevel level) => level.StringFor().ToLowerInvariant();
 
-    /// <summary>Returns a report that fits into a frame of remoting. A failure is returned in <see cref="NodeReport.Error"/>.</summary>
+    /// <summary>
+    /// Returns a report that fits into a frame of remoting. A failure is returned in <see cref="NodeReport.Error"/>.
+    /// </summary>
     public async Task<NodeReport> ReportAsync(NodeReportRequest request, ulong storeId)
     {
         try

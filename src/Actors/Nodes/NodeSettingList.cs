@@ -7,13 +7,17 @@ using TiKvActors.Regions.Monitoring.History;
 
 namespace TiKvActors.Actors.Nodes;
 
-/// <summary>Lists a node's settings: all under <c>tikv</c>, and those under <c>akka</c> that differ from Akka's defaults.</summary>
+/// <summary>
+/// Lists a node's settings: all under <c>tikv</c>, and those under <c>akka</c> that differ from Akka's defaults.
+/// </summary>
 internal static class NodeSettingList
 {
     private const int MaxValueLength = 2000;
     private const string Tcp = "akka.remote.dot-netty.tcp";
 
-    /// <summary>The beginnings of the names of settings that may differ between the nodes of a healthy cluster.</summary>
+    /// <summary>
+    /// The beginnings of the names of settings that may differ between the nodes of a healthy cluster.
+    /// </summary>
     private static readonly string[] _perNode =
     [
         // Addresses, ports and files.
@@ -76,8 +80,8 @@ internal static class NodeSettingList
     }
 
     /// <summary>
-    /// Returns the defaults of all loaded parts of Akka. Each part adds its own to the configuration when it is first used, so nodes with
-    /// different roles have different ones.
+    /// Returns the defaults of all loaded parts of Akka. Each part adds its own to the configuration when it is first
+    /// used, so nodes with different roles have different ones.
     /// </summary>
     /// <param name="isPart">Selects the assemblies by their names.</param>
     public static HashSet<(string Name, string Value)> AkkaDefaults(Func<string, bool> isPart) =>

@@ -7,11 +7,13 @@ using DotNetty.Transport.Channels;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// Makes a failed TLS handshake fail only its connection. Akka.Remote terminates the actor system that opened the connection, and has no
-/// setting against that. So one node with a wrong certificate, or one that stops during a handshake, would stop all others.
+/// Makes a failed TLS handshake fail only its connection. Akka.Remote terminates the actor system that opened the
+/// connection, and has no setting against that. So one node with a wrong certificate, or one that stops during a
+/// handshake, would stop all others.
 /// </summary>
 /// <remarks>
-/// The transport offers no access to its outgoing channels. So this class replaces the threads that register them, by reflection.
+/// The transport offers no access to its outgoing channels. So this class replaces the threads that register them, by
+/// reflection.
 /// </remarks>
 internal static class OutgoingHandshakes
 {
@@ -53,7 +55,9 @@ internal static class OutgoingHandshakes
         }
     }
 
-    /// <summary>Keeps a failure from the transport's last handler, and fails the handshake that the transport awaits instead.</summary>
+    /// <summary>
+    /// Keeps a failure from the transport's last handler, and fails the handshake that the transport awaits instead.
+    /// </summary>
     private sealed class Guard(FieldInfo handshake) : ChannelHandlerAdapter
     {
         public override void UserEventTriggered(IChannelHandlerContext context, object evt)

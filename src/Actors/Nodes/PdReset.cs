@@ -27,15 +27,17 @@ namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
 /// Makes a stopped node the only member of the meta group, after the group has lost its majority for good
-/// (docs/internals/adr/0001-meta-group.md, "Loss of the majority"). A member keeps its copy of PD's state. Any other store founds a new
-/// group, whose PD knows only what that store knows. Blocks on the disk. Not thread-safe.
+/// (docs/internals/adr/0001-meta-group.md, "Loss of the majority"). A member keeps its copy of PD's state. Any other
+/// store founds a new group, whose PD knows only what that store knows. Blocks on the disk. Not thread-safe.
 /// </summary>
 public sealed class PdReset
 {
     /// <summary>Puts epochs and revisions above all that the lost members can have reached without this one.</summary>
     private const ulong SkippedRevisions = 1_000_000;
 
-    /// <summary>A new group's founder gets the first id of the next hundred, because the old group may have had more members.</summary>
+    /// <summary>
+    /// A new group's founder gets the first id of the next hundred, because the old group may have had more members.
+    /// </summary>
     private const ulong MemberIdBlock = 100;
 
     /// <summary>A commit that is further ahead of the clock has a timestamp that a client made up.</summary>
@@ -49,9 +51,13 @@ public sealed class PdReset
 
     /// <summary>Reads the directory, and changes nothing.</summary>
     /// <param name="engines">The open directory. The caller closes it.</param>
-    /// <param name="formerMembers">The members with which the node was configured. Needed only if it is not a member itself.</param>
+    /// <param name="formerMembers">
+    /// The members with which the node was configured. Needed only if it is not a member itself.
+    /// </param>
     /// <param name="address">The node's host:port. Null for the one that the directory knows.</param>
-    /// <exception cref="ArgumentException">The directory doesn't know the members or the address, and they are not given.</exception>
+    /// <exception cref="ArgumentException">
+    /// The directory doesn't know the members or the address, and they are not given.
+    /// </exception>
     /// <exception cref="StorageException">The directory is damaged, or belongs to no cluster.</exception>
     public PdReset(StoreEngines engines, IReadOnlyList<MetaMember> formerMembers, string? address)
     {
@@ -103,24 +109,32 @@ public sealed class PdReset
     /// <summary>The members that are given up. Their ids can never be used again.</summary>
     public IReadOnlyList<MetaMember> Others { get; }
 
-    /// <summary>Whether the directory has a copy of PD's state. If not, keyspaces' names, settings and placement rules are lost.</summary>
+    /// <summary>
+    /// Whether the directory has a copy of PD's state. If not, keyspaces' names, settings and placement rules are lost.
+    /// </summary>
     public bool HasState => _group is not null;
 
-    /// <summary>Changes the directory; durable on return. If it is interrupted, it can be repeated with a new instance.</summary>
+    /// <summary>
+    /// Changes the directory; durable on return. If it is interrupted, it can be repeated with a new instance.
+    /// </summary>
     /// <param name="now">The wall clock.</param>
-    /// <param name="skippedTime">How far timestamps move beyond the clock, and beyond every timestamp that the directory knows.</param>
+    /// <param name="skippedTime">
+    /// How far timestamps move beyond the clock, and beyond every timestamp that the directory knows.
+    /// </param>
     /// <exception cref="StorageException"/>
     public async Task RunAsync(DateTimeOffset now, TimeSpan skippedTime)
     {
         var reset = DescribeCluster(now, skippedTime);
         if (HasState)
             ApplyLog();
-        // From here until the last write, a member is damaged and doesn't vote: its journal is empty although it has applied entries.
+        // From here until the last write, a member is damaged and doesn't vote: its journal is empty although it has
+        // applied entries.
         if (_engines.MetaMembership is { } membership)
             await _engines
                 .Journal.PurgeAsync(PeerShell.PersistenceIdOf(MetaRegion.Id, membership.MemberId))
                 .ConfigureAwait(false);
-        // Record the lost members before WriteGroup removes them. If the reset is interrupted and repeated, they are still known.
+        // Record the lost members before WriteGroup removes them. If the reset is interrupted and repeated, they are
+        // still known.
         if (HasState && _engines.MetaMembership is { } own)
             _engines.SetMetaMembership(new MetaMembership(own) { Superseded = { Others.Except(own.Superseded) } });
         WriteGroup(reset);
@@ -145,7 +159,8 @@ public sealed class PdReset
             KeyKind = _engines.KeyKind,
             ClusterVersion = _engines.ClusterVersion,
             Stores = { _stores },
-            // A store without regions may have joined a cluster that has some, so it must not let PD create a first region either.
+            // A store without regions may have joined a cluster that has some, so it must not let PD create a first
+            // region either.
             Replicas = ident is null
                 ? 0
                 : (uint)regions.Select(r => r.Peers.Count(p => p.Role == PeerRole.Voter)).Append(1).Max(),
@@ -162,7 +177,9 @@ public sealed class PdReset
         };
     }
 
-    /// <summary>Reads all commits of the store, because the lost PD's clock may have been ahead of this machine's.</summary>
+    /// <summary>
+    /// Reads all commits of the store, because the lost PD's clock may have been ahead of this machine's.
+    /// </summary>
     /// <returns>Milliseconds since 1970 UTC; 0 if there is no commit.</returns>
     private long TimeOfLastCommit(long before)
     {
@@ -182,7 +199,9 @@ public sealed class PdReset
         return TimestampLayout.Physical((long)last);
     }
 
-    /// <summary>Applies the rest of the member's log. Any of its entries may have been committed by the lost leader.</summary>
+    /// <summary>
+    /// Applies the rest of the member's log. Any of its entries may have been committed by the lost leader.
+    /// </summary>
     private void ApplyLog()
     {
         var applied = _engines.Data.ReadApplyState(MetaRegion.Id)!;

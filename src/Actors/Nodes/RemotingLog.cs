@@ -4,8 +4,9 @@ using Akka.Event;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// Filters the log of remoting, which reports every lost connection, every failed attempt to connect and all unexpected bytes, some with a
-/// stack trace. <see cref="NodeConnections"/> logs once that a node can't be reached, and once that it is reached again.
+/// Filters the log of remoting, which reports every lost connection, every failed attempt to connect and all unexpected
+/// bytes, some with a stack trace. <see cref="NodeConnections"/> logs once that a node can't be reached, and once that
+/// it is reached again.
 /// </summary>
 public static partial class RemotingLog
 {

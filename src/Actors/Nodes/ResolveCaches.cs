@@ -5,14 +5,17 @@ using Akka.Remote;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// Akka.Remote gives each thread a cache of actor references, and never removes it. Through these caches, the threads of .NET's pool keep
-/// a terminated actor system in memory. Akka has no call that frees them, so this class reaches them by reflection.
+/// Akka.Remote gives each thread a cache of actor references, and never removes it. Through these caches, the threads
+/// of .NET's pool keep a terminated actor system in memory. Akka has no call that frees them, so this class reaches
+/// them by reflection.
 /// </summary>
 internal static class ResolveCaches
 {
     private const BindingFlags Private = BindingFlags.Instance | BindingFlags.NonPublic;
 
-    /// <summary>Frees the caches of a system that has terminated. Does nothing if it has none, or if Akka's fields have changed.</summary>
+    /// <summary>
+    /// Frees the caches of a system that has terminated. Does nothing if it has none, or if Akka's fields have changed.
+    /// </summary>
     public static void Release(ActorSystem system)
     {
         var field = typeof(RemoteActorRefProvider).GetField("_actorRefResolveThreadLocalCache", Private);

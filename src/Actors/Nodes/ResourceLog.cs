@@ -5,8 +5,8 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// <c>/user/tikv/resources</c>: logs that connections are refused, or that the heap is nearly full. It writes one line for each shortage,
-/// however many connections and requests are affected.
+/// <c>/user/tikv/resources</c>: logs that connections are refused, or that the heap is nearly full. It writes one line
+/// for each shortage, however many connections and requests are affected.
 /// </summary>
 internal sealed class ResourceLog : UntypedActor, IWithTimers
 {

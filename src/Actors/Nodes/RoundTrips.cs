@@ -4,14 +4,20 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Nodes;
 
-/// <summary>Measures the round trips to other members in the background, and keeps the last result for each. Thread-safe.</summary>
-/// <param name="ping">Sends a message to an address, and completes with the answer or with an <see cref="AskTimeoutException"/>.</param>
+/// <summary>
+/// Measures the round trips to other members in the background, and keeps the last result for each. Thread-safe.
+/// </summary>
+/// <param name="ping">
+/// Sends a message to an address, and completes with the answer or with an <see cref="AskTimeoutException"/>.
+/// </param>
 internal sealed class RoundTrips(Func<string, Task> ping)
 {
     private readonly Lock _gate = new();
     private readonly Dictionary<string, Probe> _probes = [];
 
-    /// <summary>Returns the last results, by address. A member whose first measurement has not ended is left out.</summary>
+    /// <summary>
+    /// Returns the last results, by address. A member whose first measurement has not ended is left out.
+    /// </summary>
     public IReadOnlyList<RoundTrip> Read()
     {
         lock (_gate)
@@ -24,7 +30,9 @@ internal sealed class RoundTrips(Func<string, Task> ping)
             ];
     }
 
-    /// <summary>Begins to measure the members whose result is too old, and forgets former members. Doesn't wait for answers.</summary>
+    /// <summary>
+    /// Begins to measure the members whose result is too old, and forgets former members. Doesn't wait for answers.
+    /// </summary>
     /// <param name="members">The other members. Those that are unreachable count as silent, and get no message.</param>
     public void Refresh(IReadOnlyCollection<ClusterMember> members, TimeSpan maxAge)
     {

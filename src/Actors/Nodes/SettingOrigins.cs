@@ -5,11 +5,13 @@ using Akka.Configuration;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// A setup of a node's actor system that says where its settings come from. A setting's origin is the first source that has the value in
-/// force. The library's own defaults are the last source.
+/// A setup of a node's actor system that says where its settings come from. A setting's origin is the first source that
+/// has the value in force. The library's own defaults are the last source.
 /// </summary>
 /// <param name="sources">The parts from which the configuration was put together, the strongest first.</param>
-/// <param name="other">The origin of values that no source has, because the host has computed them from its options.</param>
+/// <param name="other">
+/// The origin of values that no source has, because the host has computed them from its options.
+/// </param>
 public sealed class SettingOrigins(IReadOnlyList<SettingSource> sources, string other) : Setup
 {
     public const string Default = "default";
@@ -23,7 +25,9 @@ public sealed class SettingOrigins(IReadOnlyList<SettingSource> sources, string 
 
     internal string Other => other;
 
-    /// <summary>The sources that come with the program. Their origin doesn't tell them from a file that is named "default".</summary>
+    /// <summary>
+    /// The sources that come with the program. Their origin doesn't tell them from a file that is named "default".
+    /// </summary>
     internal IReadOnlyList<Config> Defaults { get; private init; } = [];
 
     /// <summary>Returns these origins with further defaults, which are weaker than all sources so far.</summary>

@@ -4,8 +4,8 @@ using Akka.Actor;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// Decides which values of a node's settings may be shown. Plugins and applications keep secrets under any name, so a value is hidden
-/// unless it is known to be harmless. Immutable.
+/// Decides which values of a node's settings may be shown. Plugins and applications keep secrets under any name, so a
+/// value is hidden unless it is known to be harmless. Immutable.
 /// </summary>
 public sealed partial class ShownSettings
 {

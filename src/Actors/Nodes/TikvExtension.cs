@@ -22,8 +22,9 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// Runs a node in an actor system, which may also belong to an application: <c>Tikv.Get(system)</c> starts <c>/user/tikv</c>. The system's
-/// configuration needs <see cref="TikvSettings.Reference"/> as a fallback. The engines are closed when the system has terminated.
+/// Runs a node in an actor system, which may also belong to an application: <c>Tikv.Get(system)</c> starts
+/// <c>/user/tikv</c>. The system's configuration needs <see cref="TikvSettings.Reference"/> as a fallback. The engines
+/// are closed when the system has terminated.
 /// </summary>
 public sealed class Tikv : ExtensionIdProvider<TikvExtension>
 {
@@ -35,7 +36,9 @@ public sealed class Tikv : ExtensionIdProvider<TikvExtension>
 /// <summary>The node of an actor system: its engines, its actors, and what is known about their state.</summary>
 public sealed class TikvExtension : IExtension
 {
-    /// <summary>The least free space with which the engines are opened: RocksDB writes files while it recovers.</summary>
+    /// <summary>
+    /// The least free space with which the engines are opened: RocksDB writes files while it recovers.
+    /// </summary>
     private const long RecoveryBytes = 16 << 20;
 
     private const string NotServing = "the node's replicas have not started";
@@ -56,7 +59,9 @@ public sealed class TikvExtension : IExtension
     private volatile StoreEngines? _serving;
 
     /// <exception cref="ArgumentException">A setting is missing or out of its range.</exception>
-    /// <exception cref="Akka.Configuration.ConfigurationException">A setting of Akka would endanger the node's data.</exception>
+    /// <exception cref="Akka.Configuration.ConfigurationException">
+    /// A setting of Akka would endanger the node's data.
+    /// </exception>
     public TikvExtension(ExtendedActorSystem system)
     {
         _system = system;
@@ -83,8 +88,8 @@ public sealed class TikvExtension : IExtension
         var metrics = new NodeInstruments(Address);
         system.RegisterOnTermination(metrics.Dispose);
         system.RegisterOnTermination(OnTerminated);
-        // Akka runs termination callbacks in reverse order, and Terminate returns after the one registered last. Registering this one again
-        // at the end makes Terminate wait until the directory is closed.
+        // Akka runs termination callbacks in reverse order, and Terminate returns after the one registered last.
+        // Registering this one again at the end makes Terminate wait until the directory is closed.
         CoordinatedShutdown
             .Get(system)
             .AddTask(CoordinatedShutdown.PhaseBeforeActorSystemTerminate, "tikv-close", () =>
@@ -117,12 +122,15 @@ public sealed class TikvExtension : IExtension
     public ClientAddresses Clients { get; }
 
     /// <summary>
-    /// host:port of the nodes through which a client finds the cluster: this node, and those in the configuration that may run PD.
+    /// host:port of the nodes through which a client finds the cluster: this node, and those in the configuration that
+    /// may run PD.
     /// </summary>
     public IReadOnlyList<string> Endpoints =>
         KeepsData ? [.. MemberAddresses.Prepend(Address).Distinct()] : [.. MemberAddresses];
 
-    /// <summary>The stores of the cluster, as PD last reported them. Empty if the node has no store, or its engines are closed.</summary>
+    /// <summary>
+    /// The stores of the cluster, as PD last reported them. Empty if the node has no store, or its engines are closed.
+    /// </summary>
     public IReadOnlyList<Protocol.Metapb.Store> KnownStores => Node?.KnownStores ?? [];
 
     private IEnumerable<string> MemberAddresses => Settings.Meta.Members.Select(m => m.Address);
@@ -130,7 +138,9 @@ public sealed class TikvExtension : IExtension
     /// <summary><c>/user/tikv</c>.</summary>
     public IActorRef Root { get; }
 
-    /// <summary>Starts an actor for a layer above this one, next to the node's own actors, at <c>/user/tikv/{name}</c>.</summary>
+    /// <summary>
+    /// Starts an actor for a layer above this one, next to the node's own actors, at <c>/user/tikv/{name}</c>.
+    /// </summary>
     public void AddActor(Props props, string name) => Root.Tell(new TikvNode.AddActor(props, name), ActorRefs.NoSender);
 
     /// <summary>The node's latest events, which its reports list. Thread-safe.</summary>
@@ -146,8 +156,8 @@ public sealed class TikvExtension : IExtension
     public RequestMonitor RequestMonitor { get; }
 
     /// <summary>
-    /// Returns the free bytes on the disk that holds a directory. Tests replace it; that takes effect when the engines are opened the
-    /// next time.
+    /// Returns the free bytes on the disk that holds a directory. Tests replace it; that takes effect when the engines
+    /// are opened the next time.
     /// </summary>
     public Func<string, long> FreeSpace { get; set; } = DiskSpace.FreeBytes;
 
@@ -157,26 +167,28 @@ public sealed class TikvExtension : IExtension
     public FailPoints FailPoints { get; } = new();
 
     /// <summary>
-    /// Completes when the engines are open, or fails with the first reason why they could not be opened (the directory is in use, belongs
-    /// to another store, or needs another version of the program). The node keeps trying, but a host that is just starting should rather
-    /// give up. Never completes on a node that keeps no data.
+    /// Completes when the engines are open, or fails with the first reason why they could not be opened (the directory
+    /// is in use, belongs to another store, or needs another version of the program). The node keeps trying, but a host
+    /// that is just starting should rather give up. Never completes on a node that keeps no data.
     /// </summary>
     public Task<StoreEngines> Started => _started.Task;
 
     /// <summary>
-    /// Completes with the reason when the store's files are found to be damaged. The store then stays closed until it is started again.
+    /// Completes with the reason when the store's files are found to be damaged. The store then stays closed until it
+    /// is started again.
     /// </summary>
     public Task<string> Damaged => _damaged.Task;
 
     /// <summary>
-    /// Completes with the reason and the remedy when the store has been removed from the cluster, or when another process serves this store
-    /// or this member of the meta group. The node's own store or member no longer serves then. The rest of the node keeps running until the
-    /// system ends.
+    /// Completes with the reason and the remedy when the store has been removed from the cluster, or when another
+    /// process serves this store or this member of the meta group. The node's own store or member no longer serves
+    /// then. The rest of the node keeps running until the system ends.
     /// </summary>
     public Task<string> Removed => _removed.Task;
 
     /// <summary>
-    /// Completes with the reason when the process must be restarted, because .NET could not load code while no file descriptor was free.
+    /// Completes with the reason when the process must be restarted, because .NET could not load code while no file
+    /// descriptor was free.
     /// </summary>
     public Task<string> Broken { get; } = LoadFailures.First;
 
@@ -205,38 +217,46 @@ public sealed class TikvExtension : IExtension
         }
     }
 
-    /// <summary>The actor that answers clients' requests, <c>/user/tikv/kv</c>. Null while the engines are closed.</summary>
+    /// <summary>
+    /// The actor that answers clients' requests, <c>/user/tikv/kv</c>. Null while the engines are closed.
+    /// </summary>
     public IActorRef? Gateway => Node?.Gateway;
 
     /// <summary>The receiver of <see cref="FeedMessage"/>s; null while the store doesn't serve.</summary>
     public IActorRef? Feeds => Node?.Feeds;
 
-    /// <summary>PD's time in milliseconds since 1970 UTC, as the node's store knows it; null if the store has not heard from PD.</summary>
+    /// <summary>
+    /// PD's time in milliseconds since 1970 UTC, as the node's store knows it; null if the store has not heard from PD.
+    /// </summary>
     public long? PdTime => Node?.PdTime.Milliseconds;
 
     /// <summary>Warns if the node's certificate expires soon, or other nodes refuse it; else null.</summary>
     public string? CertificateWarning => ActorTls.FindOwnProblem(_system) ?? CertificateExpiry.OfNode(_system);
 
-    /// <summary>What is wrong with the node's access control or its audit log, each with its remedy. The layer above sets it.</summary>
+    /// <summary>
+    /// What is wrong with the node's access control or its audit log, each with its remedy. The layer above sets it.
+    /// </summary>
     public IReadOnlyList<string> AccessWarnings { get; set; } = [];
 
     /// <summary>Returns a region as this node's store has applied it; null if the store has no replica of it.</summary>
     public Protocol.Metapb.Region? FindRegion(ulong regionId) => Node?.Services?.Ranges.FindOwned(regionId);
 
     /// <summary>
-    /// Asks the store to resolve the locks of some transactions in a range of region keys, as their primary keys decide. It does so in the
-    /// background, unless it is busy.
+    /// Asks the store to resolve the locks of some transactions in a range of region keys, as their primary keys
+    /// decide. It does so in the background, unless it is busy.
     /// </summary>
     public void ResolveLocks(ByteString start, ByteString end, IReadOnlySet<ulong> startTimestamps) =>
         Node?.LockCleaner.Tell(new LockCleaner.Resolve(start, end, startTimestamps), ActorRefs.NoSender);
 
     /// <summary>
-    /// Whether PD has registered the node's store, and the meta group has accepted the node's member, as far as the node has them.
+    /// Whether PD has registered the node's store, and the meta group has accepted the node's member, as far as the
+    /// node has them.
     /// </summary>
     public bool IsAccepted => Acceptances.All(a => a.IsGiven);
 
     /// <summary>
-    /// Why PD refuses the node's store, or the meta group the node's member. Empty if they are accepted, or not answered yet.
+    /// Why PD refuses the node's store, or the meta group the node's member. Empty if they are accepted, or not
+    /// answered yet.
     /// </summary>
     public IReadOnlyList<string> Refusals => [.. Acceptances.Select(a => a.Refusal).Where(why => why.Length > 0)];
 
@@ -247,8 +267,8 @@ public sealed class TikvExtension : IExtension
     public HealthFeedback? Health => Node?.Services?.Health;
 
     /// <summary>
-    /// Describes what the node's replicas, including its member of the meta group, have yet to catch up with since the engines were opened.
-    /// Until they have caught up, asks the other stores, which takes up to 2.5 s.
+    /// Describes what the node's replicas, including its member of the meta group, have yet to catch up with since the
+    /// engines were opened. Until they have caught up, asks the other stores, which takes up to 2.5 s.
     /// </summary>
     /// <returns>Empty if there is nothing to wait for.</returns>
     public Task<string> CatchingUpAsync()
@@ -261,8 +281,9 @@ public sealed class TikvExtension : IExtension
     }
 
     /// <summary>
-    /// Asks the other stores whether every region, and the meta group, keeps a majority of up-to-date replicas if this node stops now.
-    /// Takes up to 2.5 s, and doesn't need PD. The answer reserves nothing: two nodes may each be safe to stop, but not together.
+    /// Asks the other stores whether every region, and the meta group, keeps a majority of up-to-date replicas if this
+    /// node stops now. Takes up to 2.5 s, and doesn't need PD. The answer reserves nothing: two nodes may each be safe
+    /// to stop, but not together.
     /// </summary>
     /// <returns>The reasons why the node should not stop; empty if it may.</returns>
     public async Task<IReadOnlyList<string>> WhyUnsafeToStopAsync()
@@ -280,12 +301,13 @@ public sealed class TikvExtension : IExtension
     }
 
     /// <summary>
-    /// Reserves the stop of this node if the cluster can spare it. Other nodes then count it as stopped, so of two nodes that can't both be
-    /// spared at most one succeeds. If they try at the same time, both may fail. Takes up to 5 s, and must not be called concurrently.
+    /// Reserves the stop of this node if the cluster can spare it. Other nodes then count it as stopped, so of two
+    /// nodes that can't both be spared at most one succeeds. If they try at the same time, both may fail. Takes up to 5
+    /// s, and must not be called concurrently.
     /// </summary>
     /// <returns>
-    /// Empty if the node should stop now; else those reasons of <see cref="WhyUnsafeToStopAsync"/> that waiting can cure. A node that
-    /// doesn't serve, or that the cluster has not accepted, has none.
+    /// Empty if the node should stop now; else those reasons of <see cref="WhyUnsafeToStopAsync"/> that waiting can
+    /// cure. A node that doesn't serve, or that the cluster has not accepted, has none.
     /// </returns>
     public async Task<IReadOnlyList<string>> TryReserveStopAsync() =>
         IsAccepted && ServingNode is { } node
@@ -297,7 +319,8 @@ public sealed class TikvExtension : IExtension
 
     /// <summary>Transfers the leadership of a region from this node to the peer on another store.</summary>
     /// <returns>
-    /// Null if the transfer has begun; the region's next leader shows whether it succeeded. Otherwise the reason why it has not begun.
+    /// Null if the transfer has begun; the region's next leader shows whether it succeeded. Otherwise the reason why it
+    /// has not begun.
     /// </returns>
     public async Task<string?> TransferLeaderAsync(ulong regionId, ulong toStoreId, TimeSpan timeout) =>
         Node?.Services?.Router.Find(regionId) is { } peer
@@ -305,8 +328,8 @@ public sealed class TikvExtension : IExtension
             : $"this node has no peer of region {regionId}";
 
     /// <summary>
-    /// Whether the node hands over what it leads before the system ends: its regions and the meta group (tikv.store.hand-over-timeout), and
-    /// PD (tikv.pd.release-timeout). Set it to false when all stores stop.
+    /// Whether the node hands over what it leads before the system ends: its regions and the meta group
+    /// (tikv.store.hand-over-timeout), and PD (tikv.pd.release-timeout). Set it to false when all stores stop.
     /// </summary>
     public bool HandsOver { get; set; } = true;
 
@@ -327,7 +350,9 @@ public sealed class TikvExtension : IExtension
         TransactionMetrics.Publish(metrics, () => Node, Counters);
     }
 
-    /// <summary>Reads the settings. If PD is a cluster singleton, the node's role decides whether PD may run on it.</summary>
+    /// <summary>
+    /// Reads the settings. If PD is a cluster singleton, the node's role decides whether PD may run on it.
+    /// </summary>
     private static TikvSettings SettingsOf(ActorSystem system)
     {
         var settings = TikvSettings.From(system.Settings.Config);
@@ -339,7 +364,9 @@ public sealed class TikvExtension : IExtension
             : settings;
     }
 
-    /// <summary>Whether RocksDB is open. This is also true before the store serves and after it has stopped serving.</summary>
+    /// <summary>
+    /// Whether RocksDB is open. This is also true before the store serves and after it has stopped serving.
+    /// </summary>
     internal bool HoldsDirectory
     {
         get
@@ -391,8 +418,8 @@ public sealed class TikvExtension : IExtension
     internal void CloseEngines() => CloseEngines(engines => engines.Dispose());
 
     /// <summary>
-    /// Closes the engines for a caller that will not try again. Reads and writes that have not ended in time are waited for in
-    /// the background.
+    /// Closes the engines for a caller that will not try again. Reads and writes that have not ended in time are waited
+    /// for in the background.
     /// </summary>
     internal void CloseEnginesEventually() => CloseEngines(engines => engines.CloseEventually());
 
@@ -482,7 +509,8 @@ public sealed class TikvExtension : IExtension
     {
         lock (_gate)
             _terminated = true;
-        // The node's next actor system has a cache of its own, and the garbage collector may not free this one for hours.
+        // The node's next actor system has a cache of its own, and the garbage collector may not free this one for
+        // hours.
         BlockCache?.Release();
         ResolveCaches.Release(_system);
         CloseEnginesEventually();

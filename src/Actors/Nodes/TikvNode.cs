@@ -17,10 +17,10 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Nodes;
 
 /// <summary>
-/// <c>/user/tikv</c>: opens the engines, then starts the actors that use them. If an engine fails or hangs, it isn't known what is durable.
-/// Then everything is stopped, both engines are closed and reopened, and every peer recovers. If they can't be used because of damage,
-/// they stay closed, and the other stores serve without this one. On a node that keeps no data, only the actors that forward requests
-/// to the cluster run.
+/// <c>/user/tikv</c>: opens the engines, then starts the actors that use them. If an engine fails or hangs, it isn't
+/// known what is durable. Then everything is stopped, both engines are closed and reopened, and every peer recovers. If
+/// they can't be used because of damage, they stay closed, and the other stores serve without this one. On a node that
+/// keeps no data, only the actors that forward requests to the cluster run.
 /// <code>
 ///   Opening ──► Serving ──(an engine failed, or a part stopped)──► Stopping ──► Closing ──► Opening
 ///      └────────────────────────(a file is damaged)───────────────────────────────┴──► Damaged
@@ -48,7 +48,9 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         public static readonly OpenNow Instance = new();
     }
 
-    /// <summary>Stops a part that fails. A failure of the storage is no bug, so only TKA103 logs it, without a stack trace.</summary>
+    /// <summary>
+    /// Stops a part that fails. A failure of the storage is no bug, so only TKA103 logs it, without a stack trace.
+    /// </summary>
     private sealed class StopOnFailure(Action<Exception> note)
         : OneForOneStrategy(e =>
         {
@@ -79,7 +81,9 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
     private IActorRef _slowWorker = null!;
     private StoreEngines? _engines;
 
-    /// <summary>The damage of a table file that was logged. The data engine reports it again whenever it is reopened.</summary>
+    /// <summary>
+    /// The damage of a table file that was logged. The data engine reports it again whenever it is reopened.
+    /// </summary>
     private TableDamaged? _loggedDamage;
 
     /// <summary>The failure that stopped a part, or the damage that was found.</summary>
@@ -129,7 +133,9 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         Context.ActorOf(props, HeatKeeper.Name);
     }
 
-    /// <summary>PD reaches the meta group's members itself, so it runs whether this node's engines are open or not.</summary>
+    /// <summary>
+    /// PD reaches the meta group's members itself, so it runs whether this node's engines are open or not.
+    /// </summary>
     private void StartPd()
     {
         var system = Context.System;
@@ -233,7 +239,10 @@ internal sealed class TikvNode : UntypedActor, IWithTimers
         Become(Opening);
     }
 
-    /// <summary>Does nothing until the process is started again: with damaged files the store's behaviour would be unpredictable.</summary>
+    /// <summary>
+    /// Does nothing until the process is started again: with damaged files the store's behaviour would be
+    /// unpredictable.
+    /// </summary>
     private void Damaged(object message) => Unhandled(message);
 
     private void StartParts(Opened opened)

@@ -11,8 +11,8 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Actors.Placement;
 
 /// <summary>
-/// The actor around <see cref="EtcdServer{TCaller}"/>. It starts and stops with PD, but has its own thread and its own journal in the meta
-/// group, so timestamps don't wait for it.
+/// The actor around <see cref="EtcdServer{TCaller}"/>. It starts and stops with PD, but has its own thread and its own
+/// journal in the meta group, so timestamps don't wait for it.
 /// </summary>
 internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
 {
@@ -35,8 +35,8 @@ internal sealed class EtcdKeeper : UntypedPersistentActor, IWithTimers
     private const long SnapshotEvents = 5_000;
 
     /// <summary>
-    /// The key that a TiDB creates when it starts, and that stays when it stops. A TiDB in a keyspace adds a prefix, and doesn't advance
-    /// the safe points.
+    /// The key that a TiDB creates when it starts, and that stays when it stops. A TiDB in a keyspace adds a prefix,
+    /// and doesn't advance the safe points.
     /// </summary>
     private static readonly ByteString _tidbKey = ByteString.CopyFromUtf8("/tidb/ddl/global_schema_version");
 

@@ -11,9 +11,9 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Actors.Placement;
 
 /// <summary>
-/// Runs PD's part of garbage collection, as a child actor of PD. It advances the transaction safe point, resolves all older locks region by
-/// region, and only then advances the GC safe point, up to which stores delete old versions. It keeps no state between runs: every step can
-/// be repeated.
+/// Runs PD's part of garbage collection, as a child actor of PD. It advances the transaction safe point, resolves all
+/// older locks region by region, and only then advances the GC safe point, up to which stores delete old versions. It
+/// keeps no state between runs: every step can be repeated.
 /// </summary>
 internal sealed class GcWorker : UntypedActor, IWithTimers
 {
@@ -129,9 +129,9 @@ internal sealed class GcWorker : UntypedActor, IWithTimers
     }
 
     /// <summary>
-    /// Returns the key ranges without locks older than the safe point, by start key. Most regions have no such locks, and their stores can
-    /// tell without waking the regions. A store may first have to advance its safe timestamps, so stores are asked up to
-    /// <see cref="MaxAttempts"/> times.
+    /// Returns the key ranges without locks older than the safe point, by start key. Most regions have no such locks,
+    /// and their stores can tell without waking the regions. A store may first have to advance its safe timestamps, so
+    /// stores are asked up to <see cref="MaxAttempts"/> times.
     /// </summary>
     private async Task<Dictionary<ByteString, ByteString>> FindLockFreeRangesAsync(
         ulong safePoint,

@@ -34,8 +34,8 @@ internal sealed record PdRandom(Func<ulong> ClusterId, Func<ByteString> Incarnat
 }
 
 /// <summary>
-/// The actor around <see cref="PdState"/>. It sends an answer once the answer's events are durable. It persists events in the meta group.
-/// Once a newer incarnation has started, the older one can't persist events any more, and stops.
+/// The actor around <see cref="PdState"/>. It sends an answer once the answer's events are durable. It persists events
+/// in the meta group. Once a newer incarnation has started, the older one can't persist events any more, and stops.
 /// <code>
 ///   Starting (IncarnationStarted is on its way) ──► Serving
 ///        └───────────────── Release ───────────────────┴──► Releasing
@@ -44,7 +44,8 @@ internal sealed record PdRandom(Func<ulong> ClusterId, Func<ByteString> Incarnat
 internal sealed class Pd : UntypedPersistentActor, IWithTimers
 {
     /// <summary>
-    /// Asks PD to shut down and to persist its release, so that its successor doesn't have to wait for the lease to expire.
+    /// Asks PD to shut down and to persist its release, so that its successor doesn't have to wait for the lease to
+    /// expire.
     /// </summary>
     public sealed class Release
     {
@@ -119,8 +120,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     private bool _isReleasing;
 
     /// <summary>
-    /// The number of the last event applied to <see cref="_state"/>. <c>LastSequenceNr</c> also counts events that are still
-    /// being persisted.
+    /// The number of the last event applied to <see cref="_state"/>. <c>LastSequenceNr</c> also counts events that are
+    /// still being persisted.
     /// </summary>
     private long _appliedSequenceNr;
     private long _nextSnapshot;
@@ -150,12 +151,15 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    /// <summary>Returns a supervisor that starts a new incarnation when one fails, and stops when one is released.</summary>
+    /// <summary>
+    /// Returns a supervisor that starts a new incarnation when one fails, and stops when one is released.
+    /// </summary>
     public static Props Props(PdSettings settings, PdRandom random)
     {
         var incarnation = Akka.Actor.Props.Create(() => new Pd(settings, random));
-        // The back-off is reset only after PD has run for a long time. Otherwise two PDs that supersede each other would both restart at
-        // once, forever, and clients that retry after a timeout could always reach the one that has just been superseded.
+        // The back-off is reset only after PD has run for a long time. Otherwise two PDs that supersede each other
+        // would both restart at once, forever, and clients that retry after a timeout could always reach the one that
+        // has just been superseded.
         return BackoffSupervisor.Props(
             Backoff
                 .OnStop(
@@ -197,8 +201,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     /// <summary>
-    /// Founds the cluster, unless this node's directory belongs to one: then its PD's state is in another meta group, and a second cluster
-    /// would be founded.
+    /// Founds the cluster, unless this node's directory belongs to one: then its PD's state is in another meta group,
+    /// and a second cluster would be founded.
     /// </summary>
     private void FoundCluster()
     {
@@ -425,8 +429,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         _warnings = warnings;
     }
 
-    // Akka.Persistence labels a snapshot with the last sequence number, even if that event is still being persisted. So save a snapshot
-    // only when all events are applied.
+    // Akka.Persistence labels a snapshot with the last sequence number, even if that event is still being persisted. So
+    // save a snapshot only when all events are applied.
     private void SaveSnapshotIfDue()
     {
         if (_appliedSequenceNr < _nextSnapshot || _appliedSequenceNr < LastSequenceNr)
@@ -473,12 +477,14 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     // ---- Timestamps
 
     /// <summary>
-    /// The time by which everything in PD expires. It follows the timestamps, so it doesn't go back when the wall clock is set back.
+    /// The time by which everything in PD expires. It follows the timestamps, so it doesn't go back when the wall clock
+    /// is set back.
     /// </summary>
     private long Time => _timestamps.TimeAt(_clock.Now, _clock.UnixMilliseconds);
 
     /// <summary>
-    /// Logs a warning if the wall clock is behind the timestamps by more than a window. After a restart, up to one window is normal.
+    /// Logs a warning if the wall clock is behind the timestamps by more than a window. After a restart, up to one
+    /// window is normal.
     /// </summary>
     private void WarnIfClockIsBehind()
     {
@@ -527,7 +533,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
     }
 
     /// <summary>
-    /// Answers once a higher timestamp was issued. By then its window is durable, and no earlier incarnation issues timestamps any more.
+    /// Answers once a higher timestamp was issued. By then its window is durable, and no earlier incarnation issues
+    /// timestamps any more.
     /// </summary>
     private void RaiseTimestamps(RaiseTimestampsRequest request)
     {
@@ -591,7 +598,8 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
         EndTimestamps("PD is moving to another node");
         if (!_state.IsServing)
         {
-            // Either PD never started an incarnation, or it doesn't know yet whether its start is durable. So it has nothing to release.
+            // Either PD never started an incarnation, or it doesn't know yet whether its start is durable. So it has
+            // nothing to release.
             Context.Stop(Self);
             return;
         }

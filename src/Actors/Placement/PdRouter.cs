@@ -4,10 +4,14 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Placement;
 
-/// <summary>The actor <c>/user/tikv/pd</c> in a cluster. Forwards requests to the singleton of the site in which PD serves.</summary>
+/// <summary>
+/// The actor <c>/user/tikv/pd</c> in a cluster. Forwards requests to the singleton of the site in which PD serves.
+/// </summary>
 internal sealed class PdRouter : UntypedActor
 {
-    /// <summary>After this time without news a lower term counts, too: PD may have been reset, with a new meta group.</summary>
+    /// <summary>
+    /// After this time without news a lower term counts, too: PD may have been reset, with a new meta group.
+    /// </summary>
     private static readonly TimeSpan _termLifetime = TimeSpan.FromSeconds(5);
 
     private readonly PdSite _site = PdSite.Get(Context.System);

@@ -4,11 +4,12 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Placement;
 
 /// <summary>
-/// The cluster singleton of one site, or of all PD nodes. Runs PD as its child while its site is the chosen one. At other times it drops
-/// requests, and their senders repeat them.
+/// The cluster singleton of one site, or of all PD nodes. Runs PD as its child while its site is the chosen one. At
+/// other times it drops requests, and their senders repeat them.
 /// </summary>
 /// <param name="releaseTimeout">
-/// How long to wait for the PD of the previous site to give up its lease. It can't do that any more once the next one has started.
+/// How long to wait for the PD of the previous site to give up its lease. It can't do that any more once the next one
+/// has started.
 /// </param>
 internal sealed class PdSeat(string site, Props pdProps, TimeSpan releaseTimeout)
     : UntypedActorWithUnboundedStash,

@@ -9,19 +9,20 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// The actor around an <see cref="EntryApplier{TPeer}"/>. Each region always uses the same applier. All entries waiting in its inbox are
-/// written in one RocksDB batch. Runs on its own dispatcher, because a write may wait for the disk.
+/// The actor around an <see cref="EntryApplier{TPeer}"/>. Each region always uses the same applier. All entries waiting
+/// in its inbox are written in one RocksDB batch. Runs on its own dispatcher, because a write may wait for the disk.
 /// </summary>
 internal sealed class Applier : UntypedActor, IWithTimers
 {
     /// <summary>
-    /// Registers a peer that starts, or that restarts after it has installed a snapshot. Its earlier incarnation must have been
-    /// unregistered before.
+    /// Registers a peer that starts, or that restarts after it has installed a snapshot. Its earlier incarnation must
+    /// have been unregistered before.
     /// </summary>
     public sealed record Register(IActorRef Peer, RegionApplier Applier);
 
     /// <summary>
-    /// Unregisters a region. Once <see cref="PeerMessage.ApplierReleased"/> is sent in reply, nothing more of the region is applied.
+    /// Unregisters a region. Once <see cref="PeerMessage.ApplierReleased"/> is sent in reply, nothing more of the
+    /// region is applied.
     /// </summary>
     public sealed record Unregister(ulong RegionId);
 
@@ -69,7 +70,9 @@ internal sealed class Applier : UntypedActor, IWithTimers
 
     public ITimerScheduler Timers { get; set; } = null!;
 
-    /// <param name="queues">Senders must add all entries to <see cref="StoreQueues.Applying"/> before they send them here.</param>
+    /// <param name="queues">
+    /// Senders must add all entries to <see cref="StoreQueues.Applying"/> before they send them here.
+    /// </param>
     /// <param name="hasher">The <see cref="SlowWorker"/> that runs the jobs of <paramref name="hashes"/>.</param>
     public static Props Props(
         ApplierInbox inbox,

@@ -4,9 +4,9 @@ using Akka.Actor;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// Queues the messages for one <see cref="Applier"/>. Waking the applier's thread costs more than applying an entry. So entries that
-/// nothing waits for stay here until the applier's timer fires, any other message comes, or they reach <see cref="MaxWaitingBytes"/>.
-/// All messages keep their order. Thread-safe.
+/// Queues the messages for one <see cref="Applier"/>. Waking the applier's thread costs more than applying an entry. So
+/// entries that nothing waits for stay here until the applier's timer fires, any other message comes, or they reach
+/// <see cref="MaxWaitingBytes"/>. All messages keep their order. Thread-safe.
 /// </summary>
 internal sealed class ApplierInbox : ICanTell
 {
@@ -18,7 +18,9 @@ internal sealed class ApplierInbox : ICanTell
     private bool _isAnnounced;
     private bool _hasTimer;
 
-    /// <param name="start">Starts the applier. It gets this inbox as a message whenever it has to call <see cref="TakeAll"/>.</param>
+    /// <param name="start">
+    /// Starts the applier. It gets this inbox as a message whenever it has to call <see cref="TakeAll"/>.
+    /// </param>
     public ApplierInbox(Func<ApplierInbox, IActorRef> start) => _applier = start(this);
 
     public void Tell(object message, IActorRef sender)
@@ -28,7 +30,9 @@ internal sealed class ApplierInbox : ICanTell
             _applier.Tell(this);
     }
 
-    /// <summary>Notes whether a timer will wake the applier. After false, the applier must call <see cref="TakeAll"/>.</summary>
+    /// <summary>
+    /// Notes whether a timer will wake the applier. After false, the applier must call <see cref="TakeAll"/>.
+    /// </summary>
     public void NoteTimer(bool isRunning) => Interlocked.Exchange(ref _hasTimer, isRunning);
 
     /// <summary>Removes the messages that have come before the call. Only the applier may call it.</summary>

@@ -7,17 +7,20 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// Hands the events of all peers of a store to the journal. All events that wait in the mailbox go in one message, because a message for
-/// every event would cost more than the event itself. If such a message fails, each of its events is written again alone, so that only the
-/// peers whose events can't be written fail. That is safe because a peer has one write at a time, and because the journal accepts nothing
-/// more after a write whose outcome is unknown.
+/// Hands the events of all peers of a store to the journal. All events that wait in the mailbox go in one message,
+/// because a message for every event would cost more than the event itself. If such a message fails, each of its events
+/// is written again alone, so that only the peers whose events can't be written fail. That is safe because a peer has
+/// one write at a time, and because the journal accepts nothing more after a write whose outcome is unknown.
 /// </summary>
 internal sealed class JournalWriter : UntypedActor
 {
     /// <summary>
-    /// Writes an event; the sender gets <see cref="Written"/> or <see cref="NotWritten"/>. The numbers of one persistence id have no gaps.
+    /// Writes an event; the sender gets <see cref="Written"/> or <see cref="NotWritten"/>. The numbers of one
+    /// persistence id have no gaps.
     /// </summary>
-    /// <param name="WriterId">Differs for each incarnation of the sender, so that recovery can tell late writes of an earlier one.</param>
+    /// <param name="WriterId">
+    /// Differs for each incarnation of the sender, so that recovery can tell late writes of an earlier one.
+    /// </param>
     public sealed record Write(string PersistenceId, string WriterId, long SequenceNr, RaftAdvanced Event);
 
     /// <summary>The event is durable.</summary>
@@ -27,8 +30,8 @@ internal sealed class JournalWriter : UntypedActor
     public sealed record NotWritten(long SequenceNr, Exception Cause) : IDeadLetterSuppression;
 
     /// <summary>
-    /// Hands over what a stopped peer has left here; the sender gets <see cref="Finished"/>. Only then may the peer's next incarnation
-    /// recover: it would miss an event that reaches the journal later.
+    /// Hands over what a stopped peer has left here; the sender gets <see cref="Finished"/>. Only then may the peer's
+    /// next incarnation recover: it would miss an event that reaches the journal later.
     /// </summary>
     public sealed record Finish(IActorRef Peer);
 

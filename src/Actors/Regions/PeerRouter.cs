@@ -4,12 +4,16 @@ using TiKvActors.Regions.Peers;
 
 namespace TiKvActors.Actors.Regions;
 
-/// <summary>Maps each region to its peer on this store. Updated by the peers, read by the gateway on every request. Thread-safe.</summary>
+/// <summary>
+/// Maps each region to its peer on this store. Updated by the peers, read by the gateway on every request. Thread-safe.
+/// </summary>
 internal sealed class PeerRouter
 {
     private readonly ConcurrentDictionary<ulong, IActorRef> _peers = new();
 
-    /// <summary>The peers that wait for a tick. Hibernating peers are not among them, so a tick costs nothing for those.</summary>
+    /// <summary>
+    /// The peers that wait for a tick. Hibernating peers are not among them, so a tick costs nothing for those.
+    /// </summary>
     private readonly ConcurrentDictionary<IActorRef, PeerTicks> _ticking = new();
 
     private readonly ConcurrentDictionary<ulong, byte> _hasFailed = new();

@@ -8,8 +8,8 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// Answers reads from an engine snapshot. The peer takes the snapshot after it has confirmed that the reads are linearizable. There are two
-/// pools of readers on two dispatchers, so a get never waits behind a scan.
+/// Answers reads from an engine snapshot. The peer takes the snapshot after it has confirmed that the reads are
+/// linearizable. There are two pools of readers on two dispatchers, so a get never waits behind a scan.
 /// </summary>
 internal sealed class Reader : UntypedActor
 {

@@ -21,9 +21,10 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// One replica as an actor. It does the work that <see cref="PeerShell"/> asks for, with the journal, the store's actors and the network,
-/// and decides nothing itself. It recovers as every persistent actor does; its events are written by the store's
-/// <see cref="JournalWriter"/>. Its supervisor stops it on any failure; the store then decides whether to start a new incarnation.
+/// One replica as an actor. It does the work that <see cref="PeerShell"/> asks for, with the journal, the store's
+/// actors and the network, and decides nothing itself. It recovers as every persistent actor does; its events are
+/// written by the store's <see cref="JournalWriter"/>. Its supervisor stops it on any failure; the store then decides
+/// whether to start a new incarnation.
 /// </summary>
 internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
 {
@@ -162,7 +163,9 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         NoteLockWaits();
     }
 
-    /// <summary>Keeps the store's list of peers with lock waits true, so that a search for waits need not ask all peers.</summary>
+    /// <summary>
+    /// Keeps the store's list of peers with lock waits true, so that a search for waits need not ask all peers.
+    /// </summary>
     private void NoteLockWaits()
     {
         var hasWaits = _shell.Peer?.Scheduler.WaitsForLocks.Count > 0;
@@ -205,7 +208,9 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
             _services.Router.StopTicks(Self);
     }
 
-    /// <summary>Pumps at once if no message waits. Otherwise one pump serves all messages that are already in the mailbox.</summary>
+    /// <summary>
+    /// Pumps at once if no message waits. Otherwise one pump serves all messages that are already in the mailbox.
+    /// </summary>
     private void PumpIfIdle()
     {
         while (_mustPump)
@@ -256,8 +261,8 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     }
 
     /// <summary>
-    /// Builds the metadata itself, because <see cref="Eventsourced.SaveSnapshot"/> would use the last sequence number that was handed out.
-    /// Recovery would then skip the entries that the truncation keeps.
+    /// Builds the metadata itself, because <see cref="Eventsourced.SaveSnapshot"/> would use the last sequence number
+    /// that was handed out. Recovery would then skip the entries that the truncation keeps.
     /// </summary>
     void IPeerHost.SaveSnapshot(long sequenceNr, RaftTruncated snapshot)
     {
@@ -269,7 +274,10 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         SnapshotStore.Tell(new SaveSnapshot(metadata, snapshot), Self);
     }
 
-    /// <summary>Asks the journal itself, because <see cref="Eventsourced.DeleteMessages"/> knows only the events of the recovery.</summary>
+    /// <summary>
+    /// Asks the journal itself, because <see cref="Eventsourced.DeleteMessages"/> knows only the events of the
+    /// recovery.
+    /// </summary>
     void IPeerHost.DeleteEvents(long toSequenceNr) =>
         Journal.Tell(new DeleteMessagesTo(PersistenceId, toSequenceNr, Self), Self);
 
@@ -319,8 +327,9 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
     void IPeerHost.Resolve(SafeTsQuestion question) => _applier.Tell(question, _services.Store);
 
     /// <summary>
-    /// Takes one snapshot of the data engine for all reads and decisions that need a reader. It is taken on the peer's thread, at the
-    /// moment when the reads were found to be linearizable, and before this actor can destroy or replace the data.
+    /// Takes one snapshot of the data engine for all reads and decisions that need a reader. It is taken on the peer's
+    /// thread, at the moment when the reads were found to be linearizable, and before this actor can destroy or replace
+    /// the data.
     /// </summary>
     void IPeerHost.Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions)
     {
@@ -395,7 +404,8 @@ internal sealed class RegionPeer : UntypedPersistentActor, IPeerHost
         RegionMeasured Measure()
         {
             var engine = services.Engines.Data;
-            // Without the kind of keys, a split could separate the versions of a transactional key. The search is repeated later.
+            // Without the kind of keys, a split could separate the versions of a transactional key. The search is
+            // repeated later.
             if (!isSearch || !services.KnowsKeyKind)
                 return new RegionMeasured(
                     region.RegionEpoch.Version,

@@ -8,8 +8,8 @@ using TiKvActors.Regions.Snapshots;
 namespace TiKvActors.Actors.Regions;
 
 /// <summary>
-/// The actor around a <see cref="SnapshotPull"/>, for one announced snapshot. Writes to the disk, so it runs on the dispatcher for
-/// slow work.
+/// The actor around a <see cref="SnapshotPull"/>, for one announced snapshot. Writes to the disk, so it runs on the
+/// dispatcher for slow work.
 /// </summary>
 internal sealed class SnapshotReceiver : UntypedActor, IWithTimers
 {

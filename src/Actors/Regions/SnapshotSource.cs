@@ -7,10 +7,14 @@ using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Actors.Regions;
 
-/// <summary>The actor around <see cref="SnapshotOffers{TPeer}"/>. Reads the disk, so it runs on the dispatcher for slow work.</summary>
+/// <summary>
+/// The actor around <see cref="SnapshotOffers{TPeer}"/>. Reads the disk, so it runs on the dispatcher for slow work.
+/// </summary>
 internal sealed class SnapshotSource : UntypedActor, IWithTimers
 {
-    /// <summary>Sent by a leader that needs a snapshot for a follower. Answered with <see cref="PeerMessage.SnapshotMade"/>.</summary>
+    /// <summary>
+    /// Sent by a leader that needs a snapshot for a follower. Answered with <see cref="PeerMessage.SnapshotMade"/>.
+    /// </summary>
     public sealed record MakeSnapshot(ulong RegionId, ulong ToPeer, ulong MinIndex);
 
     private sealed record PausedChunk(SnapshotChunkResponse Chunk, IActorRef Receiver);

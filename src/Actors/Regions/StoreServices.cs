@@ -34,12 +34,14 @@ internal sealed record StoreServices
     }
 
     /// <summary>
-    /// Whether the cluster has transactional keys. If not, the column families for locks and versions don't contain transactional rows.
+    /// Whether the cluster has transactional keys. If not, the column families for locks and versions don't contain
+    /// transactional rows.
     /// </summary>
     public bool HasTransactions => ApiVersion == APIVersion.V2 || KeyKind == KeyKind.Transactional;
 
     /// <summary>
-    /// False if the store can't tell transactional keys from raw ones yet. It may have got rows from other stores before it knows.
+    /// False if the store can't tell transactional keys from raw ones yet. It may have got rows from other stores
+    /// before it knows.
     /// </summary>
     public bool KnowsKeyKind => ApiVersion != APIVersion.V1 || KeyKind != KeyKind.Unknown;
 
@@ -113,7 +115,8 @@ internal sealed record StoreServices
     public required string ActorName { get; init; }
 
     /// <summary>
-    /// The links to other stores, by store id. If a peer finds no link, it drops its message and tells the store to create one.
+    /// The links to other stores, by store id. If a peer finds no link, it drops its message and tells the store to
+    /// create one.
     /// </summary>
     public ConcurrentDictionary<ulong, IActorRef> Links { get; } = new();
 
@@ -130,7 +133,8 @@ internal sealed record StoreServices
     public HealthFeedback Health =>
         new()
         {
-            // Clients ignore feedback whose number is not above the last one. PD's time is used because this machine's clock may be set back.
+            // Clients ignore feedback whose number is not above the last one. PD's time is used because this machine's
+            // clock may be set back.
             StoreId = StoreId,
             FeedbackSeqNo = (ulong)(PdTime.Milliseconds ?? 1),
             SlowScore = SlowScore,

@@ -31,14 +31,18 @@ internal sealed class ActorTransport(
     TimeProvider? time = null
 ) : IStoreTransport, IPdCalls
 {
-    /// <summary>How long callers should wait before they repeat a request that this node could not route or serve.</summary>
+    /// <summary>
+    /// How long callers should wait before they repeat a request that this node could not route or serve.
+    /// </summary>
     public static readonly TimeSpan RetryAfter = TimeSpan.FromMilliseconds(500);
 
     private readonly NodeConnections _connections = NodeConnections.Get(system);
 
     public ulong ClusterId => clusterId;
 
-    /// <summary>If set, the responses of this node's regions count against this quota until their caller has got them.</summary>
+    /// <summary>
+    /// If set, the responses of this node's regions count against this quota until their caller has got them.
+    /// </summary>
     public MemoryQuota? ResponseMemory { get; init; }
 
     public CallEnvironment Environment { get; } = new NodeEnvironment(time ?? TimeProvider.System, settings);
@@ -127,7 +131,9 @@ internal sealed class ActorTransport(
         return null;
     }
 
-    /// <summary>Calls of a node fail with a <see cref="RegionCallException"/>, whose error can be the answer to a request.</summary>
+    /// <summary>
+    /// Calls of a node fail with a <see cref="RegionCallException"/>, whose error can be the answer to a request.
+    /// </summary>
     private sealed class NodeEnvironment(TimeProvider time, GatewaySettings settings)
         : CallEnvironment(
             time,

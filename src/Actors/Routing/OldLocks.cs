@@ -7,8 +7,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Routing;
 
 /// <summary>
-/// Resolves locks that dead clients have left, as any client does that meets them: the primary key of each transaction decides. Every step
-/// may be repeated, and several instances may work at the same time.
+/// Resolves locks that dead clients have left, as any client does that meets them: the primary key of each transaction
+/// decides. Every step may be repeated, and several instances may work at the same time.
 /// </summary>
 /// <param name="mode">The cluster's API mode.</param>
 internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRequests
@@ -16,19 +16,21 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
     private const uint LocksPerPage = 256;
 
     /// <summary>
-    /// The limit of one response. A page of locks with the longest keys takes half of it; a frame of the actor protocol has room for twice
-    /// as much.
+    /// The limit of one response. A page of locks with the longest keys takes half of it; a frame of the actor protocol
+    /// has room for twice as much.
     /// </summary>
     private const uint MaxPageBytes = 8 * 1024 * 1024;
 
     private readonly TransactionResolver _transactions = new();
 
     /// <summary>
-    /// Resolves all locks of transactions that began before <paramref name="safePoint"/>, one region after the other. None of these
-    /// transactions can commit afterwards: those that aren't committed by now are rolled back. Transactions that began exactly at the safe
-    /// point are left alone, as one of them may be what holds it back.
+    /// Resolves all locks of transactions that began before <paramref name="safePoint"/>, one region after the other.
+    /// None of these transactions can commit afterwards: those that aren't committed by now are rolled back.
+    /// Transactions that began exactly at the safe point are left alone, as one of them may be what holds it back.
     /// </summary>
-    /// <param name="lockless">Ranges that are known to have no such locks: end keys by start key. Their regions are not asked.</param>
+    /// <param name="lockless">
+    /// Ranges that are known to have no such locks: end keys by start key. Their regions are not asked.
+    /// </param>
     /// <returns>The number of locks that were found.</returns>
     /// <exception cref="RegionCallException">A region failed; some locks may be left.</exception>
     public async Task<int> ResolveAllAsync(ulong safePoint, IReadOnlyDictionary<ByteString, ByteString> lockless)
@@ -58,8 +60,8 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
             });
             if (page.Error is { } error)
                 throw new RegionCallException($"the locks of region {region.Id} cannot be read: {error}");
-            // Then read the region again: if it was split in the meantime, going on behind its old end would skip the part that was
-            // split off.
+            // Then read the region again: if it was split in the meantime, going on behind its old end would skip the
+            // part that was split off.
             await ResolveAsync(page.Locks, now: ulong.MaxValue);
             resolved += page.Locks.Count;
             if (page.Locks.Count > 0)
@@ -70,8 +72,8 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
         }
     }
 
-    /// <param name="now">A timestamp. Transactions whose locks have expired by then are rolled back; with 2^64-1, also those whose locks
-    /// have not.</param>
+    /// <param name="now">A timestamp. Transactions whose locks have expired by then are rolled back; with 2^64-1, also
+    /// those whose locks have not.</param>
     /// <returns>The number of locks that were removed. Locks of live transactions stay.</returns>
     /// <exception cref="RegionCallException">A region failed; some locks are left.</exception>
     public async Task<int> ResolveAsync(IReadOnlyList<LockInfo> locks, ulong now) =>
@@ -111,7 +113,9 @@ internal sealed class OldLocks(IRegionCaller regions, APIVersion mode) : ILockRe
     public Exception ToException(KeyError error) =>
         new RegionCallException($"cannot find out whether a transaction was committed, or remove its locks: {error}");
 
-    /// <summary>Returns the context of requests for a key: in mode v2, only keys of keyspaces are accessed with V2.</summary>
+    /// <summary>
+    /// Returns the context of requests for a key: in mode v2, only keys of keyspaces are accessed with V2.
+    /// </summary>
     private Context ContextFor(ByteString txnKey) =>
         ContextOf(mode == APIVersion.V2 && txnKey is [TxnKeySpace.TxnPrefix, ..] ? APIVersion.V2 : APIVersion.V1);
 

@@ -11,7 +11,9 @@ internal interface IRegionCaller
 {
     /// <param name="key">A key in the region, as a region key.</param>
     /// <param name="context">The context of the request. The region's own fields are set later.</param>
-    /// <param name="build">Creates the request. Called again for each attempt, because the region may have changed.</param>
+    /// <param name="build">
+    /// Creates the request. Called again for each attempt, because the region may have changed.
+    /// </param>
     /// <returns>The response; it has no region error.</returns>
     /// <exception cref="RegionCallException"/>
     Task<T> AskAsync<T>(ByteString key, Context context, Func<Region, IRegionRequest> build)
@@ -21,7 +23,8 @@ internal interface IRegionCaller
 /// <inheritdoc/>
 /// <param name="patience">The time limit of one request, including all attempts.</param>
 /// <param name="end">
-/// When this token is cancelled, no more requests are sent, and callers get an <see cref="OperationCanceledException"/>.
+/// When this token is cancelled, no more requests are sent, and callers get an
+/// <see cref="OperationCanceledException"/>.
 /// </param>
 internal sealed class RegionCaller(ActorTransport transport, TimeSpan patience, CancellationToken end) : IRegionCaller
 {

@@ -8,9 +8,9 @@ using Akka.Actor;
 namespace TiKvActors.Actors.Serialization;
 
 /// <summary>
-/// The types that Hyperion may create: those that the application lists, and those of their fields. Of .NET's own types only plain data
-/// is accepted. In particular no field can hold a <see cref="Type"/>, which Hyperion may take from a static cache without asking its
-/// filter. That is why fields of type <see cref="object"/> are refused.
+/// The types that Hyperion may create: those that the application lists, and those of their fields. Of .NET's own types
+/// only plain data is accepted. In particular no field can hold a <see cref="Type"/>, which Hyperion may take from a
+/// static cache without asking its filter. That is why fields of type <see cref="object"/> are refused.
 /// </summary>
 internal sealed class AllowedTypes
 {
@@ -79,7 +79,9 @@ internal sealed class AllowedTypes
     private readonly HashSet<Type> _concrete = [];
     private readonly HashSet<Type> _sequenceElements = [];
 
-    /// <exception cref="ArgumentException">There are no types, or one of them or of their fields can't be allowed.</exception>
+    /// <exception cref="ArgumentException">
+    /// There are no types, or one of them or of their fields can't be allowed.
+    /// </exception>
     public AllowedTypes(IEnumerable<Type> types)
     {
         ArgumentNullException.ThrowIfNull(types);
@@ -88,7 +90,8 @@ internal sealed class AllowedTypes
             throw new ArgumentException("no types are listed: pass those of the application's messages", nameof(types));
         foreach (var type in Messages)
         {
-            // Akka would send all subclasses and implementations to this serializer, or messages that nodes send themselves.
+            // Akka would send all subclasses and implementations to this serializer, or messages that nodes send
+            // themselves.
             if (type is null || type.IsAbstract || type.ContainsGenericParameters || !IsOwn(type))
                 throw new ArgumentException(
                     $"{type?.ToString() ?? "null"} is not a concrete type of the application",
@@ -109,8 +112,9 @@ internal sealed class AllowedTypes
         !type.HasElementType && !_libraries.Contains(type.Namespace?.Split('.')[0] ?? "");
 
     /// <summary>
-    /// Returns the <see cref="List{T}"/> type to send in place of a sequence whose own class is not allowed; null if no such type fits. For
-    /// example, a collection expression in a field of type IReadOnlyList has a compiler-generated class, which an application can't list.
+    /// Returns the <see cref="List{T}"/> type to send in place of a sequence whose own class is not allowed; null if no
+    /// such type fits. For example, a collection expression in a field of type IReadOnlyList has a compiler-generated
+    /// class, which an application can't list.
     /// </summary>
     public Type? ListFor(Type sequence) =>
         sequence

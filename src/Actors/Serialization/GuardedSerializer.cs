@@ -8,8 +8,8 @@ using Akka.Serialization;
 namespace TiKvActors.Actors.Serialization;
 
 /// <summary>
-/// Wraps one of Akka's own serializers, under the same identifier, to protect the node from messages from the network. It accepts only
-/// messages with the manifests that reference.conf lists, so no received message can name a .NET type.
+/// Wraps one of Akka's own serializers, under the same identifier, to protect the node from messages from the network.
+/// It accepts only messages with the manifests that reference.conf lists, so no received message can name a .NET type.
 /// </summary>
 public sealed class GuardedSerializer : SerializerWithStringManifest
 {
@@ -18,7 +18,9 @@ public sealed class GuardedSerializer : SerializerWithStringManifest
     /// <summary>The maximum nesting of messages. Akka's own messages need three levels.</summary>
     private const int MaxDepth = 8;
 
-    /// <summary>The maximum number of elements in the path of an actor selection. Akka processes them recursively.</summary>
+    /// <summary>
+    /// The maximum number of elements in the path of an actor selection. Akka processes them recursively.
+    /// </summary>
     private const int MaxSteps = 64;
 
     [ThreadStatic]
@@ -27,11 +29,14 @@ public sealed class GuardedSerializer : SerializerWithStringManifest
     private readonly Serializer? _inner;
     private readonly string _name;
 
-    /// <summary>The allowed manifests, each with the type to pass to an inner serializer that has no string manifests.</summary>
+    /// <summary>
+    /// The allowed manifests, each with the type to pass to an inner serializer that has no string manifests.
+    /// </summary>
     private readonly Dictionary<string, Type?> _allowed;
 
     /// <param name="settings">
-    /// The settings identifier, manifests and inner, the class of the wrapped serializer. Without inner, every message is refused.
+    /// The settings identifier, manifests and inner, the class of the wrapped serializer. Without inner, every message
+    /// is refused.
     /// </param>
     public GuardedSerializer(ExtendedActorSystem system, Config settings)
         : base(system)
@@ -68,7 +73,9 @@ public sealed class GuardedSerializer : SerializerWithStringManifest
         return _inner!.ToBinary(obj);
     }
 
-    /// <exception cref="SerializationException">The message isn't allowed, or the bytes are not such a message.</exception>
+    /// <exception cref="SerializationException">
+    /// The message isn't allowed, or the bytes are not such a message.
+    /// </exception>
     public override object FromBinary(byte[] bytes, string? manifest)
     {
         manifest ??= "";

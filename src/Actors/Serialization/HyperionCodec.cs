@@ -9,13 +9,17 @@ using Hyperion.ValueSerializers;
 
 namespace TiKvActors.Actors.Serialization;
 
-/// <summary>Writes and reads messages with Hyperion, but only the allowed types, and only to a limited depth. Thread-safe.</summary>
+/// <summary>
+/// Writes and reads messages with Hyperion, but only the allowed types, and only to a limited depth. Thread-safe.
+/// </summary>
 internal sealed class HyperionCodec
 {
     /// <summary>How deep a message may nest the application's objects. A message with a cycle exceeds it.</summary>
     private const int MaxObjectDepth = 64;
 
-    /// <summary>The same for reading, where collections and their entries count, too. Hostile bytes can nest those without end.</summary>
+    /// <summary>
+    /// The same for reading, where collections and their entries count, too. Hostile bytes can nest those without end.
+    /// </summary>
     private const int MaxValueDepth = 8 * MaxObjectDepth;
 
     private readonly AllowedTypes _allowed;
@@ -25,7 +29,8 @@ internal sealed class HyperionCodec
     {
         _allowed = allowed;
         var types = allowed.Concrete.Append(typeof(ActorRefPath)).ToList();
-        // Without object references, what is read is a tree. A cycle would overflow the stack in a record's GetHashCode or ToString.
+        // Without object references, what is read is a tree. A cycle would overflow the stack in a record's GetHashCode
+        // or ToString.
         _hyperion = new Serializer(
             SerializerOptions
                 .Default.WithPreserveObjectReferences(false)
@@ -38,7 +43,9 @@ internal sealed class HyperionCodec
             _hyperion.GetSerializerByType(type);
     }
 
-    /// <exception cref="SerializationException">The message contains a type that is not allowed, or is nested too deeply.</exception>
+    /// <exception cref="SerializationException">
+    /// The message contains a type that is not allowed, or is nested too deeply.
+    /// </exception>
     public byte[] Write(object message, ExtendedActorSystem system)
     {
         if (!_allowed.Messages.Contains(message.GetType()))
@@ -93,7 +100,9 @@ internal sealed class HyperionCodec
         serializer.WriteValue(stream, value, session);
     }
 
-    /// <summary>The path that is sent in place of an actor reference. An empty path means <see cref="ActorRefs.Nobody"/>.</summary>
+    /// <summary>
+    /// The path that is sent in place of an actor reference. An empty path means <see cref="ActorRefs.Nobody"/>.
+    /// </summary>
     private sealed record ActorRefPath(string Path)
     {
         public static ActorRefPath Of(IActorRef actor) =>
@@ -103,7 +112,9 @@ internal sealed class HyperionCodec
             Path.Length == 0 ? ActorRefs.Nobody : system.Provider.ResolveActorRef(Path);
     }
 
-    /// <summary>The bytes of one message. Hyperion passes the stream to every serializer, so it also carries the call's state.</summary>
+    /// <summary>
+    /// The bytes of one message. Hyperion passes the stream to every serializer, so it also carries the call's state.
+    /// </summary>
     private sealed class Payload : MemoryStream
     {
         public Payload(ExtendedActorSystem system) => System = system;
@@ -116,7 +127,9 @@ internal sealed class HyperionCodec
         public int Depth { get; set; }
     }
 
-    /// <summary>Compares whole names, so no other name is parsed or loaded, not even as the argument of a generic type.</summary>
+    /// <summary>
+    /// Compares whole names, so no other name is parsed or loaded, not even as the argument of a generic type.
+    /// </summary>
     private sealed class ExactNames(IEnumerable<Type> types) : ITypeFilter
     {
         // Hyperion asks with the full name when it writes, and with its own short name when it reads.
@@ -159,7 +172,8 @@ internal sealed class HyperionCodec
             return writer;
         }
 
-        // Hyperion also asks for the declared types of fields, such as interfaces. So a refusal must wait until a value is written.
+        // Hyperion also asks for the declared types of fields, such as interfaces. So a refusal must wait until a value
+        // is written.
         private Func<object, object> ConversionOf(Type type)
         {
             if (type.IsAssignableTo(typeof(IActorRef)))
@@ -176,7 +190,9 @@ internal sealed class HyperionCodec
         }
     }
 
-    /// <summary>Creates the reader of every type that a message names, after <see cref="ExactNames"/> has accepted the name.</summary>
+    /// <summary>
+    /// Creates the reader of every type that a message names, after <see cref="ExactNames"/> has accepted the name.
+    /// </summary>
     private sealed class Readers : ValueSerializerFactory
     {
         public override bool CanSerialize(Serializer serializer, Type type) => false;
@@ -260,8 +276,9 @@ internal sealed class HyperionCodec
                 cause = e.GetBaseException();
             }
 
-            // On each level Hyperion throws a longer exception from a catch block, which runs on top of the deeper levels' frames. Throwing
-            // after the block frees them. Otherwise the failure itself could overflow the stack.
+            // On each level Hyperion throws a longer exception from a catch block, which runs on top of the deeper
+            // levels' frames. Throwing after the block frees them. Otherwise the failure itself could overflow the
+            // stack.
             throw cause;
         }
     }

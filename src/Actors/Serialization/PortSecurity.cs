@@ -8,7 +8,8 @@ using TiKvActors.Actors.Tls;
 namespace TiKvActors.Actors.Serialization;
 
 /// <summary>
-/// Checks that ports without TLS are reachable only through the loopback interface, unless <c>tikv.allow-plaintext</c> is on.
+/// Checks that ports without TLS are reachable only through the loopback interface, unless <c>tikv.allow-plaintext</c>
+/// is on.
 /// </summary>
 public static class PortSecurity
 {
@@ -26,7 +27,9 @@ public static class PortSecurity
     /// <summary>Checks a port that has no TLS.</summary>
     /// <param name="system">The configuration of the node's actor system.</param>
     /// <param name="what">Names the port in the error.</param>
-    /// <exception cref="ConfigurationException">Other machines can reach the port, or other ports of the node have TLS.</exception>
+    /// <exception cref="ConfigurationException">
+    /// Other machines can reach the port, or other ports of the node have TLS.
+    /// </exception>
     public static void CheckPlaintext(Config system, string host, string what)
     {
         if (system.GetBoolean("tikv.allow-plaintext", false))
@@ -39,8 +42,12 @@ public static class PortSecurity
             );
     }
 
-    /// <summary>Checks the port of the actor protocol. With TLS, both ends of a connection must present a certificate.</summary>
-    /// <exception cref="ConfigurationException">Other machines can reach the port, and it doesn't have such TLS.</exception>
+    /// <summary>
+    /// Checks the port of the actor protocol. With TLS, both ends of a connection must present a certificate.
+    /// </summary>
+    /// <exception cref="ConfigurationException">
+    /// Other machines can reach the port, and it doesn't have such TLS.
+    /// </exception>
     internal static void CheckActorProtocol(Settings system)
     {
         var config = system.Config;
@@ -63,7 +70,9 @@ public static class PortSecurity
             throw new ConfigurationException($"{what} would accept connections without a valid certificate. {Remedy}");
     }
 
-    /// <summary>Checks that the actor protocol's port has mutual TLS or is on loopback, whatever tikv.allow-plaintext says.</summary>
+    /// <summary>
+    /// Checks that the actor protocol's port has mutual TLS or is on loopback, whatever tikv.allow-plaintext says.
+    /// </summary>
     /// <param name="what">Names the feature that needs this, in the error.</param>
     /// <exception cref="ConfigurationException">Other machines can connect without a valid certificate.</exception>
     internal static void CheckNoStrangers(Settings system, string what)

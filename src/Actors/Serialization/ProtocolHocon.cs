@@ -1,8 +1,8 @@
 namespace TiKvActors.Actors.Serialization;
 
 /// <summary>
-/// The embedded reference.conf, with the serializers and remoting of a node. It replaces Akka's serializers, so an application that only
-/// sends requests to nodes uses <see cref="ActorProtocol.TikvActorProtocol.Config"/> instead.
+/// The embedded reference.conf, with the serializers and remoting of a node. It replaces Akka's serializers, so an
+/// application that only sends requests to nodes uses <see cref="ActorProtocol.TikvActorProtocol.Config"/> instead.
 /// </summary>
 public static class ProtocolHocon
 {

@@ -8,9 +8,9 @@ namespace TiKvActors.Actors.Serialization;
 internal static class SerializerCheck
 {
     /// <summary>
-    /// Refuses every serializer that is not a <see cref="SerializerWithStringManifest"/>. For other serializers, Akka resolves the type
-    /// that a message names before it calls the serializer. A remote sender could thereby create any type, and some names overflow the
-    /// stack.
+    /// Refuses every serializer that is not a <see cref="SerializerWithStringManifest"/>. For other serializers, Akka
+    /// resolves the type that a message names before it calls the serializer. A remote sender could thereby create any
+    /// type, and some names overflow the stack.
     /// </summary>
     /// <exception cref="ConfigurationException">The actor system has such a serializer.</exception>
     public static void Run(ExtendedActorSystem system)

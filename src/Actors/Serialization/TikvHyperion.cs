@@ -5,8 +5,8 @@ using Akka.Serialization;
 namespace TiKvActors.Actors.Serialization;
 
 /// <summary>
-/// Lets an application send its own classes and records between nodes with Hyperion, for example to the entities of <c>TikvSharding</c>.
-/// See "Messages of your own" in docs/start/applications.md.
+/// Lets an application send its own classes and records between nodes with Hyperion, for example to the entities of
+/// <c>TikvSharding</c>. See "Messages of your own" in docs/start/applications.md.
 /// </summary>
 public static class TikvHyperion
 {
@@ -14,21 +14,22 @@ public static class TikvHyperion
     public const int SerializerId = 999;
 
     /// <summary>
-    /// Creates the setup of an actor system that sends and accepts the listed types of messages. Use the same list on every node. An actor
-    /// system has one <see cref="SerializationSetup"/>, so list all types in one call, and configure other serializers in HOCON.
+    /// Creates the setup of an actor system that sends and accepts the listed types of messages. Use the same list on
+    /// every node. An actor system has one <see cref="SerializationSetup"/>, so list all types in one call, and
+    /// configure other serializers in HOCON.
     /// </summary>
     /// <remarks>
-    /// Hyperion believes the lengths in a message, so five bytes can allocate 2 GB. The actor system therefore fails to start, with a
-    /// <see cref="Akka.Configuration.ConfigurationException"/>, unless its port has mutual TLS or is on loopback. Don't persist these
-    /// messages: their bytes can't be read once a type is renamed or its fields change.
+    /// Hyperion believes the lengths in a message, so five bytes can allocate 2 GB. The actor system therefore fails to
+    /// start, with a <see cref="Akka.Configuration.ConfigurationException"/>, unless its port has mutual TLS or is on
+    /// loopback. Don't persist these messages: their bytes can't be read once a type is renamed or its fields change.
     /// </remarks>
     /// <param name="types">
-    /// The application's concrete types. The types of their fields are allowed inside of them. If a field has an interface or a base class
-    /// of the application as its type, list the classes of its values, too.
+    /// The application's concrete types. The types of their fields are allowed inside of them. If a field has an
+    /// interface or a base class of the application as its type, list the classes of its values, too.
     /// </param>
     /// <exception cref="ArgumentException">
-    /// The list is empty, or a type or one of its fields can't be allowed, such as <see cref="object"/>, <see cref="Type"/> or a delegate.
-    /// The message names the field.
+    /// The list is empty, or a type or one of its fields can't be allowed, such as <see cref="object"/>,
+    /// <see cref="Type"/> or a delegate. The message names the field.
     /// </exception>
     public static SerializationSetup Allow(params IEnumerable<Type> types)
     {
@@ -49,7 +50,9 @@ public static class TikvHyperion
         });
     }
 
-    /// <summary>Has a constant manifest, because Akka would load the type that any other kind of manifest names.</summary>
+    /// <summary>
+    /// Has a constant manifest, because Akka would load the type that any other kind of manifest names.
+    /// </summary>
     private sealed class HyperionSerializer(ExtendedActorSystem owner, HyperionCodec codec)
         : SerializerWithStringManifest(owner)
     {

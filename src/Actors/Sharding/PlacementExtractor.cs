@@ -3,8 +3,8 @@ using Akka.Cluster.Sharding;
 namespace TiKvActors.Actors.Sharding;
 
 /// <summary>
-/// Extracts ids for entities that are named by <see cref="PlacementShards.EntityId"/>. <see cref="ShardingEnvelope"/>s need no functions. A
-/// message for an id of another form becomes a dead letter.
+/// Extracts ids for entities that are named by <see cref="PlacementShards.EntityId"/>. <see cref="ShardingEnvelope"/>s
+/// need no functions. A message for an id of another form becomes a dead letter.
 /// </summary>
 /// <param name="entityId">Returns the entity's id, or null for a message that is not for an entity.</param>
 /// <param name="entityMessage">

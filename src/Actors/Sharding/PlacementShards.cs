@@ -6,7 +6,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Actors.Sharding;
 
-/// <summary>Whether a key is raw or transactional. The values are the letters that API V2 puts before its keys.</summary>
+/// <summary>
+/// Whether a key is raw or transactional. The values are the letters that API V2 puts before its keys.
+/// </summary>
 public enum KeyMode
 {
     Raw = 'r',
@@ -14,15 +16,15 @@ public enum KeyMode
 }
 
 /// <summary>
-/// Defines shards that are ranges of keys: the user keys of one keyspace that begin with the same bytes. A shard's id consists of the mode
-/// letter, the keyspace and these bytes, in hexadecimal. A shorter key is padded with zeros. All ids of an entity type have the same
-/// length, sort like their ranges, and don't depend on the cluster's API mode.
+/// Defines shards that are ranges of keys: the user keys of one keyspace that begin with the same bytes. A shard's id
+/// consists of the mode letter, the keyspace and these bytes, in hexadecimal. A shorter key is padded with zeros. All
+/// ids of an entity type have the same length, sort like their ranges, and don't depend on the cluster's API mode.
 /// <code>
 ///   key "ab" in raw keyspace 1, prefix of 4 bytes      r 000001 61620000
 /// </code>
-/// A longer prefix places entities more precisely. A shorter one costs less, because a coordinator remembers every shard that ever had an
-/// entity. The prefix length must be the same on all nodes and must not change while a cluster runs, because it determines the shard of
-/// each entity.
+/// A longer prefix places entities more precisely. A shorter one costs less, because a coordinator remembers every
+/// shard that ever had an entity. The prefix length must be the same on all nodes and must not change while a cluster
+/// runs, because it determines the shard of each entity.
 /// </summary>
 public sealed class PlacementShards
 {
@@ -34,7 +36,9 @@ public sealed class PlacementShards
 
     private readonly int _prefixBytes;
 
-    /// <param name="prefixBytes">The number of a key's first bytes that determine its shard: 1 to <see cref="MaxPrefixBytes"/>.</param>
+    /// <param name="prefixBytes">
+    /// The number of a key's first bytes that determine its shard: 1 to <see cref="MaxPrefixBytes"/>.
+    /// </param>
     public PlacementShards(int prefixBytes)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(prefixBytes, 1);
@@ -55,7 +59,8 @@ public sealed class PlacementShards
     }
 
     /// <summary>
-    /// Returns an id for an entity that should live near a key: the id of the key's shard, and a name that is unique in that shard.
+    /// Returns an id for an entity that should live near a key: the id of the key's shard, and a name that is unique in
+    /// that shard.
     /// </summary>
     public string EntityId(KeyMode mode, KeyspaceId keyspace, ReadOnlySpan<byte> userKey, string name) =>
         $"{ShardId(mode, keyspace, userKey)}{Separator}{name}";

@@ -8,11 +8,12 @@ using TiKvActors.Regions;
 namespace TiKvActors.Actors.Sharding;
 
 /// <summary>
-/// Places entities near the leader of their data: a shard of <see cref="PlacementShards"/> goes to the node that leads the region in which
-/// its range begins. If PD doesn't name the leader in time (tikv.sharding.leader-timeout), or the leader's node hosts no shards, the shard
-/// goes to the node with the fewest shards; among equals, to the first by address. A shard stays where it is, even if another node becomes
-/// the leader, until a move is requested (<see cref="TikvSharding.MoveToLeadersAsync"/>). While a member joins, leaves or is unreachable,
-/// requested moves wait too. One instance serves one entity type. Thread-safe.
+/// Places entities near the leader of their data: a shard of <see cref="PlacementShards"/> goes to the node that leads
+/// the region in which its range begins. If PD doesn't name the leader in time (tikv.sharding.leader-timeout), or the
+/// leader's node hosts no shards, the shard goes to the node with the fewest shards; among equals, to the first by
+/// address. A shard stays where it is, even if another node becomes the leader, until a move is requested
+/// (<see cref="TikvSharding.MoveToLeadersAsync"/>). While a member joins, leaves or is unreachable, requested moves
+/// wait too. One instance serves one entity type. Thread-safe.
 /// </summary>
 /// <param name="typeName">The name of the entity type, which requests for moves use.</param>
 public sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSystemDependentAllocationStrategy

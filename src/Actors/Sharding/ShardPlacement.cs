@@ -29,8 +29,8 @@ internal static class ShardPlacement
             .FirstOrDefault();
 
     /// <summary>
-    /// Returns the leader's host. If there is none, returns the host with the fewest shards among those that accept shards; among equals,
-    /// the first by address.
+    /// Returns the leader's host. If there is none, returns the host with the fewest shards among those that accept
+    /// shards; among equals, the first by address.
     /// </summary>
     /// <param name="leader">host:port of the leader's node; null if it isn't known.</param>
     /// <exception cref="InvalidOperationException">There are no hosts.</exception>
@@ -47,7 +47,8 @@ internal static class ShardPlacement
             .First();
 
     /// <summary>
-    /// Whether shards may move. They may not while a member joins, leaves or is unreachable, because leaders are about to change.
+    /// Whether shards may move. They may not while a member joins, leaves or is unreachable, because leaders are about
+    /// to change.
     /// </summary>
     public static bool MayMove(IEnumerable<ShardMember> members) => members.All(m => m.IsSettled);
 
@@ -56,15 +57,17 @@ internal static class ShardPlacement
 }
 
 /// <summary>
-/// Keeps track of the shards for which a move to their leaders was requested. A request that can't be fulfilled in time is dropped, so that
-/// it has no effect on a later coordinator on this node.
+/// Keeps track of the shards for which a move to their leaders was requested. A request that can't be fulfilled in time
+/// is dropped, so that it has no effect on a later coordinator on this node.
 /// </summary>
 internal sealed class ShardMoves(TimeSpan timeout)
 {
     private readonly Dictionary<string, TimeSpan> _deadlines = [];
     private TimeSpan? _allDeadline;
 
-    /// <param name="shards">The shards to move. Empty for all shards that are allocated when <see cref="Due"/> is called next.</param>
+    /// <param name="shards">
+    /// The shards to move. Empty for all shards that are allocated when <see cref="Due"/> is called next.
+    /// </param>
     public void Ask(IReadOnlyCollection<string> shards, TimeSpan now)
     {
         if (shards.Count == 0)
@@ -73,7 +76,9 @@ internal sealed class ShardMoves(TimeSpan timeout)
             _deadlines[shard] = now + timeout;
     }
 
-    /// <summary>Returns the allocated shards, in their order, for which a move is still requested and not under way.</summary>
+    /// <summary>
+    /// Returns the allocated shards, in their order, for which a move is still requested and not under way.
+    /// </summary>
     public IReadOnlyList<string> Due(IReadOnlyCollection<string> living, IReadOnlySet<string> moving, TimeSpan now)
     {
         if (_allDeadline is { } deadline)

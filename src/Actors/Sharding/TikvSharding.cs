@@ -8,9 +8,10 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Sharding;
 
 /// <summary>
-/// Runs entity types whose entities live on the stores' nodes, near their data (<see cref="RegionLeaderAllocationStrategy"/>). It uses
-/// Akka.Cluster.Sharding, whose coordinator persists its state in the replicated journal. Entities are not remembered: an entity that was
-/// stopped, or whose node died, starts again with its next message. Thread-safe.
+/// Runs entity types whose entities live on the stores' nodes, near their data
+/// (<see cref="RegionLeaderAllocationStrategy"/>). It uses Akka.Cluster.Sharding, whose coordinator persists its state
+/// in the replicated journal. Entities are not remembered: an entity that was stopped, or whose node died, starts again
+/// with its next message. Thread-safe.
 /// </summary>
 public sealed class TikvSharding : IExtension
 {
@@ -42,18 +43,21 @@ public sealed class TikvSharding : IExtension
     public static TikvSharding Get(ActorSystem system) => system.WithExtension<TikvSharding, Provider>();
 
     /// <summary>
-    /// Starts an entity type on this node. A node without the role <see cref="Role"/> gets only a proxy to the entities on other nodes.
-    /// Call this on every node that hosts or uses the entities, with the same name, extractor and stop message, and again after the actor
-    /// system has been restarted.
+    /// Starts an entity type on this node. A node without the role <see cref="Role"/> gets only a proxy to the entities
+    /// on other nodes. Call this on every node that hosts or uses the entities, with the same name, extractor and stop
+    /// message, and again after the actor system has been restarted.
     /// </summary>
     /// <param name="entityProps">Returns the props of the entity with the given id.</param>
-    /// <param name="extractor">Usually a <see cref="PlacementExtractor"/>. Shards with other ids are placed on any node.</param>
+    /// <param name="extractor">
+    /// Usually a <see cref="PlacementExtractor"/>. Shards with other ids are placed on any node.
+    /// </param>
     /// <param name="stopMessage">
     /// The message that tells an entity to stop itself, because its shard moves or because it was idle for too long
     /// (tikv.sharding.passivate-idle-after). Null for <see cref="PoisonPill"/>.
     /// </param>
     /// <param name="tune">
-    /// Changes settings other than those that this class sets: the role, the plugins, and that entities are not remembered.
+    /// Changes settings other than those that this class sets: the role, the plugins, and that entities are not
+    /// remembered.
     /// </param>
     /// <returns>The actor that receives the messages for the entities. It also answers Akka's queries.</returns>
     public Task<IActorRef> StartAsync(
@@ -83,14 +87,16 @@ public sealed class TikvSharding : IExtension
     }
 
     /// <summary>
-    /// Asks the coordinator of the entity type to move shards, with their entities, to the nodes that currently lead the regions of their
-    /// ranges. The coordinator does so in its next rounds (akka.cluster.sharding.rebalance-interval), at most tikv.sharding.max-moving
-    /// shards at a time, and only while no member joins, leaves or is unreachable. Moves that were not possible within
-    /// tikv.sharding.move-timeout are dropped.
+    /// Asks the coordinator of the entity type to move shards, with their entities, to the nodes that currently lead
+    /// the regions of their ranges. The coordinator does so in its next rounds
+    /// (akka.cluster.sharding.rebalance-interval), at most tikv.sharding.max-moving shards at a time, and only while no
+    /// member joins, leaves or is unreachable. Moves that were not possible within tikv.sharding.move-timeout are
+    /// dropped.
     /// </summary>
     /// <param name="shardIds">Null for all shards.</param>
     /// <returns>
-    /// Null if the coordinator has received the request, otherwise the reason why not. The request can safely be repeated.
+    /// Null if the coordinator has received the request, otherwise the reason why not. The request can safely be
+    /// repeated.
     /// </returns>
     public async Task<string?> MoveToLeadersAsync(string typeName, IEnumerable<string>? shardIds, TimeSpan timeout)
     {
@@ -118,7 +124,8 @@ public sealed class TikvSharding : IExtension
         _strategies[typeName] = strategy;
 
     /// <summary>
-    /// Returns the node on which the coordinators run. While a coordinator moves to another node, no shards are rebalanced anyway.
+    /// Returns the node on which the coordinators run. While a coordinator moves to another node, no shards are
+    /// rebalanced anyway.
     /// </summary>
     private Address? OldestMember() =>
         _cluster

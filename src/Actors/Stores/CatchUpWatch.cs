@@ -4,8 +4,8 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Finds out whether a node's replicas have caught up since it opened its engines. Once they have, it asks no more: replicas that fall
-/// behind under load, or that PD adds, don't make a running node unready. Thread-safe.
+/// Finds out whether a node's replicas have caught up since it opened its engines. Once they have, it asks no more:
+/// replicas that fall behind under load, or that PD adds, don't make a running node unready. Thread-safe.
 /// </summary>
 /// <param name="isNew">True for a new data directory, which has missed nothing.</param>
 internal sealed class CatchUpWatch(MonotonicClock clock, bool isNew)
@@ -26,7 +26,8 @@ internal sealed class CatchUpWatch(MonotonicClock clock, bool isNew)
     {
         var began = clock.Now;
         var surveys = await survey().ConfigureAwait(false);
-        // A survey of thousands of regions takes CPU time that they need to start, so its result is reused for as long as it took.
+        // A survey of thousands of regions takes CPU time that they need to start, so its result is reused for as long
+        // as it took.
         lock (_lock)
             _validUntil = surveys.All(s => s.HasCaughtUp) ? TimeSpan.MaxValue : clock.Now + (clock.Now - began);
         return string.Join(", ", surveys.SelectMany(s => s.CatchingUp()).Distinct());

@@ -42,8 +42,8 @@ internal sealed class DiskState
 }
 
 /// <summary>
-/// Measures the free space on a node's disk at regular intervals. Writes are refused while the engines still have room to flush, merge and
-/// compact: RocksDB itself stops only at the first write that finds no space.
+/// Measures the free space on a node's disk at regular intervals. Writes are refused while the engines still have room
+/// to flush, merge and compact: RocksDB itself stops only at the first write that finds no space.
 /// </summary>
 internal sealed class DiskWatch : UntypedActor, IWithTimers
 {

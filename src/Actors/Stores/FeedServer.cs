@@ -12,7 +12,9 @@ using TxnInfo = TiKvActors.Protocol.Cdcpb.TxnInfo;
 
 namespace TiKvActors.Actors.Stores;
 
-/// <summary>The messages with which a client's stream uses <c>/user/tikv/store/feeds</c>. They don't leave the process.</summary>
+/// <summary>
+/// The messages with which a client's stream uses <c>/user/tikv/store/feeds</c>. They don't leave the process.
+/// </summary>
 public abstract record FeedMessage(IFeedClient Client)
 {
     public sealed record Open(IFeedClient Client) : FeedMessage(Client);
@@ -28,7 +30,9 @@ public abstract record FeedMessage(IFeedClient Client)
     public sealed record Close(IFeedClient Client) : FeedMessage(Client);
 }
 
-/// <summary>The actor around a store's <see cref="FeedHub"/>. It has no timer while the store has no watchers.</summary>
+/// <summary>
+/// The actor around a store's <see cref="FeedHub"/>. It has no timer while the store has no watchers.
+/// </summary>
 internal sealed class FeedServer : UntypedActor, IWithTimers, IFeedHost
 {
     /// <summary>Asks the store for a round of safe timestamps in some regions.</summary>

@@ -12,15 +12,15 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Removes old versions from the regions that its store leads, one page of one region at a time, through ordinary replicated commands.
-/// After each page it pauses for twice the time that the page took, or longer to stay below its rate limit. So a busy store slows it down.
-/// Reads the disk.
+/// Removes old versions from the regions that its store leads, one page of one region at a time, through ordinary
+/// replicated commands. After each page it pauses for twice the time that the page took, or longer to stay below its
+/// rate limit. So a busy store slows it down. Reads the disk.
 /// </summary>
 internal sealed class GarbageCollector : UntypedActor, IWithTimers
 {
     /// <summary>
-    /// Sent when PD has reported its safe point, even if that hasn't changed. It is sent more often than the receive timeout, so it must
-    /// not reset that timeout.
+    /// Sent when PD has reported its safe point, even if that hasn't changed. It is sent more often than the receive
+    /// timeout, so it must not reset that timeout.
     /// </summary>
     public sealed class SafePointReported : INotInfluenceReceiveTimeout
     {
@@ -122,8 +122,8 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
     }
 
     /// <summary>
-    /// Returns the applied index of a region; null if the region is not here or the disk fails. In the latter case the region is tried
-    /// again in a later run.
+    /// Returns the applied index of a region; null if the region is not here or the disk fails. In the latter case the
+    /// region is tried again in a later run.
     /// </summary>
     private ulong? AppliedIndexOf(ulong regionId)
     {
@@ -178,7 +178,8 @@ internal sealed class GarbageCollector : UntypedActor, IWithTimers
         var took = _services.Clock.Now - walk.AskedAt;
         if (page.RegionError is not null || page.Error is not null)
         {
-            // Skip the region. Either another store leads it now, or it is tried again after PD's next report of the safe point.
+            // Skip the region. Either another store leads it now, or it is tried again after PD's next report of the
+            // safe point.
             if (page.Error is not null)
                 _log.OldVersionsNotRemoved(walk.RegionId, page.Error.Abort);
             BeginWalk(took);

@@ -3,12 +3,13 @@ using Akka.Actor;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Decides whether a message that claims to be from a store is accepted. A second process with the store's identity, such as one on a copy
-/// of its directory, must neither vote nor acknowledge entries for the store. So while messages arrive from the store's registered address,
-/// those from other addresses are rejected.
+/// Decides whether a message that claims to be from a store is accepted. A second process with the store's identity,
+/// such as one on a copy of its directory, must neither vote nor acknowledge entries for the store. So while messages
+/// arrive from the store's registered address, those from other addresses are rejected.
 /// </summary>
 /// <param name="patience">
-/// How long the registered address has to be silent before another address is accepted, because the store may have moved.
+/// How long the registered address has to be silent before another address is accepted, because the store may have
+/// moved.
 /// </param>
 internal sealed class KnownSenders(TimeSpan patience)
 {
@@ -27,7 +28,8 @@ internal sealed class KnownSenders(TimeSpan patience)
     public bool Accepts(ulong storeId, Address from, string? registered, TimeSpan now)
     {
         _stores.TryGetValue(storeId, out var known);
-        // Callers pass the same string instance each time, so for most messages no string has to be built for the comparison.
+        // Callers pass the same string instance each time, so for most messages no string has to be built for the
+        // comparison.
         if (known is null || !ReferenceEquals(known.Registered, registered) || !known.From.Equals(from))
         {
             if (registered is not null && registered != $"{from.Host}:{from.Port}")

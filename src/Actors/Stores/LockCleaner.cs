@@ -14,20 +14,24 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Resolves locks that crashed clients have left in regions led by this store, before other transactions have to wait for them. It searches
-/// this store's own rows, which wakes no region. The primary lock of each transaction decides whether the transaction is abandoned.
+/// Resolves locks that crashed clients have left in regions led by this store, before other transactions have to wait
+/// for them. It searches this store's own rows, which wakes no region. The primary lock of each transaction decides
+/// whether the transaction is abandoned.
 /// </summary>
 internal sealed class LockCleaner : UntypedActor, IWithTimers
 {
     /// <summary>
-    /// Asks to resolve the expired locks of regions at once, because watchers wait. Is answered with <see cref="Blockers"/>.
+    /// Asks to resolve the expired locks of regions at once, because watchers wait. Is answered with
+    /// <see cref="Blockers"/>.
     /// </summary>
     public sealed record Unblock(IReadOnlyList<Protocol.Metapb.Region> Regions);
 
     /// <param name="ByRegion">The oldest lock that will commit something.</param>
     public sealed record Blockers(IReadOnlyDictionary<ulong, LockRecord> ByRegion);
 
-    /// <summary>Asks to resolve the locks of some transactions in a range of region keys, for a user who may only read.</summary>
+    /// <summary>
+    /// Asks to resolve the locks of some transactions in a range of region keys, for a user who may only read.
+    /// </summary>
     public sealed record Resolve(ByteString Start, ByteString End, IReadOnlySet<ulong> StartTimestamps);
 
     private sealed class Poll
@@ -38,8 +42,8 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     private sealed record Cleaned(int Locks, Exception? Problem);
 
     /// <summary>
-    /// The maximum number of locks resolved in one run. So few fit into one log entry when they are rolled back together, however long
-    /// their keys are.
+    /// The maximum number of locks resolved in one run. So few fit into one log entry when they are rolled back
+    /// together, however long their keys are.
     /// </summary>
     private const int MaxLocks = 512;
 
@@ -52,11 +56,14 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
     private readonly ILoggingAdapter _log = LiveLog.Of(Context);
     private bool _isCleaning;
 
-    /// <summary>Whether a poll has come during other work. It goes first then, so that readers can't keep it from ever running.</summary>
+    /// <summary>
+    /// Whether a poll has come during other work. It goes first then, so that readers can't keep it from ever running.
+    /// </summary>
     private bool _isPollDue;
 
     /// <summary>
-    /// The key at which the next run starts. Continuing there ensures that locks which can't be resolved don't hide the ones after them.
+    /// The key at which the next run starts. Continuing there ensures that locks which can't be resolved don't hide the
+    /// ones after them.
     /// </summary>
     private ByteString _next = ByteString.Empty;
 
@@ -184,7 +191,9 @@ internal sealed class LockCleaner : UntypedActor, IWithTimers
         return [.. found.Select(l => l.Lock.ToLockInfo(l.Key.Span))];
     }
 
-    /// <summary>Returns the expired locks that hold the safe timestamps of regions back, and notes each region's oldest lock.</summary>
+    /// <summary>
+    /// Returns the expired locks that hold the safe timestamps of regions back, and notes each region's oldest lock.
+    /// </summary>
     private List<LockInfo> FindIn(IReadOnlyList<Protocol.Metapb.Region> regions, Dictionary<ulong, LockRecord> oldest)
     {
         var expired = new List<LockInfo>();

@@ -32,7 +32,9 @@ internal sealed class NodeState(
 
     public StoresFile StoresFile => storesFile;
 
-    /// <summary>The stores of the cluster, without tombstones, as PD last reported them to this node's store. Thread-safe.</summary>
+    /// <summary>
+    /// The stores of the cluster, without tombstones, as PD last reported them to this node's store. Thread-safe.
+    /// </summary>
     public IReadOnlyList<Protocol.Metapb.Store> KnownStores
     {
         get => _knownStores ?? storesFile.Read();
@@ -62,7 +64,9 @@ internal sealed class NodeState(
     /// <summary>The memory of the responses that are being built or sent.</summary>
     public required MemoryQuota ResponseMemory { get; init; }
 
-    /// <summary>Reports, once, that the node must end, because the cluster goes on without it. Called on any thread.</summary>
+    /// <summary>
+    /// Reports, once, that the node must end, because the cluster goes on without it. Called on any thread.
+    /// </summary>
     public required Action<string> ReportRemoval { get; init; }
 
     /// <summary>The cluster that the node belongs to; null if the cluster has no meta group.</summary>
@@ -101,7 +105,9 @@ internal sealed class NodeState(
         set => _store = value;
     }
 
-    /// <summary>Whether the meta group has accepted this node's member. Always given on a node without a member. Thread-safe.</summary>
+    /// <summary>
+    /// Whether the meta group has accepted this node's member. Always given on a node without a member. Thread-safe.
+    /// </summary>
     public Acceptance MemberAcceptance
     {
         get => _member;

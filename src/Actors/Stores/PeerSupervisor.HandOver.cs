@@ -4,14 +4,14 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// The part of the supervisor that moves leadership to other stores before an orderly stop, so that clients don't have to wait
-/// for elections.
+/// The part of the supervisor that moves leadership to other stores before an orderly stop, so that clients don't have
+/// to wait for elections.
 /// </summary>
 internal abstract partial class PeerSupervisor
 {
     /// <summary>
-    /// Asks the supervisor to move leadership to other stores. Answered with <see cref="HandedOver"/>, after <paramref name="Timeout"/> at
-    /// the latest. Sent only once in the supervisor's life.
+    /// Asks the supervisor to move leadership to other stores. Answered with <see cref="HandedOver"/>, after
+    /// <paramref name="Timeout"/> at the latest. Sent only once in the supervisor's life.
     /// </summary>
     public sealed record HandOver(TimeSpan Timeout);
 

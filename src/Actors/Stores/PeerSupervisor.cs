@@ -17,8 +17,9 @@ using TiKvActors.Storage;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Supervises peers and the actors that they share, and receives the messages that peers on other nodes send to them. Carries out the
-/// decisions of <see cref="StorePeers{TPeer}"/>. A failed peer has lost its position in the log, so only the supervisor may restart it.
+/// Supervises peers and the actors that they share, and receives the messages that peers on other nodes send to them.
+/// Carries out the decisions of <see cref="StorePeers{TPeer}"/>. A failed peer has lost its position in the log, so
+/// only the supervisor may restart it.
 /// </summary>
 internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, IStoreHost<IActorRef>
 {
@@ -34,7 +35,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     private sealed record RestartPeer(PeerStart Start);
 
-    /// <summary>The time between two probes. The score of the network changes every ten seconds, and needs several in that time.</summary>
+    /// <summary>
+    /// The time between two probes. The score of the network changes every ten seconds, and needs several in that time.
+    /// </summary>
     private static readonly TimeSpan _probeInterval = TimeSpan.FromSeconds(3);
 
     private readonly SnapshotPulls<IActorRef, IActorRef> _pulls;
@@ -55,8 +58,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     protected HibernatedPeers<IActorRef> _hibernated = null!;
 
     /// <summary>
-    /// A random id of this start of the store. When it changes, other stores know that promises kept only in the memory of the peers here
-    /// are lost.
+    /// A random id of this start of the store. When it changes, other stores know that promises kept only in the memory
+    /// of the peers here are lost.
     /// </summary>
     private readonly ulong _incarnation = (ulong)Random.Shared.NextInt64(1, long.MaxValue);
 
@@ -69,7 +72,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     /// <summary>True until the peers have got their turn after the last tick.</summary>
     private bool _isTickUnderWay;
 
-    /// <param name="actorName">The name of this actor below <c>/user/tikv</c>, here and on the nodes that it talks to.</param>
+    /// <param name="actorName">
+    /// The name of this actor below <c>/user/tikv</c>, here and on the nodes that it talks to.
+    /// </param>
     protected PeerSupervisor(TikvSettings settings, NodeState node, string actorName)
     {
         _settings = settings;
@@ -106,10 +111,14 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
 
     protected virtual PeerConfig PeerConfig => _settings.Peer;
 
-    /// <summary>The id of the meta group that this node is a member of; 0 if it isn't a member, or the group is not known.</summary>
+    /// <summary>
+    /// The id of the meta group that this node is a member of; 0 if it isn't a member, or the group is not known.
+    /// </summary>
     protected virtual ulong GroupId => 0;
 
-    /// <summary>Returns the name of a store, or of a member of the meta group, for messages and for the journal's witness.</summary>
+    /// <summary>
+    /// Returns the name of a store, or of a member of the meta group, for messages and for the journal's witness.
+    /// </summary>
     protected abstract string NameOf(ulong id);
 
     /// <summary>Requests the addresses of other stores. Called repeatedly while an address is missing.</summary>
@@ -124,7 +133,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     protected ulong Incarnation => _incarnation;
 
     /// <summary>Called for every batch of messages from another store.</summary>
-    /// <param name="isAccepted">False if the batch is dropped, because messages also arrive from the store's registered address.</param>
+    /// <param name="isAccepted">
+    /// False if the batch is dropped, because messages also arrive from the store's registered address.
+    /// </param>
     protected virtual void HeardFrom(ulong storeId, bool isAccepted) { }
 
     /// <summary>Handles the parts of a batch that concern safe timestamps.</summary>
@@ -340,7 +351,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     }
 
     /// <summary>
-    /// Sends a tick to the peers that need it. Skips the tick while the last one still waits, so that overload causes no elections.
+    /// Sends a tick to the peers that need it. Skips the tick while the last one still waits, so that overload causes
+    /// no elections.
     /// </summary>
     private void Tick()
     {
@@ -428,7 +440,9 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
         }
     }
 
-    /// <summary>Returns whether cluster, store and protocol version match. Logs each kind of mismatch once per sender.</summary>
+    /// <summary>
+    /// Returns whether cluster, store and protocol version match. Logs each kind of mismatch once per sender.
+    /// </summary>
     private bool Accept(StoreHeader? header)
     {
         var wrong = header switch
@@ -453,8 +467,8 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
     }
 
     /// <summary>
-    /// Returns whether a refusal has not been logged yet. The number of remembered refusals is limited, so that unknown senders can't fill
-    /// the memory.
+    /// Returns whether a refusal has not been logged yet. The number of remembered refusals is limited, so that unknown
+    /// senders can't fill the memory.
     /// </summary>
     protected bool IsNewRefusal(string text) => _refusedSenders.Count < 1000 && _refusedSenders.Add(text);
 

@@ -6,7 +6,8 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Gathers the reports for a <see cref="ReplicaSurvey"/>: a store asks all stores, and each of them asks its peers. That wakes no region.
+/// Gathers the reports for a <see cref="ReplicaSurvey"/>: a store asks all stores, and each of them asks its peers.
+/// That wakes no region.
 /// </summary>
 internal static class ReplicaSurveys
 {
@@ -42,8 +43,8 @@ internal static class ReplicaSurveys
         if (await WhyWaitAsync().ConfigureAwait(false) is { Count: > 0 } before)
             return before;
 
-        // The reservation comes before the second survey. If two nodes reserve at the same time, the survey of at least one of them
-        // finds the reservation of the other.
+        // The reservation comes before the second survey. If two nodes reserve at the same time, the survey of at least
+        // one of them finds the reservation of the other.
         Reserve(true);
         var reasons = await WhyWaitAsync().ConfigureAwait(false);
         Reserve(reasons.Count == 0);

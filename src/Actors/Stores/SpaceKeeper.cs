@@ -13,8 +13,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// The actor <c>/user/tikv/space</c>. Runs the steps of a <see cref="Reclaimer"/> with pauses between them, and the compactions that
-/// administrators ask for. A step can take minutes, so it runs on a thread of its own, and is cancelled when the actor stops.
+/// The actor <c>/user/tikv/space</c>. Runs the steps of a <see cref="Reclaimer"/> with pauses between them, and the
+/// compactions that administrators ask for. A step can take minutes, so it runs on a thread of its own, and is
+/// cancelled when the actor stops.
 /// </summary>
 internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
 {
@@ -29,7 +30,9 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
     /// <summary>A compaction that an administrator has asked for is under way or has ended.</summary>
     private sealed record Compacted(CompactStoreResponse State);
 
-    /// <summary>Short steps run one after the other for this long, because timers are too coarse for their pauses.</summary>
+    /// <summary>
+    /// Short steps run one after the other for this long, because timers are too coarse for their pauses.
+    /// </summary>
     private static readonly TimeSpan _slice = TimeSpan.FromMilliseconds(50);
 
     private readonly NodeState _node;
@@ -98,8 +101,8 @@ internal sealed class SpaceKeeper : UntypedActor, IWithTimers, IReclaimerHost
     }
 
     /// <summary>
-    /// Returns the state of the caller's compaction. A new request makes a running compaction start again, because that may have passed
-    /// keys which were deleted since. So a later compaction answers for all earlier ones.
+    /// Returns the state of the caller's compaction. A new request makes a running compaction start again, because that
+    /// may have passed keys which were deleted since. So a later compaction answers for all earlier ones.
     /// </summary>
     private CompactStoreResponse Answer(CompactStoreRequest request)
     {

@@ -5,20 +5,24 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// The part of the store that decides between raw and transactional keys. In API mode v1 a cluster has only one kind, because neither could
-/// tell its rows from the other's. The first write decides. PD records the kind, then this store records it, and only then the write is
-/// accepted. Other stores learn the kind with their next heartbeat, or at their own first write.
+/// The part of the store that decides between raw and transactional keys. In API mode v1 a cluster has only one kind,
+/// because neither could tell its rows from the other's. The first write decides. PD records the kind, then this store
+/// records it, and only then the write is accepted. Other stores learn the kind with their next heartbeat, or at their
+/// own first write.
 /// </summary>
 internal sealed partial class Store
 {
-    /// <summary>Sent by the gateway before the first write. Answered once PD and this store have recorded the kind.</summary>
+    /// <summary>
+    /// Sent by the gateway before the first write. Answered once PD and this store have recorded the kind.
+    /// </summary>
     public sealed record ChooseKeyKind(KeyKind Kind);
 
     /// <param name="Kind">The kind that was chosen first, on any store.</param>
     public sealed record KeyKindKnown(KeyKind Kind);
 
     /// <summary>
-    /// The last sender of <see cref="ChooseKeyKind"/>. One is enough: there is only one gateway, and it asks again after a timeout.
+    /// The last sender of <see cref="ChooseKeyKind"/>. One is enough: there is only one gateway, and it asks again
+    /// after a timeout.
     /// </summary>
     private IActorRef? _keyKindRequester;
 

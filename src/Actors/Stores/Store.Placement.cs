@@ -14,8 +14,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// The part of the store that talks to PD: identity, registration, the first region, heartbeats, and the addresses of other stores.
-/// Requests are repeated until PD answers. A store that has an identity serves its regions without waiting for PD.
+/// The part of the store that talks to PD: identity, registration, the first region, heartbeats, and the addresses of
+/// other stores. Requests are repeated until PD answers. A store that has an identity serves its regions without
+/// waiting for PD.
 /// </summary>
 internal sealed partial class Store
 {
@@ -57,7 +58,9 @@ internal sealed partial class Store
     /// <summary>How often the store asks PD whether the cluster's other initial stores have registered.</summary>
     private static readonly TimeSpan _bootstrapCheckInterval = TimeSpan.FromMilliseconds(100);
 
-    /// <summary>The maximum number of heartbeats in one message. Keeps the message well below the maximum frame size.</summary>
+    /// <summary>
+    /// The maximum number of heartbeats in one message. Keeps the message well below the maximum frame size.
+    /// </summary>
     private const int MaxHeartbeats = 4096;
 
     private RequestHeader PdHeader() =>
@@ -345,7 +348,10 @@ internal sealed partial class Store
         }
     }
 
-    /// <summary>Whether the sender is PD. Any process that can connect to the port can send messages that look like PD's answers.</summary>
+    /// <summary>
+    /// Whether the sender is PD. Any process that can connect to the port can send messages that look like PD's
+    /// answers.
+    /// </summary>
     private bool IsFromPd =>
         Context.System.Settings.HasCluster && PdSingleton.IsPdPath(Sender.Path)
         || Sender.Path.Elements.Take(_pdPath.Elements.Count).SequenceEqual(_pdPath.Elements)
@@ -388,7 +394,8 @@ internal sealed partial class Store
     {
         if (response.Header.Error is { } error)
         {
-            // If PD isn't serving yet, the store asks again. If PD belongs to another cluster, CheckIdentity reports a clearer error.
+            // If PD isn't serving yet, the store asks again. If PD belongs to another cluster, CheckIdentity reports a
+            // clearer error.
             if (error.Type != ErrorType.NotBootstrapped && response.Header.ClusterId == _services.ClusterId)
                 OnRefused(error.Message);
             return;
@@ -410,7 +417,8 @@ internal sealed partial class Store
         header.ClusterId == _services.ClusterId && header.Error is { Type: ErrorType.StoreTombstone };
 
     /// <summary>
-    /// Stops the store for good because it was removed from the cluster. The node's owner is informed, and stops the node.
+    /// Stops the store for good because it was removed from the cluster. The node's owner is informed, and stops the
+    /// node.
     /// </summary>
     private void EndRemoved(string why)
     {
@@ -452,7 +460,10 @@ internal sealed partial class Store
         CreateFirstPeer(region);
     }
 
-    /// <summary>Creates the store's peer of a region without data, unless the region has no peer here, or has or had one already.</summary>
+    /// <summary>
+    /// Creates the store's peer of a region without data, unless the region has no peer here, or has or had one
+    /// already.
+    /// </summary>
     private void CreateFirstPeer(Region region)
     {
         if (
@@ -494,7 +505,8 @@ internal sealed partial class Store
     }
 
     /// <summary>
-    /// Collects the heartbeats of this store's regions for one tick interval. Then the store sends them to PD in one message.
+    /// Collects the heartbeats of this store's regions for one tick interval. Then the store sends them to PD in one
+    /// message.
     /// </summary>
     protected override void OnRegionHeartbeat(RegionHeartbeat heartbeat)
     {
@@ -524,8 +536,8 @@ internal sealed partial class Store
     }
 
     /// <summary>
-    /// Wakes hibernated peers that depend on a node which the Akka cluster reports as lost. The cluster may notice the loss earlier than
-    /// this store, whose own connection can hang without an error.
+    /// Wakes hibernated peers that depend on a node which the Akka cluster reports as lost. The cluster may notice the
+    /// loss earlier than this store, whose own connection can hang without an error.
     /// </summary>
     private void OnNodeLost(Address node)
     {

@@ -16,7 +16,9 @@ internal sealed partial class Store
         IReadOnlyDictionary<ulong, ulong> LearnerIndices
     );
 
-    /// <summary>The regions that a learner here was told to take over, with their epochs then. A new PD must choose the same.</summary>
+    /// <summary>
+    /// The regions that a learner here was told to take over, with their epochs then. A new PD must choose the same.
+    /// </summary>
     private readonly ConcurrentDictionary<ulong, Protocol.Metapb.RegionEpoch> _inherited = new();
 
     /// <summary>The number of the question that the store is working on; 0 if there is none.</summary>

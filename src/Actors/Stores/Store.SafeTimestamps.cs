@@ -6,7 +6,9 @@ using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Actors.Stores;
 
-/// <summary>The part of the store that runs the rounds of <see cref="SafeTimestamps"/>, each with a new timestamp from PD.</summary>
+/// <summary>
+/// The part of the store that runs the rounds of <see cref="SafeTimestamps"/>, each with a new timestamp from PD.
+/// </summary>
 internal sealed partial class Store
 {
     private sealed class NextRound

@@ -7,12 +7,13 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// The actor <c>/user/tikv/store</c>. Receives all messages from other stores, and supervises everything that the store's peers share.
+/// The actor <c>/user/tikv/store</c>. Receives all messages from other stores, and supervises everything that the
+/// store's peers share.
 /// <code>
 ///   Joining (a new directory: cluster id and store id from PD) ──► Loading (states from disk) ──► Serving
 /// </code>
-/// A directory that already belongs to a store doesn't wait for PD. If a peer fails, only that peer stops. A failure of the journal is
-/// handled by the node.
+/// A directory that already belongs to a store doesn't wait for PD. If a peer fails, only that peer stops. A failure of
+/// the journal is handled by the node.
 /// </summary>
 internal sealed partial class Store : PeerSupervisor
 {
@@ -120,7 +121,8 @@ internal sealed partial class Store : PeerSupervisor
         switch (message)
         {
             case JobFailed failed:
-                // The job would not be tried again. Fail, so that the node reopens the engines and the store restarts from their contents.
+                // The job would not be tried again. Fail, so that the node reopens the engines and the store restarts
+                // from their contents.
                 throw new PeerFailedException($"store {_services.StoreId}: {failed.What} failed", failed.Cause);
             case StoreStatisticsRequest:
                 Sender.Tell(Statistics());

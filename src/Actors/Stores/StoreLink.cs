@@ -10,9 +10,9 @@ using TiKvActors.Regions.Stores;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Sends the messages of this store's peers to one other store. All waiting messages are sent as one (TiKV's <c>BatchRaftMessage</c> with
-/// an additional header). Raft tolerates lost messages, so nothing is acknowledged or repeated. As long as the store's address is unknown,
-/// the queue is bounded, and drops the oldest messages first.
+/// Sends the messages of this store's peers to one other store. All waiting messages are sent as one (TiKV's
+/// <c>BatchRaftMessage</c> with an additional header). Raft tolerates lost messages, so nothing is acknowledged or
+/// repeated. As long as the store's address is unknown, the queue is bounded, and drops the oldest messages first.
 /// </summary>
 internal sealed class StoreLink : UntypedActor
 {
@@ -32,7 +32,8 @@ internal sealed class StoreLink : UntypedActor
     }
 
     /// <summary>
-    /// Measures a round trip. The other store answers this store with an <see cref="ActorIdentity"/> whose id is <c>SentAt.Ticks</c>.
+    /// Measures a round trip. The other store answers this store with an <see cref="ActorIdentity"/> whose id is
+    /// <c>SentAt.Ticks</c>.
     /// </summary>
     public sealed record Probe(TimeSpan SentAt);
 
@@ -73,7 +74,9 @@ internal sealed class StoreLink : UntypedActor
     }
 
     /// <param name="report">Returns the report that goes with every batch. Called on the link's thread.</param>
-    /// <param name="queues">Senders must add all messages to <see cref="StoreQueues.Linking"/> before they send them here.</param>
+    /// <param name="queues">
+    /// Senders must add all messages to <see cref="StoreQueues.Linking"/> before they send them here.
+    /// </param>
     public static Props Props(
         StoreHeader header,
         Func<JournalReport> report,

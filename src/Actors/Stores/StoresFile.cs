@@ -7,9 +7,9 @@ using TiKvActors.Protocol.Serialization;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Keeps the addresses of the other stores, as PD last reported them, so that a store finds its peers without PD. They are in the file
-/// <c>stores</c> of the data directory (a <see cref="KnownStores"/> message). The file is only a hint, so it is always
-/// replaced as a whole and not synced.
+/// Keeps the addresses of the other stores, as PD last reported them, so that a store finds its peers without PD. They
+/// are in the file <c>stores</c> of the data directory (a <see cref="KnownStores"/> message). The file is only a hint,
+/// so it is always replaced as a whole and not synced.
 /// </summary>
 internal sealed class StoresFile
 {
@@ -24,11 +24,14 @@ internal sealed class StoresFile
     }
 
     /// <summary>
-    /// The error if the file could not be read, otherwise null. After an error, the table is empty until PD reports the stores again.
+    /// The error if the file could not be read, otherwise null. After an error, the table is empty until PD reports the
+    /// stores again.
     /// </summary>
     public Exception? Damage { get; }
 
-    /// <summary>When this store last heard from each other one, in milliseconds since 1970 UTC. Only the store's actor uses it.</summary>
+    /// <summary>
+    /// When this store last heard from each other one, in milliseconds since 1970 UTC. Only the store's actor uses it.
+    /// </summary>
     public Dictionary<ulong, long> HeardAt { get; private init; } = [];
 
     private sealed class Written

@@ -3,9 +3,9 @@ using Akka.Actor;
 namespace TiKvActors.Actors.Stores;
 
 /// <summary>
-/// Tells a store that its last tick no longer waits in the peers' dispatcher. The store sends <see cref="Passed"/> after each tick. This
-/// actor runs on the same dispatcher, so it sends the message back only after the peers have started to run.
-/// See "Idle regions hibernate" in docs/internals/architecture.md.
+/// Tells a store that its last tick no longer waits in the peers' dispatcher. The store sends <see cref="Passed"/>
+/// after each tick. This actor runs on the same dispatcher, so it sends the message back only after the peers have
+/// started to run. See "Idle regions hibernate" in docs/internals/architecture.md.
 /// </summary>
 internal sealed class TickBarrier : UntypedActor
 {

@@ -7,16 +7,19 @@ using Akka.Remote.Transport.DotNetty;
 namespace TiKvActors.Actors.Tls;
 
 /// <summary>
-/// The setup of TLS for the actor protocol. Both ends of a connection need a certificate of the authority that is valid for servers and
-/// for clients; a certificate for clients only, as applications have, isn't enough. The end that opens the connection also checks the
-/// host name. The actor system also needs <see cref="ForAkka"/> and akka.remote.dot-netty.tcp.enable-ssl.
+/// The setup of TLS for the actor protocol. Both ends of a connection need a certificate of the authority that is valid
+/// for servers and for clients; a certificate for clients only, as applications have, isn't enough. The end that opens
+/// the connection also checks the host name. The actor system also needs <see cref="ForAkka"/> and
+/// akka.remote.dot-netty.tcp.enable-ssl.
 /// </summary>
 /// <param name="current">Returns the node's certificates, on any thread.</param>
 public sealed class ActorTls(Func<NodeCertificates> current) : Setup
 {
     private const string ForClients = "1.3.6.1.5.5.7.3.2";
 
-    /// <summary>The setup without which Akka has no TLS. It refuses all: <see cref="Nodes.ActorHandshake"/> replaces Akka's.</summary>
+    /// <summary>
+    /// The setup without which Akka has no TLS. It refuses all: <see cref="Nodes.ActorHandshake"/> replaces Akka's.
+    /// </summary>
     public Setup ForAkka { get; } =
         new DotNettySslSetup(
             current().Own.TargetCertificate,
@@ -35,7 +38,9 @@ public sealed class ActorTls(Func<NodeCertificates> current) : Setup
         Of(system.Settings)?.Current.Own.TargetCertificate
         ?? system.Settings.Setup.Get<DotNettySslSetup>().Value?.Certificate;
 
-    /// <summary>Returns why the node can't use its files, or why other nodes will refuse its certificate; else null.</summary>
+    /// <summary>
+    /// Returns why the node can't use its files, or why other nodes will refuse its certificate; else null.
+    /// </summary>
     internal static string? FindOwnProblem(ActorSystem system)
     {
         if (Of(system.Settings)?.Current.RenewalProblem is { } unusable)

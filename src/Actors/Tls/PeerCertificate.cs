@@ -3,7 +3,9 @@ using System.Security.Cryptography.X509Certificates;
 
 namespace TiKvActors.Actors.Tls;
 
-/// <summary>The certificate that the other end of a connection has shown, with the chain that came with it. Immutable.</summary>
+/// <summary>
+/// The certificate that the other end of a connection has shown, with the chain that came with it. Immutable.
+/// </summary>
 public sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
 {
     internal const string ForServers = "1.3.6.1.5.5.7.3.1";
@@ -27,7 +29,9 @@ public sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
             : $"its certificate ({_shown.Subject}) is not trusted: {string.Join(", ", chain.ChainStatus.Select(status => status.Status))}";
     }
 
-    /// <summary>Closes the connection once a certificate of the chain has expired, or the node no longer trusts its authority.</summary>
+    /// <summary>
+    /// Closes the connection once a certificate of the chain has expired, or the node no longer trusts its authority.
+    /// </summary>
     /// <param name="current">Returns the node's certificates. The result is the same object until they change.</param>
     /// <param name="closed">Completes when the connection has ended.</param>
     public async Task CloseWhenUntrustedAsync(Func<NodeCertificates> current, Action close, Task closed)
@@ -60,7 +64,8 @@ public sealed class PeerCertificate(X509Certificate2 shown, X509Chain? sent)
     {
         var chain = new X509Chain { ChainPolicy = node.ClientPolicy!.Clone() };
         chain.ChainPolicy.ExtraStore.AddRange(_sent);
-        // An actor system that is not a node sends no intermediate certificates, but may have the same ones as this node.
+        // An actor system that is not a node sends no intermediate certificates, but may have the same ones as this
+        // node.
         chain.ChainPolicy.ExtraStore.AddRange(node.Own.IntermediateCertificates.ToArray());
         return chain;
     }

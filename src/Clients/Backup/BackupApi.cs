@@ -8,8 +8,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Backup;
 
 /// <summary>
-/// Backs up a cluster of TiKvActors, and restores it. The rows pass through the calling process. A call takes as long as its data needs;
-/// it fails with a <see cref="TikvException"/> if one request makes no progress for three times
+/// Backs up a cluster of TiKvActors, and restores it. The rows pass through the calling process. A call takes as long
+/// as its data needs; it fails with a <see cref="TikvException"/> if one request makes no progress for three times
 /// <see cref="TikvClientOptions.CallTimeout"/>. Thread-safe.
 /// </summary>
 /// <example>
@@ -26,8 +26,8 @@ public sealed class BackupApi
     internal BackupApi(TikvClient client) => _client = client;
 
     /// <summary>
-    /// Makes a backup, or resumes the unfinished one of the same name. Transactional keys are read at one timestamp. Raw keys are
-    /// consistent within each region only. The client's own keyspace doesn't matter.
+    /// Makes a backup, or resumes the unfinished one of the same name. Transactional keys are read at one timestamp.
+    /// Raw keys are consistent within each region only. The client's own keyspace doesn't matter.
     /// </summary>
     /// <exception cref="InvalidRequestException">An option is invalid, or doesn't fit the cluster.</exception>
     /// <exception cref="BackupException">The backup exists already, or the storage has failed.</exception>
@@ -48,9 +48,9 @@ public sealed class BackupApi
     }
 
     /// <summary>
-    /// Restores a backup into empty key ranges, and creates the keyspaces that are missing. All files are checked first. The ranges refuse
-    /// requests until everything is written and verified. If the call fails or is cancelled meanwhile, they stay closed until it is
-    /// repeated, which resumes it, or until <see cref="ImportApi.AbortAsync"/>.
+    /// Restores a backup into empty key ranges, and creates the keyspaces that are missing. All files are checked
+    /// first. The ranges refuse requests until everything is written and verified. If the call fails or is cancelled
+    /// meanwhile, they stay closed until it is repeated, which resumes it, or until <see cref="ImportApi.AbortAsync"/>.
     /// </summary>
     /// <exception cref="TargetNotEmptyException">A range has keys.</exception>
     /// <inheritdoc cref="CompareAsync" path="/exception"/>
@@ -67,12 +67,14 @@ public sealed class BackupApi
         );
 
     /// <summary>
-    /// Checks the files of a backup, and compares their checksums with those of the cluster's current keys. Raw keys that expire within
-    /// two minutes are left out on both sides. Changes nothing.
+    /// Checks the files of a backup, and compares their checksums with those of the cluster's current keys. Raw keys
+    /// that expire within two minutes are left out on both sides. Changes nothing.
     /// </summary>
     /// <exception cref="BackupNotFoundException">There is no such backup.</exception>
     /// <exception cref="BackupUnreadableException">A file is missing or damaged.</exception>
-    /// <exception cref="BackupException">The key is wrong, the backup is of another API mode, or the storage has failed.</exception>
+    /// <exception cref="BackupException">
+    /// The key is wrong, the backup is of another API mode, or the storage has failed.
+    /// </exception>
     public Task<IReadOnlyList<SectionComparison>> CompareAsync(
         BackupLocation location,
         RestoreOptions? options = null,
@@ -86,14 +88,19 @@ public sealed class BackupApi
         );
 
     /// <summary>
-    /// Gives transactional keys of the client's keyspace the values that they had at a timestamp, as new versions. The range refuses
-    /// requests meanwhile, and its open transactions are rolled back. After an interruption it stays closed until the call is repeated.
+    /// Gives transactional keys of the client's keyspace the values that they had at a timestamp, as new versions. The
+    /// range refuses requests meanwhile, and its open transactions are rolled back. After an interruption it stays
+    /// closed until the call is repeated.
     /// </summary>
     /// <param name="start">The first key. Empty: no limit.</param>
     /// <param name="end">The exclusive end. Empty: no limit.</param>
-    /// <param name="timestamp">A timestamp of the cluster. <see cref="ClusterClock"/> finds that of a time of day.</param>
+    /// <param name="timestamp">
+    /// A timestamp of the cluster. <see cref="ClusterClock"/> finds that of a time of day.
+    /// </param>
     /// <returns>The timestamp with which another flashback undoes this one.</returns>
-    /// <exception cref="InvalidRequestException">The range is empty or inverted, or the timestamp is in the future.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// The range is empty or inverted, or the timestamp is in the future.
+    /// </exception>
     /// <exception cref="SnapshotTooOldException">The versions of that time are gone. Nothing has changed.</exception>
     public Task<ulong> FlashbackAsync(
         TikvBytes start,

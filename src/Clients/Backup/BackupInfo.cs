@@ -3,7 +3,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Backup;
 
-/// <summary>What the manifest of a backup says about it. Only <see cref="BackupLocation.VerifyAsync"/> reads the other files.</summary>
+/// <summary>
+/// What the manifest of a backup says about it. Only <see cref="BackupLocation.VerifyAsync"/> reads the other files.
+/// </summary>
 public enum BackupState
 {
     /// <summary>The backup can be restored.</summary>
@@ -37,7 +39,9 @@ public sealed class BackupInfo
     /// <summary>What was backed up, as a text for people.</summary>
     public string Scope { get; init; } = "";
 
-    /// <summary>The timestamp at which transactional keys were read. Raw keys were read after it, one region at a time.</summary>
+    /// <summary>
+    /// The timestamp at which transactional keys were read. Raw keys were read after it, one region at a time.
+    /// </summary>
     public ulong Timestamp { get; init; }
 
     /// <summary>The time of day of <see cref="Timestamp"/>.</summary>
@@ -65,7 +69,9 @@ public sealed class BackupInfo
     /// <summary>The ids of the placement rules. Empty if <see cref="Sections"/> is null.</summary>
     public IReadOnlyList<string> PlacementRules { get; init; } = [];
 
-    /// <summary>The ids of the restores and bulk loads that were unfinished. The backup has no keys in their ranges.</summary>
+    /// <summary>
+    /// The ids of the restores and bulk loads that were unfinished. The backup has no keys in their ranges.
+    /// </summary>
     public IReadOnlyList<ulong> OmittedImports { get; init; } = [];
 
     /// <inheritdoc cref="Format.Summary.PendingImports"/>
@@ -77,7 +83,9 @@ public sealed class BackupInfo
 
     internal Timeline? Timeline { get; init; }
 
-    /// <summary>Returns false if the cluster was set back between two backups, so that neither continues the other.</summary>
+    /// <summary>
+    /// Returns false if the cluster was set back between two backups, so that neither continues the other.
+    /// </summary>
     internal bool SharesHistoryWith(BackupInfo other) => MayFollow(other) || other.MayFollow(this);
 
     /// <remarks>A timeline can't judge what is older than its first era.</remarks>

@@ -3,7 +3,9 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Backup;
 
-/// <summary>A key of 256 bits that encrypts backups with AES-GCM. No message and no member reveals it. Thread-safe.</summary>
+/// <summary>
+/// A key of 256 bits that encrypts backups with AES-GCM. No message and no member reveals it. Thread-safe.
+/// </summary>
 public sealed class BackupKey
 {
     private const int KeyBytes = 32;

@@ -7,8 +7,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Backup;
 
 /// <summary>
-/// A folder, or a prefix in an S3 bucket, that holds backups by name. Its calls need no cluster. If the storage fails, they throw a
-/// <see cref="BackupException"/>. Thread-safe.
+/// A folder, or a prefix in an S3 bucket, that holds backups by name. Its calls need no cluster. If the storage fails,
+/// they throw a <see cref="BackupException"/>. Thread-safe.
 /// </summary>
 public sealed class BackupLocation : IDisposable
 {
@@ -18,8 +18,8 @@ public sealed class BackupLocation : IDisposable
 
     /// <summary>Opens a location without accessing it.</summary>
     /// <param name="location">
-    /// A folder, or <c>s3://BUCKET/PREFIX</c> with the optional parameters <c>endpoint=URL</c> and <c>region=NAME</c>. Credentials come
-    /// from where the AWS SDK looks for them: the environment, a profile, or the machine's role.
+    /// A folder, or <c>s3://BUCKET/PREFIX</c> with the optional parameters <c>endpoint=URL</c> and <c>region=NAME</c>.
+    /// Credentials come from where the AWS SDK looks for them: the environment, a profile, or the machine's role.
     /// </param>
     /// <exception cref="InvalidRequestException">The location is malformed, or contains credentials.</exception>
     public static BackupLocation Open(string location)
@@ -116,7 +116,9 @@ public sealed class BackupLocation : IDisposable
             cancellationToken
         );
 
-    /// <summary>Reads and checks every file of a log, and of the full backups with which a restore from it may begin.</summary>
+    /// <summary>
+    /// Reads and checks every file of a log, and of the full backups with which a restore from it may begin.
+    /// </summary>
     /// <param name="name">A <see cref="BackupLogInfo.Name"/>.</param>
     /// <inheritdoc cref="GetAsync" path="/exception"/>
     public Task VerifyLogAsync(
@@ -155,7 +157,9 @@ public sealed class BackupLocation : IDisposable
             cancellationToken
         );
 
-    /// <summary>Deletes a backup in any state, or a log whose feed was removed. Other files in its folder stay.</summary>
+    /// <summary>
+    /// Deletes a backup in any state, or a log whose feed was removed. Other files in its folder stay.
+    /// </summary>
     /// <returns>False if there is no such backup.</returns>
     public Task<bool> DeleteAsync(string name, CancellationToken cancellationToken = default) =>
         Task.Run(

@@ -35,7 +35,9 @@ public readonly record struct RestoreWindow(ulong From, ulong To)
         return $"{Timeline.TextOf(first - FromLead)} to {Timeline.TextOf(TimestampLayout.Physical((long)To) - ToLead)}";
     }
 
-    /// <summary>Returns the same text for a window that was made of a cluster's timestamps, and not read from a log.</summary>
+    /// <summary>
+    /// Returns the same text for a window that was made of a cluster's timestamps, and not read from a log.
+    /// </summary>
     public string ToString(ClusterClock clock)
     {
         ArgumentNullException.ThrowIfNull(clock);

@@ -5,7 +5,9 @@ namespace TiKvActors.Backup;
 /// <summary>Runs work in parallel.</summary>
 internal static class Concurrently
 {
-    /// <summary>Processes some items at a time. The first failure cancels all work, and is thrown when that has ended.</summary>
+    /// <summary>
+    /// Processes some items at a time. The first failure cancels all work, and is thrown when that has ended.
+    /// </summary>
     public static async Task ForEachAsync<T>(
         IAsyncEnumerable<T> items,
         int parallelism,
@@ -25,7 +27,9 @@ internal static class Concurrently
         await all;
     }
 
-    /// <summary>Runs some work, and calls <paramref name="renew"/> at intervals meanwhile. If that fails, cancels the work.</summary>
+    /// <summary>
+    /// Runs some work, and calls <paramref name="renew"/> at intervals meanwhile. If that fails, cancels the work.
+    /// </summary>
     public static async Task KeepAliveAsync(
         Func<CancellationToken, Task> work,
         TimeSpan interval,

@@ -7,8 +7,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup;
 
 /// <summary>
-/// Loads many keys at once, and manages imports: restores and bulk loads that have not ended. <see cref="BackupApi"/> describes the time
-/// limits. Thread-safe.
+/// Loads many keys at once, and manages imports: restores and bulk loads that have not ended. <see cref="BackupApi"/>
+/// describes the time limits. Thread-safe.
 /// </summary>
 public sealed class ImportApi
 {
@@ -17,14 +17,19 @@ public sealed class ImportApi
     internal ImportApi(TikvClient client) => _client = client;
 
     /// <summary>
-    /// Writes rows to the client's keyspace, all or none. The range from their smallest to their greatest key must be empty, and refuses
-    /// requests until everything is written and verified. If the call fails or is cancelled meanwhile, the range stays closed until the
-    /// call is repeated with the same rows, which resumes it, or until <see cref="AbortAsync"/>.
+    /// Writes rows to the client's keyspace, all or none. The range from their smallest to their greatest key must be
+    /// empty, and refuses requests until everything is written and verified. If the call fails or is cancelled
+    /// meanwhile, the range stays closed until the call is repeated with the same rows, which resumes it, or until
+    /// <see cref="AbortAsync"/>.
     /// </summary>
-    /// <param name="rows">In any order. Of rows with the same key, the last one wins. TTLs count from the beginning of the call.</param>
+    /// <param name="rows">
+    /// In any order. Of rows with the same key, the last one wins. TTLs count from the beginning of the call.
+    /// </param>
     /// <returns>The number of rows that were read.</returns>
     /// <exception cref="TargetNotEmptyException">The range has keys.</exception>
-    /// <exception cref="InvalidRequestException">A row is too large, or has a TTL that is not allowed. Nothing was written.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// A row is too large, or has a TTL that is not allowed. Nothing was written.
+    /// </exception>
     public Task<long> LoadAsync(
         IAsyncEnumerable<RawKeyValue> rows,
         BulkLoadOptions? options = null,
@@ -48,11 +53,13 @@ public sealed class ImportApi
         );
 
     /// <summary>
-    /// Deletes what an import has written, and opens its ranges. The old versions of keys that were deleted there before the import are
-    /// gone, too. If the import is still running, it fails.
+    /// Deletes what an import has written, and opens its ranges. The old versions of keys that were deleted there
+    /// before the import are gone, too. If the import is still running, it fails.
     /// </summary>
     /// <returns>False if there is no such import.</returns>
-    /// <exception cref="BackupException">The import was committed already. Its keys are open to clients now.</exception>
+    /// <exception cref="BackupException">
+    /// The import was committed already. Its keys are open to clients now.
+    /// </exception>
     public Task<bool> AbortAsync(ulong id, CancellationToken cancellationToken = default) =>
         RunAsync(
             async all =>

@@ -19,7 +19,9 @@ internal sealed class TransferMeter(
     private long _keys;
     private long _bytes;
 
-    /// <summary>The size of one request or response. At a low rate it is small, so that other requests wait only briefly.</summary>
+    /// <summary>
+    /// The size of one request or response. At a low rate it is small, so that other requests wait only briefly.
+    /// </summary>
     public int BatchBytes { get; } =
         bytesPerSecond == 0 ? MaxBatchBytes : (int)Math.Clamp(bytesPerSecond / 64, 1 << 10, MaxBatchBytes);
 
@@ -29,7 +31,9 @@ internal sealed class TransferMeter(
             progress?.Report(new TransferProgress(step, _keys += keys, _bytes += bytes, totalBytes));
     }
 
-    /// <summary>Adds to the progress, and waits as long as the rate demands. Time that was not used is not saved for later.</summary>
+    /// <summary>
+    /// Adds to the progress, and waits as long as the rate demands. Time that was not used is not saved for later.
+    /// </summary>
     public Task AddAndPaceAsync(long keys, long bytes, CancellationToken cancellation)
     {
         Add(keys, bytes);

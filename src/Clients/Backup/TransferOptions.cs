@@ -19,7 +19,9 @@ public enum KeyKinds
 /// <summary>How far one step of a backup, restore or bulk load has come.</summary>
 /// <param name="Step">What is being done, in a word or two.</param>
 /// <param name="Keys">The keys that this call has processed in the step.</param>
-/// <param name="Bytes">The size of the keys and values that are done, including those from before an interruption.</param>
+/// <param name="Bytes">
+/// The size of the keys and values that are done, including those from before an interruption.
+/// </param>
 /// <param name="TotalBytes">The size at the end of the step, which may be an estimate; 0 if it is unknown.</param>
 public readonly record struct TransferProgress(string Step, long Keys, long Bytes, long TotalBytes);
 
@@ -56,7 +58,9 @@ public sealed record BackupOptions : TransferOptions
     /// <summary>1 to 100 letters, digits, hyphens, underscores and dots. By default, the time in UTC.</summary>
     public string? Name { get; init; }
 
-    /// <summary>The name of the only keyspace to back up. By default, all of them; or DEFAULT if there is a range.</summary>
+    /// <summary>
+    /// The name of the only keyspace to back up. By default, all of them; or DEFAULT if there is a range.
+    /// </summary>
     public string? Keyspace { get; init; }
 
     /// <summary>The kinds of keys to back up.</summary>
@@ -72,7 +76,9 @@ public sealed record BackupOptions : TransferOptions
     public BackupKey? Key { get; init; }
 }
 
-/// <summary>Selects a part of a backup, and its place in a cluster. By default, all of it, in the keyspaces of the same names.</summary>
+/// <summary>
+/// Selects a part of a backup, and its place in a cluster. By default, all of it, in the keyspaces of the same names.
+/// </summary>
 public sealed record RestoreOptions : TransferOptions
 {
     /// <summary>The name of the backup. By default, the newest complete one.</summary>
@@ -90,7 +96,9 @@ public sealed record RestoreOptions : TransferOptions
     /// <summary>The key with which the backup was encrypted.</summary>
     public BackupKey? Key { get; init; }
 
-    /// <summary>Also restores PD's changed settings and the placement rules. They must suit the stores of the cluster.</summary>
+    /// <summary>
+    /// Also restores PD's changed settings and the placement rules. They must suit the stores of the cluster.
+    /// </summary>
     public bool WithSettings { get; init; }
 
     /// <summary>
@@ -100,12 +108,14 @@ public sealed record RestoreOptions : TransferOptions
     public ulong? ToTimestamp { get; init; }
 
     /// <summary>
-    /// A time of day instead of <see cref="ToTimestamp"/>, by the clock of the cluster that has written the log. The restore is refused if
-    /// the moment is not certain.
+    /// A time of day instead of <see cref="ToTimestamp"/>, by the clock of the cluster that has written the log. The
+    /// restore is refused if the moment is not certain.
     /// </summary>
     public DateTimeOffset? ToTime { get; init; }
 
-    /// <summary>The folder in which a log is sorted. It needs room for twice the changes. By default, the system's.</summary>
+    /// <summary>
+    /// The folder in which a log is sorted. It needs room for twice the changes. By default, the system's.
+    /// </summary>
     public string? TemporaryFolder { get; init; }
 }
 
@@ -118,6 +128,8 @@ public sealed record BulkLoadOptions : TransferOptions
     /// <summary>What <see cref="ImportInfo.Description"/> says about the load.</summary>
     public string Description { get; init; } = "bulk load";
 
-    /// <summary>The folder in which the rows are sorted. It needs room for all of them. By default, the system's.</summary>
+    /// <summary>
+    /// The folder in which the rows are sorted. It needs room for all of them. By default, the system's.
+    /// </summary>
     public string? TemporaryFolder { get; init; }
 }

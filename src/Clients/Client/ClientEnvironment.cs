@@ -35,8 +35,8 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
     }
 
     /// <summary>
-    /// Returns a new id by which a call can be traced: 8 bytes that are the same for all calls of this client, then the call's number.
-    /// Thread-safe.
+    /// Returns a new id by which a call can be traced: 8 bytes that are the same for all calls of this client, then the
+    /// call's number. Thread-safe.
     /// </summary>
     public override ByteString NextTraceId()
     {
@@ -107,7 +107,8 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
         return problem switch
         {
             Problem.Tls => new ConnectionFailedException(message),
-            // A missing quorum takes precedence over the last failure: it often causes others, such as an unavailable PD.
+            // A missing quorum takes precedence over the last failure: it often causes others, such as an unavailable
+            // PD.
             _ when problem == Problem.NoLeader || replicas.LacksQuorum => new RegionUnavailableException(
                 $"{operation} did not finish within {limit} ({tries}): {replicas}. "
                     + "A region needs a majority of its voters: are enough stores running?"

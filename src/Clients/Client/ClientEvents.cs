@@ -3,8 +3,9 @@ using System.Diagnostics;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Diagnostic events of the client. It writes them to the <see cref="DiagnosticListener"/> called <see cref="ListenerName"/> while a call
-/// is running. Subscribers are called in the execution context of that call, which continues after they return.
+/// Diagnostic events of the client. It writes them to the <see cref="DiagnosticListener"/> called
+/// <see cref="ListenerName"/> while a call is running. Subscribers are called in the execution context of that call,
+/// which continues after they return.
 /// </summary>
 internal static class ClientEvents
 {

@@ -2,7 +2,9 @@ using Microsoft.Extensions.Diagnostics.HealthChecks;
 
 namespace TiKvActors.Client;
 
-/// <summary>Checks that the client can connect and that PD issues timestamps. It doesn't check that every region has a leader.</summary>
+/// <summary>
+/// Checks that the client can connect and that PD issues timestamps. It doesn't check that every region has a leader.
+/// </summary>
 internal sealed class ClientHealthCheck(TikvClient client) : IHealthCheck
 {
     /// <summary>The time limit of the check. A probe would not wait for the call timeout.</summary>

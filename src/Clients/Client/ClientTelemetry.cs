@@ -9,8 +9,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// The spans, metrics and log of one client, under OpenTelemetry's names for database clients. Spans and metrics contain neither keys nor
-/// values, so they have no error messages either. Thread-safe.
+/// The spans, metrics and log of one client, under OpenTelemetry's names for database clients. Spans and metrics
+/// contain neither keys nor values, so they have no error messages either. Thread-safe.
 /// </summary>
 internal sealed class ClientTelemetry(TikvClientOptions options)
 {
@@ -40,7 +40,9 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
 
     public ILogger Log { get; } = options.LoggerFactory?.CreateLogger(TikvClient.TelemetryName) ?? NullLogger.Instance;
 
-    /// <summary>The span of the call that runs; null if it isn't recorded, or if this is work that outlasts its call.</summary>
+    /// <summary>
+    /// The span of the call that runs; null if it isn't recorded, or if this is work that outlasts its call.
+    /// </summary>
     private static Activity? CurrentSpan =>
         _source.HasListeners()
         && Activity.Current is { IsAllDataRequested: true, IsStopped: false } span
@@ -51,8 +53,8 @@ internal sealed class ClientTelemetry(TikvClientOptions options)
     private static bool IsObserved => _source.HasListeners() || _duration.Enabled;
 
     /// <summary>
-    /// Records the region and the store that the running call asks; a later request replaces them. Makes the call's span the parent of the
-    /// store's spans.
+    /// Records the region and the store that the running call asks; a later request replaces them. Makes the call's
+    /// span the parent of the store's spans.
     /// </summary>
     public static void NoteRequest(Context context, string address)
     {

@@ -3,8 +3,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Converts between a cluster's timestamps and times of day. The milliseconds in a timestamp are not enough for that: timestamps never go
-/// back, so they stay ahead once a clock was ahead. Immutable.
+/// Converts between a cluster's timestamps and times of day. The milliseconds in a timestamp are not enough for that:
+/// timestamps never go back, so they stay ahead once a clock was ahead. Immutable.
 /// </summary>
 public sealed class ClusterClock
 {
@@ -23,8 +23,12 @@ public sealed class ClusterClock
     public DateTimeOffset TimeOf(ulong timestamp) =>
         DateTimeOffset.FromUnixTimeMilliseconds(Timeline.TimeOf(timestamp));
 
-    /// <summary>Returns the timestamp of a time of day, for a snapshot, a flashback or <see cref="WatchCursor.At"/>.</summary>
-    /// <exception cref="InvalidRequestException">The moment is not certain, for example because the clock was changed since.</exception>
+    /// <summary>
+    /// Returns the timestamp of a time of day, for a snapshot, a flashback or <see cref="WatchCursor.At"/>.
+    /// </summary>
+    /// <exception cref="InvalidRequestException">
+    /// The moment is not certain, for example because the clock was changed since.
+    /// </exception>
     public ulong TimestampAt(DateTimeOffset time) => TimestampAt(Timeline, time);
 
     internal static ulong TimestampAt(Timeline timeline, DateTimeOffset time)

@@ -28,8 +28,8 @@ internal readonly record struct Endpoint(string Host, int Port)
     }
 
     /// <param name="text">
-    /// HOST:PORT or http://HOST:PORT, which other tools of TiKV accept, too. If an IPv6 address has no brackets and can be read with or
-    /// without a port, its last number is the port.
+    /// HOST:PORT or http://HOST:PORT, which other tools of TiKV accept, too. If an IPv6 address has no brackets and can
+    /// be read with or without a port, its last number is the port.
     /// </param>
     /// <param name="defaultPort">The port to use if the text has none.</param>
     /// <exception cref="InvalidRequestException">The text is malformed.</exception>

@@ -1,12 +1,14 @@
 namespace TiKvActors.Client;
 
 /// <summary>
-/// The reads that raw keys, transactions and snapshots have in common. <see cref="TikvExtensions"/> adds reads of strings, objects and
-/// prefixes.
+/// The reads that raw keys, transactions and snapshots have in common. <see cref="TikvExtensions"/> adds reads of
+/// strings, objects and prefixes.
 /// </summary>
 public interface IKeyReader
 {
-    /// <summary>Converts the values of the calls that take or return objects (<see cref="TikvClientOptions.Serializer"/>).</summary>
+    /// <summary>
+    /// Converts the values of the calls that take or return objects (<see cref="TikvClientOptions.Serializer"/>).
+    /// </summary>
     ITikvSerializer Serializer => JsonTikvSerializer.Default;
 
     /// <summary>Reads the value of a key.</summary>
@@ -23,10 +25,13 @@ public interface IKeyReader
     );
 
     /// <summary>
-    /// Returns the pairs in [start, end) in key order. An empty bound means no limit. The client loads page after page while the caller
-    /// enumerates, and the call timeout applies to each page. A scan of raw keys may or may not include concurrent writes.
+    /// Returns the pairs in [start, end) in key order. An empty bound means no limit. The client loads page after page
+    /// while the caller enumerates, and the call timeout applies to each page. A scan of raw keys may or may not
+    /// include concurrent writes.
     /// </summary>
-    /// <exception cref="InvalidRequestException">The range is inverted, a bound is too long, or the limit is not positive.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// The range is inverted, a bound is too long, or the limit is not positive.
+    /// </exception>
     IAsyncEnumerable<Pair> ScanAsync(
         TikvBytes start,
         TikvBytes end,

@@ -2,8 +2,8 @@ namespace TiKvActors.Client;
 
 /// <summary>
 /// Reads and writes raw keys, each one independently, without transactions. Raw keys are separate from the keys of
-/// <see cref="ITransactionClient"/>: neither sees what the other writes. <see cref="TikvClient"/> describes timeouts and errors.
-/// Thread-safe.
+/// <see cref="ITransactionClient"/>: neither sees what the other writes. <see cref="TikvClient"/> describes timeouts
+/// and errors. Thread-safe.
 /// </summary>
 public interface IRawClient : IKeyReader
 {
@@ -18,13 +18,15 @@ public interface IRawClient : IKeyReader
     /// <exception cref="UndeterminedException">No attempt was answered: the write may have happened or not.</exception>
     Task DeleteAsync(TikvBytes key, CancellationToken cancellationToken = default);
 
-    /// <summary>Writes <paramref name="value"/> if the current value is <paramref name="expected"/>, as one atomic step.</summary>
+    /// <summary>
+    /// Writes <paramref name="value"/> if the current value is <paramref name="expected"/>, as one atomic step.
+    /// </summary>
     /// <param name="expected">The expected value. Null: the key must be absent.</param>
     /// <param name="ttl">The time to live, rounded up to whole seconds. Null: the key does not expire.</param>
     /// <exception cref="InvalidRequestException">The key, the entry or the TTL exceeds its limit.</exception>
     /// <exception cref="UndeterminedException">
-    /// The answer was lost. The client does not try again, because a second attempt might compare with the value that the first one
-    /// has written.
+    /// The answer was lost. The client does not try again, because a second attempt might compare with the value that
+    /// the first one has written.
     /// </exception>
     Task<RawCasResult> CompareAndSwapAsync(
         TikvBytes key,
@@ -40,13 +42,16 @@ public interface IRawClient : IKeyReader
     Task<RawTtl?> GetTtlAsync(TikvBytes key, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Writes several pairs. The call is not atomic: if it fails, some of the pairs may have been written. If several pairs have the same
-    /// key, the last one is written.
+    /// Writes several pairs. The call is not atomic: if it fails, some of the pairs may have been written. If several
+    /// pairs have the same key, the last one is written.
     /// </summary>
     /// <param name="ttl">
-    /// The time to live of the pairs that have none of their own, rounded up to whole seconds. Null: these pairs do not expire.
+    /// The time to live of the pairs that have none of their own, rounded up to whole seconds. Null: these pairs do not
+    /// expire.
     /// </param>
-    /// <exception cref="InvalidRequestException">A key, an entry or a TTL exceeds its limit; nothing was written.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// A key, an entry or a TTL exceeds its limit; nothing was written.
+    /// </exception>
     /// <exception cref="UndeterminedException">
     /// Answers were lost: the write may have happened for some, all or none of the keys.
     /// </exception>
@@ -57,7 +62,8 @@ public interface IRawClient : IKeyReader
     );
 
     /// <summary>
-    /// Deletes several keys. The call is not atomic: if it fails, some of the keys may have been deleted. Absent keys are not an error.
+    /// Deletes several keys. The call is not atomic: if it fails, some of the keys may have been deleted. Absent keys
+    /// are not an error.
     /// </summary>
     /// <exception cref="InvalidRequestException">A key is empty or too long; nothing was deleted.</exception>
     /// <exception cref="UndeterminedException">
@@ -68,7 +74,9 @@ public interface IRawClient : IKeyReader
     /// <summary>Scans several ranges at the same time.</summary>
     /// <param name="eachLimit">The maximum number of pairs from each range.</param>
     /// <returns>The pairs of each range, in the ranges' order.</returns>
-    /// <exception cref="InvalidRequestException">A range is inverted, a bound too long, or the limit not positive.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// A range is inverted, a bound too long, or the limit not positive.
+    /// </exception>
     Task<IReadOnlyList<IReadOnlyList<Pair>>> BatchScanAsync(
         IReadOnlyList<RawRange> ranges,
         int eachLimit,
@@ -82,8 +90,8 @@ public interface IRawClient : IKeyReader
     Task DeleteRangeAsync(TikvBytes start, TikvBytes end, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Computes a checksum of all keys in [start, end) and their values. An empty bound means no limit. The result may or may not include
-    /// concurrent writes.
+    /// Computes a checksum of all keys in [start, end) and their values. An empty bound means no limit. The result may
+    /// or may not include concurrent writes.
     /// </summary>
     /// <exception cref="InvalidRequestException">The range is inverted, or a bound is too long.</exception>
     Task<RawChecksum> ChecksumAsync(TikvBytes start, TikvBytes end, CancellationToken cancellationToken = default);

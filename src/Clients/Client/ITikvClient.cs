@@ -1,6 +1,8 @@
 namespace TiKvActors.Client;
 
-/// <summary>What an application uses of a <see cref="TikvClient"/>. Depend on this interface to replace the client in tests.</summary>
+/// <summary>
+/// What an application uses of a <see cref="TikvClient"/>. Depend on this interface to replace the client in tests.
+/// </summary>
 public interface ITikvClient
 {
     /// <summary>Reads and writes raw keys, without transactions.</summary>
@@ -10,13 +12,17 @@ public interface ITikvClient
     ITransactionClient Transactions { get; }
 
     /// <summary>
-    /// Follows the changes of keys until the enumeration is cancelled or disposed of. Once it has begun, it outlasts splits, merges and
-    /// failures, and waits as long as the cluster is unavailable. A slow caller catches up from the stores' disks. Needs a cluster of
-    /// TiKvActors.
+    /// Follows the changes of keys until the enumeration is cancelled or disposed of. Once it has begun, it outlasts
+    /// splits, merges and failures, and waits as long as the cluster is unavailable. A slow caller catches up from the
+    /// stores' disks. Needs a cluster of TiKvActors.
     /// </summary>
-    /// <exception cref="InvalidRequestException">The range is empty, or the options contradict each other or the cluster.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// The range is empty, or the options contradict each other or the cluster.
+    /// </exception>
     /// <exception cref="HistoryLostException">The enumeration would skip changes.</exception>
-    /// <exception cref="TikvException">PD is unavailable when the enumeration begins, or the current values can't be read.</exception>
+    /// <exception cref="TikvException">
+    /// PD is unavailable when the enumeration begins, or the current values can't be read.
+    /// </exception>
     IAsyncEnumerable<WatchUpdate> WatchAsync(
         WatchRange range,
         WatchOptions? options = null,

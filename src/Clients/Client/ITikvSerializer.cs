@@ -1,6 +1,8 @@
 namespace TiKvActors.Client;
 
-/// <summary>Converts objects to values and back. An implementation must be thread-safe. Its exceptions reach the caller.</summary>
+/// <summary>
+/// Converts objects to values and back. An implementation must be thread-safe. Its exceptions reach the caller.
+/// </summary>
 public interface ITikvSerializer
 {
     /// <summary>Returns the bytes to store for an object.</summary>

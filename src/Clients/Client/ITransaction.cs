@@ -1,33 +1,37 @@
 namespace TiKvActors.Client;
 
 /// <summary>
-/// A transaction with snapshot isolation. It reads its own writes and a snapshot, and writes everything or nothing. It fails with a
-/// conflict if another transaction has, since the snapshot, written a key that this one writes or locks. Disposing of the
-/// transaction without a commit rolls it back.
+/// A transaction with snapshot isolation. It reads its own writes and a snapshot, and writes everything or nothing. It
+/// fails with a conflict if another transaction has, since the snapshot, written a key that this one writes or locks.
+/// Disposing of the transaction without a commit rolls it back.
 /// <para>
-/// Its reads return a key as the transaction has written or locked it, and any other key from its snapshot. They fail like those of an
-/// <see cref="ISnapshot"/>. A scan does not show the writes that the transaction makes after the enumeration has begun.
+/// Its reads return a key as the transaction has written or locked it, and any other key from its snapshot. They fail
+/// like those of an <see cref="ISnapshot"/>. A scan does not show the writes that the transaction makes after the
+/// enumeration has begun.
 /// </para>
 /// <para>
-/// Thread-safe. Calls may run at the same time, and take effect in the order in which they were made. In a pessimistic transaction, a call
-/// first waits for the locks of earlier calls, for up to <see cref="TikvClientOptions.CallTimeout"/>. Await all calls before a commit or a
-/// savepoint. Calls that are still running at a rollback or at the disposal fail with an <see cref="InvalidOperationException"/>.
+/// Thread-safe. Calls may run at the same time, and take effect in the order in which they were made. In a pessimistic
+/// transaction, a call first waits for the locks of earlier calls, for up to
+/// <see cref="TikvClientOptions.CallTimeout"/>. Await all calls before a commit or a savepoint. Calls that are still
+/// running at a rollback or at the disposal fail with an <see cref="InvalidOperationException"/>.
 /// </para>
 /// </summary>
 public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
 {
     /// <summary>
-    /// The timestamp of the snapshot. It also identifies the transaction, for example in errors of other transactions. In
-    /// <see cref="ITransactionClient.RunAsync{T}"/>, it is 0 until the transaction's first read.
+    /// The timestamp of the snapshot. It also identifies the transaction, for example in errors of other transactions.
+    /// In <see cref="ITransactionClient.RunAsync{T}"/>, it is 0 until the transaction's first read.
     /// </summary>
     ulong StartTimestamp { get; }
 
-    /// <summary>The commit timestamp. Null until the transaction is committed, and if it has written and locked nothing.</summary>
+    /// <summary>
+    /// The commit timestamp. Null until the transaction is committed, and if it has written and locked nothing.
+    /// </summary>
     ulong? CommitTimestamp { get; }
 
     /// <summary>
-    /// The first key that the transaction has written or locked; null if there is none. The record of this key decides whether the
-    /// transaction is committed (<see cref="ITransactionClient.FindOutcomeAsync"/>).
+    /// The first key that the transaction has written or locked; null if there is none. The record of this key decides
+    /// whether the transaction is committed (<see cref="ITransactionClient.FindOutcomeAsync"/>).
     /// </summary>
     byte[]? PrimaryKey { get; }
 
@@ -36,7 +40,9 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
 
     /// <summary>Writes a key, whether it exists or not.</summary>
     /// <exception cref="InvalidRequestException">The key or the entry exceeds its limit.</exception>
-    /// <exception cref="TxnTooLargeException">The transaction would exceed the limits in <see cref="TikvClientOptions"/>.</exception>
+    /// <exception cref="TxnTooLargeException">
+    /// The transaction would exceed the limits in <see cref="TikvClientOptions"/>.
+    /// </exception>
     /// <exception cref="TxnRetryableException">
     /// Only in pessimistic transactions: the key cannot be locked, and the transaction is rolled back.
     /// </exception>
@@ -52,13 +58,15 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     Task InsertAsync(TikvBytes key, TikvBytes value, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Reads keys and makes sure that no other transaction changes them before this one commits, like SELECT ... FOR UPDATE in SQL. A
-    /// pessimistic transaction locks the keys now and reads their latest values, which may be newer than its snapshot; its later reads
-    /// return these values, too. But if it has already read or scanned a key that has changed since, there is a conflict.
-    /// An optimistic transaction reads its snapshot, and its commit fails if one of the keys has changed since.
+    /// Reads keys and makes sure that no other transaction changes them before this one commits, like SELECT ... FOR
+    /// UPDATE in SQL. A pessimistic transaction locks the keys now and reads their latest values, which may be newer
+    /// than its snapshot; its later reads return these values, too. But if it has already read or scanned a key that
+    /// has changed since, there is a conflict. An optimistic transaction reads its snapshot, and its commit fails if
+    /// one of the keys has changed since.
     /// </summary>
     /// <param name="wait">
-    /// How long to wait for the locks of other transactions. 0: not at all. Null: up to <see cref="TikvClientOptions.CallTimeout"/>.
+    /// How long to wait for the locks of other transactions. 0: not at all. Null: up to
+    /// <see cref="TikvClientOptions.CallTimeout"/>.
     /// </param>
     /// <returns>The value of each key, in the order of the keys; null for absent keys.</returns>
     /// <exception cref="InvalidRequestException">A key is empty or too long.</exception>
@@ -80,24 +88,28 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     Task<byte[]?> LockAsync(TikvBytes key, TimeSpan? wait = null, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Commits the transaction: all of its writes happen, or none. The transaction has ended afterwards, even if the commit fails.
-    /// A commit that is cancelled after it was sent finds out its outcome, for up to <see cref="TikvClientOptions.AttemptTimeout"/>. It
-    /// succeeds if the cancellation came too late.
+    /// Commits the transaction: all of its writes happen, or none. The transaction has ended afterwards, even if the
+    /// commit fails. A commit that is cancelled after it was sent finds out its outcome, for up to
+    /// <see cref="TikvClientOptions.AttemptTimeout"/>. It succeeds if the cancellation came too late.
     /// </summary>
     /// <exception cref="OperationCanceledException">Nothing was written.</exception>
-    /// <exception cref="InvalidOperationException">The transaction had ended, or its calls are running and it is rolled back.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The transaction had ended, or its calls are running and it is rolled back.
+    /// </exception>
     /// <exception cref="TxnRetryableException">Nothing was written; run the transaction again.</exception>
     /// <exception cref="KeyExistsException">Nothing was written.</exception>
     /// <exception cref="DeadlineExceededException">Nothing was written.</exception>
     /// <exception cref="CommitUndeterminedException">
-    /// It is unknown whether everything was written or nothing. An answer was lost, and the client could not find out the outcome: the
-    /// store that knows it is unavailable, or the transaction is so old that garbage collection may have removed its records.
+    /// It is unknown whether everything was written or nothing. An answer was lost, and the client could not find out
+    /// the outcome: the store that knows it is unavailable, or the transaction is so old that garbage collection may
+    /// have removed its records.
     /// </exception>
     Task CommitAsync(CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Commits the transaction only if its commit timestamp is below a deadline. So a snapshot at the deadline has the transaction's
-    /// writes, or no snapshot ever will. That holds however long this process pauses, or its requests are delayed.
+    /// Commits the transaction only if its commit timestamp is below a deadline. So a snapshot at the deadline has the
+    /// transaction's writes, or no snapshot ever will. That holds however long this process pauses, or its requests are
+    /// delayed.
     /// </summary>
     /// <param name="deadline">A timestamp in PD's format: Unix time in milliseconds, shifted left by 18 bits.</param>
     /// <exception cref="CommitTooLateException">The deadline has passed; nothing was written.</exception>
@@ -108,7 +120,9 @@ public interface ITransaction : IKeyReader, IAsyncDisposable, IDisposable
     /// <exception cref="InvalidOperationException">The commit is running, and goes on.</exception>
     void RollBack();
 
-    /// <summary>Marks the present state of the transaction's writes, so that <see cref="RollBackTo"/> can undo later ones.</summary>
+    /// <summary>
+    /// Marks the present state of the transaction's writes, so that <see cref="RollBackTo"/> can undo later ones.
+    /// </summary>
     /// <exception cref="InvalidOperationException">Calls of the transaction are running.</exception>
     Savepoint SetSavepoint();
 

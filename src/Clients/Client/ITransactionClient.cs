@@ -1,25 +1,28 @@
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Runs transactions over any keys of a cluster, with snapshot isolation. Transactional keys are separate from the keys of
-/// <see cref="IRawClient"/>. <see cref="TikvClient"/> describes timeouts and errors. Any number of transactions may be open at the same
-/// time. Thread-safe.
+/// Runs transactions over any keys of a cluster, with snapshot isolation. Transactional keys are separate from the keys
+/// of <see cref="IRawClient"/>. <see cref="TikvClient"/> describes timeouts and errors. Any number of transactions may
+/// be open at the same time. Thread-safe.
 /// </summary>
 public interface ITransactionClient
 {
     /// <summary>
-    /// Runs a transaction and commits it. Its snapshot is taken at its first read. If the transaction conflicts with others, it runs again
-    /// with a new snapshot, until the call timeout is over.
-    /// Transactions of this client that have conflicted over the same key run one after the other.
+    /// Runs a transaction and commits it. Its snapshot is taken at its first read. If the transaction conflicts with
+    /// others, it runs again with a new snapshot, until the call timeout is over. Transactions of this client that have
+    /// conflicted over the same key run one after the other.
     /// <para>
-    /// <paramref name="body"/> may run more than once, so its only effects should be those of the transaction. It may commit or roll back
-    /// by itself. After a commit, or if the outcome of a commit is unknown, it does not run again. An error that has ended the
-    /// transaction counts even if the body has caught it. Cancelling the token rolls the transaction back, so its calls fail.
+    /// <paramref name="body"/> may run more than once, so its only effects should be those of the transaction. It may
+    /// commit or roll back by itself. After a commit, or if the outcome of a commit is unknown, it does not run again.
+    /// An error that has ended the transaction counts even if the body has caught it. Cancelling the token rolls the
+    /// transaction back, so its calls fail.
     /// </para>
     /// </summary>
     /// <returns>The result of the run that was committed.</returns>
     /// <exception cref="TxnRetryableException">The call timeout is over. This is the error of the last run.</exception>
-    /// <exception cref="OperationCanceledException">Nothing was written, unless the body itself has committed before.</exception>
+    /// <exception cref="OperationCanceledException">
+    /// Nothing was written, unless the body itself has committed before.
+    /// </exception>
     /// <exception cref="CommitUndeterminedException">
     /// Everything was written, or nothing. The transaction does not run again, because it might then be written twice.
     /// </exception>
@@ -37,7 +40,8 @@ public interface ITransactionClient
     );
 
     /// <summary>
-    /// Begins a transaction. Its snapshot shows the present state, unless <paramref name="options"/> set another timestamp.
+    /// Begins a transaction. Its snapshot shows the present state, unless <paramref name="options"/> set another
+    /// timestamp.
     /// </summary>
     Task<ITransaction> BeginAsync(TransactionOptions? options = null, CancellationToken cancellationToken = default);
 
@@ -48,12 +52,13 @@ public interface ITransactionClient
     Task<ISnapshot> SnapshotAsync(SnapshotOptions options, CancellationToken cancellationToken = default);
 
     /// <summary>
-    /// Returns a snapshot of an earlier state, which any replica may serve (<see cref="SnapshotOptions.StaleRead"/>). These are the
-    /// cheapest reads. They also work while the leader of a region is far away or missing. The call waits for PD only if the
-    /// client has had no timestamp within <paramref name="age"/>.
+    /// Returns a snapshot of an earlier state, which any replica may serve (<see cref="SnapshotOptions.StaleRead"/>).
+    /// These are the cheapest reads. They also work while the leader of a region is far away or missing. The call waits
+    /// for PD only if the client has had no timestamp within <paramref name="age"/>.
     /// </summary>
     /// <param name="age">
-    /// How old the state is; not negative. Replicas are a few seconds behind, so reads of a more recent state go to the leaders.
+    /// How old the state is; not negative. Replicas are a few seconds behind, so reads of a more recent state go to the
+    /// leaders.
     /// </param>
     Task<ISnapshot> StaleSnapshotAsync(TimeSpan age, CancellationToken cancellationToken = default);
 
@@ -62,14 +67,14 @@ public interface ITransactionClient
     ISnapshot SnapshotAt(ulong timestamp, SnapshotOptions? options = null);
 
     /// <summary>
-    /// Returns a view that takes a new snapshot for each read. So each read returns the latest committed values, and two reads may see
-    /// different states (isolation level read committed).
+    /// Returns a view that takes a new snapshot for each read. So each read returns the latest committed values, and
+    /// two reads may see different states (isolation level read committed).
     /// </summary>
     ISnapshot ReadCommitted();
 
     /// <summary>
-    /// Returns the outcome of a transaction whose commit was not answered. The transaction may belong to another client. If it is not
-    /// decided yet, this call rolls it back, so the answer is final.
+    /// Returns the outcome of a transaction whose commit was not answered. The transaction may belong to another
+    /// client. If it is not decided yet, this call rolls it back, so the answer is final.
     /// </summary>
     /// <param name="startTimestamp">The start timestamp of the transaction.</param>
     /// <param name="primaryKey">
@@ -87,7 +92,8 @@ public interface ITransactionClient
     );
 
     /// <summary>
-    /// Returns the first key of the region that holds a key, as far as the client knows. Empty if the region begins before all keys.
+    /// Returns the first key of the region that holds a key, as far as the client knows. Empty if the region begins
+    /// before all keys.
     /// </summary>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     Task<TikvBytes> FindRegionStartAsync(TikvBytes key, CancellationToken cancellationToken = default);

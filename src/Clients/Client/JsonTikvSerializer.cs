@@ -7,7 +7,8 @@ namespace TiKvActors.Client;
 public sealed class JsonTikvSerializer(JsonSerializerOptions options) : ITikvSerializer
 {
     /// <summary>
-    /// The serializer with ASP.NET Core's settings, so names are in camel case. It also writes public fields, such as those of tuples.
+    /// The serializer with ASP.NET Core's settings, so names are in camel case. It also writes public fields, such as
+    /// those of tuples.
     /// </summary>
     public static JsonTikvSerializer Default { get; } =
         new(new JsonSerializerOptions(JsonSerializerDefaults.Web) { IncludeFields = true });

@@ -3,8 +3,8 @@ using System.Runtime.CompilerServices;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Takes a new snapshot for each read. The stores' own isolation level RC would be cheaper, but it ignores locks. So it misses a
-/// transaction that is committed and whose locks are still being removed.
+/// Takes a new snapshot for each read. The stores' own isolation level RC would be cheaper, but it ignores locks. So it
+/// misses a transaction that is committed and whose locks are still being removed.
 /// </summary>
 internal sealed class LatestSnapshot(ITransactionClient transactions, ITikvSerializer serializer) : ISnapshot
 {

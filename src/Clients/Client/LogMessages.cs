@@ -3,7 +3,9 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client;
 
-/// <summary>The messages that a client logs. The errors of calls are not among them, because their callers get exceptions.</summary>
+/// <summary>
+/// The messages that a client logs. The errors of calls are not among them, because their callers get exceptions.
+/// </summary>
 internal static partial class LogMessages
 {
     [LoggerMessage(1, LogLevel.Information, "Connected to cluster {ClusterId} at {Endpoints}, keyspace {KeyspaceId}")]

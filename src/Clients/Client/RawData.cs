@@ -14,7 +14,8 @@ public readonly record struct RawTtl(TimeSpan? Remaining);
 public readonly record struct RawCasResult(bool Swapped, byte[]? Previous);
 
 /// <summary>
-/// The checksum of all keys in a range and their values. Equal data has equal checksums, no matter how it is split into regions.
+/// The checksum of all keys in a range and their values. Equal data has equal checksums, no matter how it is split into
+/// regions.
 /// </summary>
 /// <param name="Crc64Xor">The CRC-64/XZ checksums of all pairs, combined by exclusive or.</param>
 /// <param name="TotalBytes">The total size of the keys, in the form used in requests, and of the values.</param>

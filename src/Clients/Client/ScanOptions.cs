@@ -14,7 +14,9 @@ public sealed record ScanOptions
     /// <summary>Returns the keys without their values.</summary>
     public bool KeysOnly { get; init; }
 
-    /// <exception cref="InvalidRequestException">The range is inverted, a bound too long, or the limit not positive.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// The range is inverted, a bound too long, or the limit not positive.
+    /// </exception>
     internal void Check(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {
         var complaint = RequestLimits.CheckRange(start, end)

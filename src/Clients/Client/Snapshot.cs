@@ -19,8 +19,8 @@ internal sealed class Snapshot : ISnapshot
     private ulong _timestamp;
 
     /// <param name="timestamp">
-    /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="SafePointKeeper"/>; the transaction that owns
-    /// the snapshot releases it.
+    /// The timestamp to read at. 0: the first read determines it and holds it in <see cref="SafePointKeeper"/>; the
+    /// transaction that owns the snapshot releases it.
     /// </param>
     internal Snapshot(TxnCluster cluster, ulong timestamp, SnapshotOptions? options = null)
     {
@@ -153,7 +153,9 @@ internal sealed class Snapshot : ISnapshot
         return Timestamp;
     }
 
-    /// <param name="expected">The number of pairs that the caller will probably read; it determines the page size.</param>
+    /// <param name="expected">
+    /// The number of pairs that the caller will probably read; it determines the page size.
+    /// </param>
     internal async IAsyncEnumerable<Pair> PagesAsync(
         TikvBytes start,
         TikvBytes end,

@@ -5,17 +5,22 @@ using Microsoft.Extensions.Configuration;
 
 namespace TiKvActors.Client;
 
-/// <summary>A value from a connection string or a configuration, and the names of the properties that lead to it.</summary>
+/// <summary>
+/// A value from a connection string or a configuration, and the names of the properties that lead to it.
+/// </summary>
 /// <param name="Value">Null for JSON's <c>null</c> or <c>{}</c>.</param>
 internal sealed record Setting(string[] Path, string? Value);
 
 /// <summary>
-/// Sets the properties of options from text. .NET's binder would skip a value that it cannot convert, append to a list's default, and read
-/// the time "5" as five days. Errors never quote the value of an unknown setting, because it may be a password.
+/// Sets the properties of options from text. .NET's binder would skip a value that it cannot convert, append to a
+/// list's default, and read the time "5" as five days. Errors never quote the value of an unknown setting, because it
+/// may be a password.
 /// </summary>
 internal static partial class StrictSettings
 {
-    /// <exception cref="InvalidRequestException">A setting is unknown or given twice, or its value is malformed.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// A setting is unknown or given twice, or its value is malformed.
+    /// </exception>
     public static void Bind(object target, IConfiguration section) =>
         Bind(
             target,

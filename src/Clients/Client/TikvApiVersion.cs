@@ -2,7 +2,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client;
 
-/// <summary>The API mode of a cluster, which is fixed when it is founded. TiKV calls it <c>storage.api-version</c>.</summary>
+/// <summary>
+/// The API mode of a cluster, which is fixed when it is founded. TiKV calls it <c>storage.api-version</c>.
+/// </summary>
 public enum TikvApiVersion
 {
     /// <summary>Either raw keys without expiry, or transactional keys. There are no keyspaces.</summary>

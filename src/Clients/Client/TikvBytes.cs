@@ -3,8 +3,8 @@ using System.Text;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// A key or a value as an argument. Strings, UTF-8 literals, arrays and memory convert to it implicitly. Arrays and memory are not copied,
-/// so don't change them until the call has ended. The default is empty.
+/// A key or a value as an argument. Strings, UTF-8 literals, arrays and memory convert to it implicitly. Arrays and
+/// memory are not copied, so don't change them until the call has ended. The default is empty.
 /// </summary>
 public readonly struct TikvBytes : IEquatable<TikvBytes>
 {

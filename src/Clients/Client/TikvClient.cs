@@ -7,13 +7,14 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// A client of one cluster, of TiKvActors or of TiKV itself. Create it once and keep it as long as the application runs. It serves any
-/// number of concurrent calls, which share connections and batches. Thread-safe.
+/// A client of one cluster, of TiKvActors or of TiKV itself. Create it once and keep it as long as the application
+/// runs. It serves any number of concurrent calls, which share connections and batches. Thread-safe.
 /// <para>
-/// The client connects at its first call. If that fails, the call throws a <see cref="ConnectionFailedException"/>, and the next call tries
-/// again. Every call ends within its timeout, with a result or a <see cref="TikvException"/>. A cancelled call throws an
-/// <see cref="OperationCanceledException"/> if it had no effect, and an <see cref="UndeterminedException"/> if it may have written. Only a
-/// raw batch or range deletion, which is not atomic, may be done in part after any error.
+/// The client connects at its first call. If that fails, the call throws a <see cref="ConnectionFailedException"/>, and
+/// the next call tries again. Every call ends within its timeout, with a result or a <see cref="TikvException"/>. A
+/// cancelled call throws an <see cref="OperationCanceledException"/> if it had no effect, and an
+/// <see cref="UndeterminedException"/> if it may have written. Only a raw batch or range deletion, which is not atomic,
+/// may be done in part after any error.
 /// </para>
 /// </summary>
 /// <example>
@@ -26,8 +27,8 @@ namespace TiKvActors.Client;
 public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
 {
     /// <summary>
-    /// The name of the client's <see cref="System.Diagnostics.ActivitySource"/>, of its <see cref="System.Diagnostics.Metrics.Meter"/>, and
-    /// of its log category.
+    /// The name of the client's <see cref="System.Diagnostics.ActivitySource"/>, of its
+    /// <see cref="System.Diagnostics.Metrics.Meter"/>, and of its log category.
     /// </summary>
     public const string TelemetryName = "TiKvActors.Client";
 
@@ -35,14 +36,20 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     private Task? _closed;
 
     /// <summary>Creates a client without connecting it.</summary>
-    /// <param name="connectionString">The endpoints of PD, and options: see <see cref="TikvClientOptions.Parse"/>.</param>
+    /// <param name="connectionString">
+    /// The endpoints of PD, and options: see <see cref="TikvClientOptions.Parse"/>.
+    /// </param>
     /// <param name="options">Further options. Those of the connection string override them.</param>
-    /// <exception cref="InvalidRequestException">An option is unknown, malformed or out of range, or a TLS file cannot be used.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// An option is unknown, malformed or out of range, or a TLS file cannot be used.
+    /// </exception>
     public TikvClient(string connectionString, TikvClientOptions? options = null)
         : this((options?.Copy() ?? new TikvClientOptions()).Apply(connectionString)) { }
 
     /// <summary>Creates a client without connecting it.</summary>
-    /// <exception cref="InvalidRequestException">An option is malformed or out of range, or a TLS file cannot be used.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// An option is malformed or out of range, or a TLS file cannot be used.
+    /// </exception>
     public TikvClient(TikvClientOptions options)
         : this(options, own => new GrpcTransport(own)) { }
 
@@ -64,7 +71,9 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
 
     internal TxnCluster TxnCluster { get; }
 
-    /// <summary>Creates a client and connects it at once, for programs that have nothing to do without the cluster.</summary>
+    /// <summary>
+    /// Creates a client and connects it at once, for programs that have nothing to do without the cluster.
+    /// </summary>
     /// <inheritdoc cref="TikvClient(string, TikvClientOptions)" path="/param"/>
     /// <exception cref="InvalidRequestException">An option is invalid, or does not fit the cluster.</exception>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
@@ -109,8 +118,9 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
     }
 
     /// <summary>
-    /// Closes the client. Releases the locks of open transactions, and waits until those of committed transactions are removed. Then ends
-    /// all calls that are still running. Their writes may or may not have happened. May be called again.
+    /// Closes the client. Releases the locks of open transactions, and waits until those of committed transactions are
+    /// removed. Then ends all calls that are still running. Their writes may or may not have happened. May be called
+    /// again.
     /// </summary>
     public ValueTask DisposeAsync()
     {

@@ -6,35 +6,37 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// The settings of a <see cref="TikvClient"/>. Most applications only set the endpoints, and perhaps a timeout, TLS or a keyspace. A client
-/// copies them when it is created, so later changes have no effect. Not thread-safe.
+/// The settings of a <see cref="TikvClient"/>. Most applications only set the endpoints, and perhaps a timeout, TLS or
+/// a keyspace. A client copies them when it is created, so later changes have no effect. Not thread-safe.
 /// </summary>
 public sealed record TikvClientOptions
 {
     /// <summary>The limit of all times. .NET's timers can't wait much longer.</summary>
     private const int MaxDays = 24;
 
-    /// <summary>The addresses of PD, as <c>HOST:PORT[,…]</c>. It is enough if one of them answers. The default port is 2379.</summary>
+    /// <summary>
+    /// The addresses of PD, as <c>HOST:PORT[,…]</c>. It is enough if one of them answers. The default port is 2379.
+    /// </summary>
     public string Endpoints { get; set; } = "";
 
     /// <summary>The TLS settings of all connections. Null: the client does not use TLS.</summary>
     public TikvTlsOptions? Tls { get; set; }
 
     /// <summary>
-    /// The API mode of the cluster. Null: the client asks the cluster when it connects. TiKV itself cannot tell, so the client then assumes
-    /// <see cref="TikvApiVersion.V1"/>.
+    /// The API mode of the cluster. Null: the client asks the cluster when it connects. TiKV itself cannot tell, so the
+    /// client then assumes <see cref="TikvApiVersion.V1"/>.
     /// </summary>
     public TikvApiVersion? ApiVersion { get; set; }
 
     /// <summary>
-    /// The keyspace whose keys the client uses: its name, or its id in digits. Null: the keyspace DEFAULT. Only clusters of API mode v2
-    /// have keyspaces. It must exist and be enabled when the client connects.
+    /// The keyspace whose keys the client uses: its name, or its id in digits. Null: the keyspace DEFAULT. Only
+    /// clusters of API mode v2 have keyspaces. It must exist and be enabled when the client connects.
     /// </summary>
     public string? Keyspace { get; set; }
 
     /// <summary>
-    /// The site in which the client runs: the label zone of the stores near it. Follower reads and stale reads go to a replica in this
-    /// site, even a learner, or else to the site that answers fastest. Null: they go to any voter.
+    /// The site in which the client runs: the label zone of the stores near it. Follower reads and stale reads go to a
+    /// replica in this site, even a learner, or else to the site that answers fastest. Null: they go to any voter.
     /// </summary>
     public string? Site { get; set; }
 
@@ -42,39 +44,45 @@ public sealed record TikvClientOptions
     public ITikvSerializer Serializer { get; set; } = JsonTikvSerializer.Default;
 
     /// <summary>
-    /// Creates the client's logger, of the category <see cref="TikvClient.TelemetryName"/>. Null: the client logs nothing, unless it was
-    /// added to a service collection. Messages of the level Debug may contain keys, but never values.
+    /// Creates the client's logger, of the category <see cref="TikvClient.TelemetryName"/>. Null: the client logs
+    /// nothing, unless it was added to a service collection. Messages of the level Debug may contain keys, but never
+    /// values.
     /// </summary>
     public ILoggerFactory? LoggerFactory { get; set; }
 
     /// <summary>
-    /// Translates the address of a node into the address to connect to, both as HOST:PORT. This is for clients that reach the cluster
-    /// through forwarded ports. Null: the client uses the addresses that PD returns. May be called on any thread.
+    /// Translates the address of a node into the address to connect to, both as HOST:PORT. This is for clients that
+    /// reach the cluster through forwarded ports. Null: the client uses the addresses that PD returns. May be called on
+    /// any thread.
     /// </summary>
     public Func<string, string>? TranslateAddress { get; set; }
 
     /// <summary>
-    /// How long the client tries to connect. The default is longer than PD takes to start on another node. If no endpoint accepts
-    /// connections, the client gives up sooner. The next call then tries again.
+    /// How long the client tries to connect. The default is longer than PD takes to start on another node. If no
+    /// endpoint accepts connections, the client gives up sooner. The next call then tries again.
     /// </summary>
     public TimeSpan ConnectTimeout { get; set; } = TimeSpan.FromSeconds(20);
 
-    /// <summary>The time limit of a call, including all its attempts and pauses. In a scan, it applies to each page.</summary>
+    /// <summary>
+    /// The time limit of a call, including all its attempts and pauses. In a scan, it applies to each page.
+    /// </summary>
     public TimeSpan CallTimeout { get; set; } = TimeSpan.FromSeconds(20);
 
     /// <summary>
-    /// The time limit of one attempt of a get, put, delete, batch or compare-and-swap. The client then tries another replica.
+    /// The time limit of one attempt of a get, put, delete, batch or compare-and-swap. The client then tries another
+    /// replica.
     /// </summary>
     public TimeSpan AttemptTimeout { get; set; } = TimeSpan.FromSeconds(3);
 
     /// <summary>
-    /// The time limit of one attempt of a call whose work grows with the data: a page of a scan, a range delete, a checksum or a split.
+    /// The time limit of one attempt of a call whose work grows with the data: a page of a scan, a range delete, a
+    /// checksum or a split.
     /// </summary>
     public TimeSpan SlowAttemptTimeout { get; set; } = TimeSpan.FromSeconds(15);
 
     /// <summary>
-    /// How long the client waits for a store that shows no sign of life, or for a connection to open. This detects paused processes and
-    /// network failures early, even during calls that may take long.
+    /// How long the client waits for a store that shows no sign of life, or for a connection to open. This detects
+    /// paused processes and network failures early, even during calls that may take long.
     /// </summary>
     public TimeSpan SilenceTimeout { get; set; } = TimeSpan.FromSeconds(2);
 
@@ -82,22 +90,25 @@ public sealed record TikvClientOptions
     public TimeSpan PdAttemptTimeout { get; set; } = TimeSpan.FromSeconds(2);
 
     /// <summary>
-    /// The time limit of one request about PD's members to a node. It is longer than the nodes' <c>tikv.meta.call-deadline</c>, so that a
-    /// node can still report why the members do not answer.
+    /// The time limit of one request about PD's members to a node. It is longer than the nodes'
+    /// <c>tikv.meta.call-deadline</c>, so that a node can still report why the members do not answer.
     /// </summary>
     public TimeSpan MembersAttemptTimeout { get; set; } = TimeSpan.FromSeconds(12);
 
-    /// <summary>The maximum number of requests in one message to a store, and of keys in one request of a batch call.</summary>
+    /// <summary>
+    /// The maximum number of requests in one message to a store, and of keys in one request of a batch call.
+    /// </summary>
     public int MaxBatchRequests { get; set; } = 128;
 
     /// <summary>
-    /// The maximum size in bytes of the requests in one message to a store, and of one request of a batch call. A larger request is sent in
-    /// a message of its own.
+    /// The maximum size in bytes of the requests in one message to a store, and of one request of a batch call. A
+    /// larger request is sent in a message of its own.
     /// </summary>
     public int MaxBatchBytes { get; set; } = 1 << 20;
 
     /// <summary>
-    /// The maximum number of requests that one batch call has in progress at the same time. Each request goes to one region.
+    /// The maximum number of requests that one batch call has in progress at the same time. Each request goes to one
+    /// region.
     /// </summary>
     public int MaxParallelShares { get; set; } = 16;
 
@@ -111,8 +122,8 @@ public sealed record TikvClientOptions
     public int ScanPagePairs { get; set; } = 4096;
 
     /// <summary>
-    /// The intended size of a scan's pages in bytes. The client derives the number of pairs in the next page from the sizes that it has
-    /// seen so far.
+    /// The intended size of a scan's pages in bytes. The client derives the number of pairs in the next page from the
+    /// sizes that it has seen so far.
     /// </summary>
     public int ScanPageBytes { get; set; } = 4 << 20;
 
@@ -120,13 +131,14 @@ public sealed record TikvClientOptions
     public int RegionsPerLoad { get; set; } = 64;
 
     /// <summary>
-    /// How long a transaction's locks last without a heartbeat from its client. Other clients may then roll the transaction back. The
-    /// client of a pessimistic or large transaction sends two heartbeats within this time.
+    /// How long a transaction's locks last without a heartbeat from its client. Other clients may then roll the
+    /// transaction back. The client of a pessimistic or large transaction sends two heartbeats within this time.
     /// </summary>
     public TimeSpan LockTtl { get; set; } = TimeSpan.FromSeconds(20);
 
     /// <summary>
-    /// Like <see cref="LockTtl"/>, but for small optimistic transactions while they commit. The client sends no heartbeats for them.
+    /// Like <see cref="LockTtl"/>, but for small optimistic transactions while they commit. The client sends no
+    /// heartbeats for them.
     /// </summary>
     public TimeSpan ShortLockTtl { get; set; } = TimeSpan.FromSeconds(3);
 
@@ -134,9 +146,9 @@ public sealed record TikvClientOptions
     public TimeSpan MaxTransactionTime { get; set; } = TimeSpan.FromHours(1);
 
     /// <summary>
-    /// The age at which the client registers a transaction, scan or snapshot with PD, so that garbage collection keeps the versions that it
-    /// reads. If the client dies, the registration expires after three times this period. Must be well below the cluster's
-    /// <c>tikv.gc.life-time</c>.
+    /// The age at which the client registers a transaction, scan or snapshot with PD, so that garbage collection keeps
+    /// the versions that it reads. If the client dies, the registration expires after three times this period. Must be
+    /// well below the cluster's <c>tikv.gc.life-time</c>.
     /// </summary>
     public TimeSpan RegisterAfter { get; set; } = TimeSpan.FromMinutes(1);
 
@@ -153,7 +165,8 @@ public sealed record TikvClientOptions
     public TimeProvider TimeProvider { get; set; } = TimeProvider.System;
 
     /// <summary>
-    /// The source of random numbers, for example for the length of pauses between attempts. The client locks this object while it uses it.
+    /// The source of random numbers, for example for the length of pauses between attempts. The client locks this
+    /// object while it uses it.
     /// </summary>
     public Random Random { get; set; } = Random.Shared;
 
@@ -173,11 +186,13 @@ public sealed record TikvClientOptions
 
     /// <summary>
     /// Reads a connection string: endpoints and options, separated by commas, such as
-    /// <c>pd1:2379,pd2:2379,keyspace=shop,callTimeout=5s,tls.authorityFile=ca.pem</c>. The options are the properties of this class, in
-    /// any case. A time is <c>500ms</c>, <c>5s</c>, <c>2m</c>, <c>1h</c> or <c>00:00:05</c>. <c>tls=true</c> turns TLS on, and so does
-    /// each option of <see cref="TikvTlsOptions"/>.
+    /// <c>pd1:2379,pd2:2379,keyspace=shop,callTimeout=5s,tls.authorityFile=ca.pem</c>. The options are the properties
+    /// of this class, in any case. A time is <c>500ms</c>, <c>5s</c>, <c>2m</c>, <c>1h</c> or <c>00:00:05</c>.
+    /// <c>tls=true</c> turns TLS on, and so does each option of <see cref="TikvTlsOptions"/>.
     /// </summary>
-    /// <exception cref="InvalidRequestException">An option is unknown or given twice, or a value is malformed or out of range.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// An option is unknown or given twice, or a value is malformed or out of range.
+    /// </exception>
     public static TikvClientOptions Parse(string connectionString) =>
         new TikvClientOptions().Apply(connectionString).Validated();
 
@@ -214,7 +229,9 @@ public sealed record TikvClientOptions
 
     internal TikvClientOptions Copy() => this with { Tls = Tls is null ? null : Tls with { } };
 
-    /// <exception cref="InvalidRequestException">A value is malformed or out of its range; the message names it.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// A value is malformed or out of its range; the message names it.
+    /// </exception>
     internal TikvClientOptions Validated()
     {
         foreach (

@@ -8,16 +8,20 @@ using TiKvActors.Client.Transport;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Adds a client to an application's services, as the singletons <see cref="ITikvClient"/> and <see cref="TikvClient"/>. The client logs
-/// with the application's loggers, and is closed with the service provider. Its health check is healthy while PD issues timestamps.
+/// Adds a client to an application's services, as the singletons <see cref="ITikvClient"/> and
+/// <see cref="TikvClient"/>. The client logs with the application's loggers, and is closed with the service provider.
+/// Its health check is healthy while PD issues timestamps.
 /// <para>
-/// Invalid options stop the application when it starts, with an <see cref="InvalidRequestException"/>. A cluster that is down does not.
+/// Invalid options stop the application when it starts, with an <see cref="InvalidRequestException"/>. A cluster that
+/// is down does not.
 /// </para>
 /// </summary>
 public static class TikvClientServices
 {
     /// <summary>Adds a client, and the health check <c>tikv</c>.</summary>
-    /// <param name="connectionString">The endpoints of PD, and options: see <see cref="TikvClientOptions.Parse"/>.</param>
+    /// <param name="connectionString">
+    /// The endpoints of PD, and options: see <see cref="TikvClientOptions.Parse"/>.
+    /// </param>
     /// <param name="configure">Changes the options afterwards. Called once.</param>
     /// <exception cref="InvalidOperationException">The services already have this client.</exception>
     public static IServiceCollection AddTikvClient(
@@ -28,8 +32,8 @@ public static class TikvClientServices
 
     /// <summary>Adds a client, and the health check <c>tikv</c>.</summary>
     /// <param name="section">
-    /// A section whose keys are the properties of <see cref="TikvClientOptions"/>, or whose value is a connection string. Other keys are an
-    /// error.
+    /// A section whose keys are the properties of <see cref="TikvClientOptions"/>, or whose value is a connection
+    /// string. Other keys are an error.
     /// </param>
     /// <param name="configure">Changes the options afterwards. Called once.</param>
     /// <exception cref="InvalidOperationException">The services already have this client.</exception>

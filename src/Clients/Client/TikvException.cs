@@ -1,11 +1,14 @@
 namespace TiKvActors.Client;
 
-/// <summary>The base class of the client's errors. Each message says which call failed, and what to do about it.</summary>
+/// <summary>
+/// The base class of the client's errors. Each message says which call failed, and what to do about it.
+/// </summary>
 public abstract class TikvException(string message, Exception? inner = null) : Exception(message, inner)
 {
     /// <summary>
-    /// True if the same call may succeed later, and is safe to repeat: the cluster was unavailable or busy, or transactions were in
-    /// conflict. False for an <see cref="UndeterminedException"/>, because a repetition could write twice.
+    /// True if the same call may succeed later, and is safe to repeat: the cluster was unavailable or busy, or
+    /// transactions were in conflict. False for an <see cref="UndeterminedException"/>, because a repetition could
+    /// write twice.
     /// </summary>
     public bool IsTransient => this is ConnectionFailedException or DeadlineExceededException or TxnRetryableException;
 }
@@ -23,12 +26,14 @@ public class ServerErrorException(string message) : TikvException(message);
 public sealed class PermissionDeniedException(string message) : ServerErrorException(message);
 
 /// <summary>
-/// The call did not finish within its timeout and had no effect. If a write may have had an effect, the client throws an
-/// <see cref="UndeterminedException"/> instead.
+/// The call did not finish within its timeout and had no effect. If a write may have had an effect, the client throws
+/// an <see cref="UndeterminedException"/> instead.
 /// </summary>
 public class DeadlineExceededException(string message, Exception? inner = null) : TikvException(message, inner);
 
-/// <summary>A region had no reachable leader until the call timed out, because too many of its replicas are unavailable.</summary>
+/// <summary>
+/// A region had no reachable leader until the call timed out, because too many of its replicas are unavailable.
+/// </summary>
 public sealed class RegionUnavailableException(string message, Exception? inner = null)
     : DeadlineExceededException(message, inner);
 
@@ -37,14 +42,15 @@ public sealed class ServerIsBusyException(string message, Exception? inner = nul
     : DeadlineExceededException(message, inner);
 
 /// <summary>
-/// Another transaction held a lock for longer than the caller wanted to wait. Wait longer, or find out why that transaction takes so long.
+/// Another transaction held a lock for longer than the caller wanted to wait. Wait longer, or find out why that
+/// transaction takes so long.
 /// </summary>
 public sealed class LockTimeoutException(string message, Exception? inner = null)
     : DeadlineExceededException(message, inner);
 
 /// <summary>
-/// The leader of a region had no disk space for more data until the call timed out. Reads and deletions still work there. Writes work again
-/// as soon as there is space.
+/// The leader of a region had no disk space for more data until the call timed out. Reads and deletions still work
+/// there. Writes work again as soon as there is space.
 /// </summary>
 public sealed class DiskFullException(string message, Exception? inner = null)
     : DeadlineExceededException(message, inner);
@@ -54,15 +60,16 @@ public sealed class ClusterNotReadyException(string message, Exception? inner = 
     : DeadlineExceededException(message, inner);
 
 /// <summary>
-/// The outcome of a write is unknown: it may have happened, may still happen, or may never happen. Read the key before deciding what to do.
-/// A write that is cancelled after it was sent throws this, too. A commit throws a <see cref="CommitUndeterminedException"/>.
+/// The outcome of a write is unknown: it may have happened, may still happen, or may never happen. Read the key before
+/// deciding what to do. A write that is cancelled after it was sent throws this, too. A commit throws a
+/// <see cref="CommitUndeterminedException"/>.
 /// </summary>
 public class UndeterminedException(string message, Exception? inner = null) : TikvException(message, inner);
 
 /// <summary>
-/// A watch can't deliver all changes after its cursor: garbage collection or a range deletion has removed some, the cursor is from
-/// another cluster, or the cluster was set back. Forget what the watch has delivered, and begin again with
-/// <see cref="WatchOptions.CurrentValues"/>.
+/// A watch can't deliver all changes after its cursor: garbage collection or a range deletion has removed some, the
+/// cursor is from another cluster, or the cluster was set back. Forget what the watch has delivered, and begin again
+/// with <see cref="WatchOptions.CurrentValues"/>.
 /// </summary>
 public sealed class HistoryLostException(string message) : TikvException(message)
 {

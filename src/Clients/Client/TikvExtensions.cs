@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Reads and writes strings, objects and prefixes. Each method makes one call of the interface that it extends, and fails like that call.
-/// So it also works with a fake.
+/// Reads and writes strings, objects and prefixes. Each method makes one call of the interface that it extends, and
+/// fails like that call. So it also works with a fake.
 /// </summary>
 public static class TikvExtensions
 {
@@ -21,7 +21,9 @@ public static class TikvExtensions
             : GetAndDecodeAsync(reader, key, cancellationToken);
 
     /// <summary>Reads the value of a key as an object (<see cref="IKeyReader.Serializer"/>).</summary>
-    /// <returns>The default of the type if the key is absent: null for a class or <c>long?</c>, and 0 for <c>long</c>.</returns>
+    /// <returns>
+    /// The default of the type if the key is absent: null for a class or <c>long?</c>, and 0 for <c>long</c>.
+    /// </returns>
     public static async Task<T?> GetObjectAsync<T>(
         this IKeyReader reader,
         TikvBytes key,
@@ -38,7 +40,9 @@ public static class TikvExtensions
         CancellationToken cancellationToken = default
     ) => reader.BatchGetAsync([.. keys ?? throw new ArgumentNullException(nameof(keys))], cancellationToken);
 
-    /// <summary>Returns the pairs whose keys begin with a prefix, in key order. An empty prefix selects all keys.</summary>
+    /// <summary>
+    /// Returns the pairs whose keys begin with a prefix, in key order. An empty prefix selects all keys.
+    /// </summary>
     public static IAsyncEnumerable<Pair> ScanPrefixAsync(
         this IKeyReader reader,
         TikvBytes prefix,
@@ -110,7 +114,9 @@ public static class TikvExtensions
             )
             : raw.DeleteRangeAsync(prefix, KeyRanges.EndOfPrefix(prefix.Span), cancellationToken);
 
-    /// <summary>Writes an object as the value of a key, whether the key exists or not (<see cref="IKeyReader.Serializer"/>).</summary>
+    /// <summary>
+    /// Writes an object as the value of a key, whether the key exists or not (<see cref="IKeyReader.Serializer"/>).
+    /// </summary>
     public static Task PutObjectAsync<T>(
         this ITransaction transaction,
         TikvBytes key,
@@ -118,7 +124,9 @@ public static class TikvExtensions
         CancellationToken cancellationToken = default
     ) => transaction.PutAsync(key, transaction.Serializer.Serialize(value), cancellationToken);
 
-    /// <summary>Writes an object as the value of a key that must be absent (<see cref="IKeyReader.Serializer"/>).</summary>
+    /// <summary>
+    /// Writes an object as the value of a key that must be absent (<see cref="IKeyReader.Serializer"/>).
+    /// </summary>
     /// <exception cref="KeyExistsException">The key exists. Either this call or the commit throws this.</exception>
     public static Task InsertObjectAsync<T>(
         this ITransaction transaction,
@@ -127,7 +135,9 @@ public static class TikvExtensions
         CancellationToken cancellationToken = default
     ) => transaction.InsertAsync(key, transaction.Serializer.Serialize(value), cancellationToken);
 
-    /// <summary>Returns the outcome of an undetermined commit. The answer is final. A failed call may be repeated.</summary>
+    /// <summary>
+    /// Returns the outcome of an undetermined commit. The answer is final. A failed call may be repeated.
+    /// </summary>
     /// <param name="transactions">The client that has run the transaction, or another one of the same keyspace.</param>
     /// <returns>The commit timestamp. Null: the transaction had no effect and never will.</returns>
     public static Task<ulong?> FindOutcomeAsync(

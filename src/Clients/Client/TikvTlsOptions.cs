@@ -1,14 +1,19 @@
 namespace TiKvActors.Client;
 
-/// <summary>The TLS settings of a client. It reads the PEM files for each new connection, so they can be renewed while it runs.</summary>
+/// <summary>
+/// The TLS settings of a client. It reads the PEM files for each new connection, so they can be renewed while it runs.
+/// </summary>
 public sealed record TikvTlsOptions
 {
     /// <summary>
-    /// The file with the certificates of the authorities that the client trusts. Null: the authorities that the machine trusts.
+    /// The file with the certificates of the authorities that the client trusts. Null: the authorities that the machine
+    /// trusts.
     /// </summary>
     public string? AuthorityFile { get; set; }
 
-    /// <summary>The file with the client's own certificate, for servers that ask for one. Needs <see cref="KeyFile"/>.</summary>
+    /// <summary>
+    /// The file with the client's own certificate, for servers that ask for one. Needs <see cref="KeyFile"/>.
+    /// </summary>
     public string? CertificateFile { get; set; }
 
     /// <summary>The file with the private key of <see cref="CertificateFile"/>.</summary>

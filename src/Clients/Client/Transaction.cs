@@ -10,8 +10,9 @@ namespace TiKvActors.Client;
 
 /// <inheritdoc cref="ITransaction"/>
 /// <remarks>
-/// Each call counts as running from its start to its end, and uses the buffer only under the gate. Calls of a pessimistic transaction also
-/// take turns, because they wait for a store before they change the buffer. Reads of the snapshot need no turn, and run in parallel.
+/// Each call counts as running from its start to its end, and uses the buffer only under the gate. Calls of a
+/// pessimistic transaction also take turns, because they wait for a store before they change the buffer. Reads of the
+/// snapshot need no turn, and run in parallel.
 /// </remarks>
 internal sealed class Transaction : ITransaction
 {
@@ -38,7 +39,8 @@ internal sealed class Transaction : ITransaction
     private Exception? _failure;
 
     /// <param name="startTimestamp">
-    /// The timestamp of the snapshot. 0: the first read or the commit determines it; not allowed for pessimistic transactions.
+    /// The timestamp of the snapshot. 0: the first read or the commit determines it; not allowed for pessimistic
+    /// transactions.
     /// </param>
     internal Transaction(TxnCluster cluster, ulong startTimestamp, TransactionOptions? options)
     {
@@ -259,8 +261,12 @@ internal sealed class Transaction : ITransaction
             this
         );
 
-    /// <summary>Lets other transactions of this client go first if they wait for one of this transaction's keys.</summary>
-    /// <exception cref="WriteConflictException">Transactions that have already lost a conflict wait to write one of the keys.</exception>
+    /// <summary>
+    /// Lets other transactions of this client go first if they wait for one of this transaction's keys.
+    /// </summary>
+    /// <exception cref="WriteConflictException">
+    /// Transactions that have already lost a conflict wait to write one of the keys.
+    /// </exception>
     internal void YieldToWaitingTransactions()
     {
         lock (_gate)
@@ -282,8 +288,8 @@ internal sealed class Transaction : ITransaction
     }
 
     /// <summary>
-    /// Commits the transaction, unless the application has ended it. If an error has ended it, throws that error again: an application that
-    /// has caught or missed it must not believe that the transaction is committed.
+    /// Commits the transaction, unless the application has ended it. If an error has ended it, throws that error again:
+    /// an application that has caught or missed it must not believe that the transaction is committed.
     /// </summary>
     internal async Task CompleteAsync(CancellationToken cancellationToken)
     {
@@ -352,7 +358,8 @@ internal sealed class Transaction : ITransaction
 
         if (options.Reverse)
             own.Reverse();
-        // Read more pairs than the limit, because each of the transaction's own keys can replace a pair of the snapshot.
+        // Read more pairs than the limit, because each of the transaction's own keys can replace a pair of the
+        // snapshot.
         var expected = (int)Math.Min((options.Limit ?? int.MaxValue) + (long)own.Count, int.MaxValue);
         var snapshot = _snapshot.PagesAsync(start, end, options with { Limit = null }, expected, cancellationToken);
         byte[]? stoppedAt = null;
@@ -426,7 +433,8 @@ internal sealed class Transaction : ITransaction
         }
         catch (TxnRetryableException e)
         {
-            // A commit would now write only a part of the transaction. The rollback also lets other transactions have the locks.
+            // A commit would now write only a part of the transaction. The rollback also lets other transactions have
+            // the locks.
             Abort(e);
             throw;
         }
@@ -510,7 +518,9 @@ internal sealed class Transaction : ITransaction
         _locks?.ReleaseAll();
     }
 
-    /// <summary>Frees the memory and the snapshot after the last call. Only the outcome of an ended transaction is still needed.</summary>
+    /// <summary>
+    /// Frees the memory and the snapshot after the last call. Only the outcome of an ended transaction is still needed.
+    /// </summary>
     private void FreeIfDone()
     {
         if (!_hasEnded || _runningCalls > 0)
@@ -537,7 +547,9 @@ internal sealed class Transaction : ITransaction
             throw Ended();
     }
 
-    /// <summary>Returns the error of calls after the end. Concurrent calls share a conflict, so each of them leads to a retry.</summary>
+    /// <summary>
+    /// Returns the error of calls after the end. Concurrent calls share a conflict, so each of them leads to a retry.
+    /// </summary>
     private Exception Ended() =>
         _failure is TxnRetryableException or OperationCanceledException && _commit is null
             ? _failure

@@ -20,15 +20,17 @@ public sealed class WriteConflictException(string message, byte[] key, ulong con
 }
 
 /// <summary>
-/// Several transactions waited for each other, and this one was ended to resolve the deadlock. To avoid deadlocks, lock keys in the same
-/// order everywhere.
+/// Several transactions waited for each other, and this one was ended to resolve the deadlock. To avoid deadlocks, lock
+/// keys in the same order everywhere.
 /// </summary>
 /// <param name="cycle">
 /// Which transaction waited for which one, beginning with this transaction; empty if the store did not report it.
 /// </param>
 public sealed class DeadlockException(string message, IReadOnlyList<LockWait> cycle) : TxnRetryableException(message)
 {
-    /// <summary>The transactions that waited for each other, beginning with this one; empty if the store did not report them.</summary>
+    /// <summary>
+    /// The transactions that waited for each other, beginning with this one; empty if the store did not report them.
+    /// </summary>
     public IReadOnlyList<LockWait> Cycle { get; } = cycle;
 }
 
@@ -63,13 +65,15 @@ public sealed class CommitUndeterminedException(
 }
 
 /// <summary>
-/// The snapshot is older than the cluster's safe point, so versions that it needs may have been removed. Nothing was written. Begin again
-/// with a new snapshot. To keep old versions for longer, increase <c>tikv.gc.life-time</c> or set a barrier
-/// (<c>AdminApi.SetGcBarrierAsync</c>).
+/// The snapshot is older than the cluster's safe point, so versions that it needs may have been removed. Nothing was
+/// written. Begin again with a new snapshot. To keep old versions for longer, increase <c>tikv.gc.life-time</c> or set
+/// a barrier (<c>AdminApi.SetGcBarrierAsync</c>).
 /// </summary>
 public sealed class SnapshotTooOldException(string message) : TikvException(message);
 
-/// <summary>An inserted key already exists. If the commit throws this, nothing of the transaction was written.</summary>
+/// <summary>
+/// An inserted key already exists. If the commit throws this, nothing of the transaction was written.
+/// </summary>
 public sealed class KeyExistsException(string message, byte[] key) : TikvException(message)
 {
     /// <summary>The key that exists.</summary>
@@ -77,6 +81,7 @@ public sealed class KeyExistsException(string message, byte[] key) : TikvExcepti
 }
 
 /// <summary>
-/// The transaction has more keys or bytes than one transaction may write. Nothing was written. Split it into several transactions.
+/// The transaction has more keys or bytes than one transaction may write. Nothing was written. Split it into several
+/// transactions.
 /// </summary>
 public sealed class TxnTooLargeException(string message) : TikvException(message);

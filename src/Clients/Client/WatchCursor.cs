@@ -2,7 +2,9 @@ using System.Globalization;
 
 namespace TiKvActors.Client;
 
-/// <summary>A place in the history of a cluster's transactional keys, from which a watch resumes. Store it as its text.</summary>
+/// <summary>
+/// A place in the history of a cluster's transactional keys, from which a watch resumes. Store it as its text.
+/// </summary>
 public readonly record struct WatchCursor
 {
     internal WatchCursor(ulong clusterId, ulong timestamp, ulong startTimestamp)
@@ -18,7 +20,9 @@ public readonly record struct WatchCursor
     /// <summary>0 if the cursor fits any cluster.</summary>
     internal ulong ClusterId { get; }
 
-    /// <summary>Transactions can share a commit timestamp. If not 0, only those that began up to this timestamp were delivered.</summary>
+    /// <summary>
+    /// Transactions can share a commit timestamp. If not 0, only those that began up to this timestamp were delivered.
+    /// </summary>
     internal ulong StartTimestamp { get; }
 
     /// <summary>The era of the cluster's timeline in which the watch ran; 0 if that is not known.</summary>
@@ -27,7 +31,9 @@ public readonly record struct WatchCursor
     /// <summary>The highest commit timestamp of the changes that were delivered; 0 if there is none.</summary>
     internal ulong LastCommit { get; init; }
 
-    /// <summary>Returns the place after all commits up to a timestamp: that of a snapshot, or from a <see cref="ClusterClock"/>.</summary>
+    /// <summary>
+    /// Returns the place after all commits up to a timestamp: that of a snapshot, or from a <see cref="ClusterClock"/>.
+    /// </summary>
     public static WatchCursor At(ulong timestamp) => new(0, timestamp, 0);
 
     /// <summary>Reads the result of <see cref="ToString"/>.</summary>

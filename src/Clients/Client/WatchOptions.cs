@@ -4,26 +4,29 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// The options of <see cref="ITikvClient.WatchAsync"/>. By default, it delivers each new change of a transactional key at once.
+/// The options of <see cref="ITikvClient.WatchAsync"/>. By default, it delivers each new change of a transactional key
+/// at once.
 /// </summary>
 public sealed record WatchOptions
 {
     /// <summary>
-    /// Watches raw keys. They have no versions, so there are no cursors, no previous values and no order across keys. After a gap comes a
-    /// <see cref="ChangeKind.Reset"/>.
+    /// Watches raw keys. They have no versions, so there are no cursors, no previous values and no order across keys.
+    /// After a gap comes a <see cref="ChangeKind.Reset"/>.
     /// </summary>
     public bool Raw { get; init; }
 
     /// <summary>
-    /// Delivers whole transactions in the order of their commits, a few hundred milliseconds after them. Otherwise changes come at once,
-    /// and only those of the same key are in order.
+    /// Delivers whole transactions in the order of their commits, a few hundred milliseconds after them. Otherwise
+    /// changes come at once, and only those of the same key are in order.
     /// </summary>
     public bool Ordered { get; init; }
 
     /// <summary>The watch delivers the changes after this cursor. Null: those after its first progress mark.</summary>
     public WatchCursor? From { get; init; }
 
-    /// <summary>Delivers the values that the keys have where the watch begins, as puts before the first progress mark.</summary>
+    /// <summary>
+    /// Delivers the values that the keys have where the watch begins, as puts before the first progress mark.
+    /// </summary>
     public bool CurrentValues { get; init; }
 
     /// <summary>Sets <see cref="KeyChange.PreviousValue"/>.</summary>
@@ -33,8 +36,9 @@ public sealed record WatchOptions
     public bool KeysOnly { get; init; }
 
     /// <summary>
-    /// The memory for the changes that are ahead of the last progress mark; at least 1024. An ordered watch reads a larger backlog in
-    /// several passes, and delivers a larger transaction in parts. Other watches may repeat such changes after a failure.
+    /// The memory for the changes that are ahead of the last progress mark; at least 1024. An ordered watch reads a
+    /// larger backlog in several passes, and delivers a larger transaction in parts. Other watches may repeat such
+    /// changes after a failure.
     /// </summary>
     public long MaxBufferBytes { get; init; } = 64 << 20;
 

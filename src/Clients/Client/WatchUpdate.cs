@@ -7,12 +7,14 @@ public enum UpdateKind
     Changes,
 
     /// <summary>
-    /// Everything up to the cursor was delivered. It comes about once a second, and in an ordered watch five times as often. A watch of raw
-    /// keys has one when it has begun, and one after the values that follow a reset.
+    /// Everything up to the cursor was delivered. It comes about once a second, and in an ordered watch five times as
+    /// often. A watch of raw keys has one when it has begun, and one after the values that follow a reset.
     /// </summary>
     Progress,
 
-    /// <summary>The watch has made no progress for some seconds, and keeps trying. See <see cref="WatchUpdate.WaitingFor"/>.</summary>
+    /// <summary>
+    /// The watch has made no progress for some seconds, and keeps trying. See <see cref="WatchUpdate.WaitingFor"/>.
+    /// </summary>
     Waiting,
 }
 
@@ -29,7 +31,8 @@ public enum ChangeKind
     DeleteRange,
 
     /// <summary>
-    /// Changes of the raw keys in the range may have been missed. Forget these keys; their current values follow as puts.
+    /// Changes of the raw keys in the range may have been missed. Forget these keys; their current values follow as
+    /// puts.
     /// </summary>
     Reset,
 }
@@ -38,12 +41,14 @@ public enum ChangeKind
 /// <param name="Kind">What the update says.</param>
 /// <param name="Changes">Empty unless the kind is <see cref="UpdateKind.Changes"/>.</param>
 /// <param name="Cursor">
-/// Where to resume once this update is processed. In a watch that is not ordered, it is that of the last progress mark. Null for raw keys,
-/// and until the watch has begun and has delivered the current values.
+/// Where to resume once this update is processed. In a watch that is not ordered, it is that of the last progress mark.
+/// Null for raw keys, and until the watch has begun and has delivered the current values.
 /// </param>
 public sealed record WatchUpdate(UpdateKind Kind, IReadOnlyList<KeyChange> Changes, WatchCursor? Cursor)
 {
-    /// <summary>True for current values, and for a part of a transaction that the next update with changes continues.</summary>
+    /// <summary>
+    /// True for current values, and for a part of a transaction that the next update with changes continues.
+    /// </summary>
     public bool IsPartial { get; init; }
 
     /// <summary>Names the transaction or the failure that holds the watch up; null unless it is waiting.</summary>
@@ -59,7 +64,9 @@ public sealed record KeyChange(ChangeKind Kind, TikvBytes Key, TikvBytes Value)
     /// <summary>The exclusive end of the range.</summary>
     public TikvBytes EndKey { get; init; }
 
-    /// <summary>The value before the change. Null if there was none, or without <see cref="WatchOptions.PreviousValues"/>.</summary>
+    /// <summary>
+    /// The value before the change. Null if there was none, or without <see cref="WatchOptions.PreviousValues"/>.
+    /// </summary>
     public TikvBytes? PreviousValue { get; init; }
 
     /// <summary>When the change was committed. Transactions can share it. 0 for raw keys and current values.</summary>

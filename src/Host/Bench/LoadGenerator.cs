@@ -5,9 +5,10 @@ using System.Text;
 namespace TiKvActors.Host.Bench;
 
 /// <summary>
-/// Runs many clients. In a closed loop, every client sends its next operation when the previous one is answered. In an open loop
-/// (<see cref="LoadOptions.Rate"/>), operations are due at fixed times, and their latency includes the wait for a free client. So a stall
-/// counts for all operations that it has held up. Operations that began during the warm-up are not counted.
+/// Runs many clients. In a closed loop, every client sends its next operation when the previous one is answered. In an
+/// open loop (<see cref="LoadOptions.Rate"/>), operations are due at fixed times, and their latency includes the wait
+/// for a free client. So a stall counts for all operations that it has held up. Operations that began during the
+/// warm-up are not counted.
 /// </summary>
 internal sealed class LoadGenerator
 {

@@ -1,6 +1,8 @@
 namespace TiKvActors.Host.Bench;
 
-/// <summary>The settings of a load. Keys are <c>bench</c> and ten digits. Values are random bytes, which don't compress.</summary>
+/// <summary>
+/// The settings of a load. Keys are <c>bench</c> and ten digits. Values are random bytes, which don't compress.
+/// </summary>
 internal sealed record LoadOptions
 {
     public required string Workload { get; init; }
@@ -22,7 +24,8 @@ internal sealed record LoadOptions
     public int Batch { get; init; } = 1;
 
     /// <summary>
-    /// True if the frequency of a key is about inversely proportional to its number (Zipf's law). Otherwise all keys are equally frequent.
+    /// True if the frequency of a key is about inversely proportional to its number (Zipf's law). Otherwise all keys
+    /// are equally frequent.
     /// </summary>
     public bool IsZipfian { get; init; }
 

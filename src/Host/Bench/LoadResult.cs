@@ -3,7 +3,8 @@ using System.Collections.Concurrent;
 namespace TiKvActors.Host.Bench;
 
 /// <summary>
-/// Collects the results of a load while it runs: latencies of successful operations, and errors by kind (warm-up included). Thread-safe.
+/// Collects the results of a load while it runs: latencies of successful operations, and errors by kind (warm-up
+/// included). Thread-safe.
 /// </summary>
 /// <param name="kinds">The kinds of operations in a mixed load; empty for other loads.</param>
 internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
@@ -29,15 +30,17 @@ internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
         + _errors.GetValueOrDefault(nameof(Client.CommitUndeterminedException));
 
     /// <summary>
-    /// The number of successful operations, warm-up included. The CPU time of <see cref="Generator"/> and of the servers was spent
-    /// on these.
+    /// The number of successful operations, warm-up included. The CPU time of <see cref="Generator"/> and of the
+    /// servers was spent on these.
     /// </summary>
     public long Done => Volatile.Read(ref _done);
 
     /// <summary>The check of a load that increments values; null for other loads.</summary>
     public Increments? Increments { get; set; }
 
-    /// <summary>What the load generator itself used, warm-up included. If that is much, the generator may limit the throughput.</summary>
+    /// <summary>
+    /// What the load generator itself used, warm-up included. If that is much, the generator may limit the throughput.
+    /// </summary>
     public GeneratorCost Generator { get; internal set; } = new(TimeSpan.Zero, TimeSpan.Zero);
 
     /// <summary>The throughput: operations a second, each counted <see cref="LoadOptions.Batch"/> times.</summary>
@@ -57,7 +60,9 @@ internal sealed class LoadResult(LoadOptions options, IEnumerable<string> kinds)
     internal void AddError(string kind) => _errors.AddOrUpdate(kind, 1, (_, count) => count + 1);
 }
 
-/// <summary>The result of a load that increments values. Their sum must have grown by the number of acknowledged increments.</summary>
+/// <summary>
+/// The result of a load that increments values. Their sum must have grown by the number of acknowledged increments.
+/// </summary>
 /// <param name="Undetermined">Increments that may have taken effect or not.</param>
 internal sealed record Increments(long Acknowledged, long Found, long Undetermined)
 {

@@ -51,8 +51,8 @@ internal sealed record ServerCost
     }
 
     /// <summary>
-    /// Returns the difference to an earlier reading, with the memory as it is now. Null if other stores or processes answered then, or if a
-    /// counter has restarted.
+    /// Returns the difference to an earlier reading, with the memory as it is now. Null if other stores or processes
+    /// answered then, or if a counter has restarted.
     /// </summary>
     public ServerCost? Since(ServerCost earlier) =>
         _stores != earlier._stores

@@ -5,8 +5,12 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Host.Bench;
 
-/// <summary>Runs transactions that each write the same number of keys: with random values, or with the previous value plus one.</summary>
-/// <param name="apart">Whether each key of a transaction has a range of its own, so that regions can be split between them.</param>
+/// <summary>
+/// Runs transactions that each write the same number of keys: with random values, or with the previous value plus one.
+/// </summary>
+/// <param name="apart">
+/// Whether each key of a transaction has a range of its own, so that regions can be split between them.
+/// </param>
 internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessimistic, bool increments, bool apart)
 {
     /// <summary>The length of a value that is incremented.</summary>
@@ -42,7 +46,8 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
     }
 
     /// <summary>
-    /// Returns the sum of all values that loads can have written. Compare two sums: earlier loads may have left values behind.
+    /// Returns the sum of all values that loads can have written. Compare two sums: earlier loads may have left values
+    /// behind.
     /// </summary>
     public async Task<long> SumAsync(CancellationToken cancellation)
     {
@@ -63,7 +68,9 @@ internal sealed class TxnLoad(ITransactionClient client, int writes, bool pessim
         return behind;
     }
 
-    /// <summary>Returns a key that sorts behind all keys of smaller numbers. The load's own keys have the number 0.</summary>
+    /// <summary>
+    /// Returns a key that sorts behind all keys of smaller numbers. The load's own keys have the number 0.
+    /// </summary>
     private static byte[] DistantKey(byte[] key, int number) =>
         [
             .. LoadGenerator.FirstKey,

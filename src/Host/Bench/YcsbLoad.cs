@@ -3,8 +3,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Host.Bench;
 
 /// <summary>
-/// The core workloads of YCSB (Cooper et al., "Benchmarking Cloud Serving Systems with YCSB", 2010) on raw keys. A record is one value,
-/// which an update replaces. Thread-safe.
+/// The core workloads of YCSB (Cooper et al., "Benchmarking Cloud Serving Systems with YCSB", 2010) on raw keys. A
+/// record is one value, which an update replaces. Thread-safe.
 /// </summary>
 /// <param name="options">Its keys are the records that exist at the start.</param>
 internal sealed class YcsbLoad(IRawClient client, LoadOptions options)
@@ -16,7 +16,9 @@ internal sealed class YcsbLoad(IRawClient client, LoadOptions options)
     private readonly SortedSet<int> _inserting = [];
     private int _records = options.Keys;
 
-    /// <summary>Returns the key of a record. Neighbouring numbers get distant keys, so that popular records lie in all regions.</summary>
+    /// <summary>
+    /// Returns the key of a record. Neighbouring numbers get distant keys, so that popular records lie in all regions.
+    /// </summary>
     // The modulus is a prime, so no two records share a key.
     public static byte[] Key(int record) => LoadGenerator.Key((int)(record * 1_327_217_885L % int.MaxValue));
 

@@ -7,8 +7,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Host.Bundles;
 
 /// <summary>
-/// Removes from a message all that may contain keys, values or secrets. Numbers stay, bytes go, and a text stays only if its field is
-/// listed here. So a field that is added to a message later is left out until someone has looked at it.
+/// Removes from a message all that may contain keys, values or secrets. Numbers stay, bytes go, and a text stays only
+/// if its field is listed here. So a field that is added to a message later is left out until someone has looked at it.
 /// </summary>
 internal static partial class Redaction
 {

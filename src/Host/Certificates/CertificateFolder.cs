@@ -7,7 +7,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Certificates;
 
-/// <summary>A folder with an authority and the certificates that it has signed. Each has the files NAME.pem and NAME.key.</summary>
+/// <summary>
+/// A folder with an authority and the certificates that it has signed. Each has the files NAME.pem and NAME.key.
+/// </summary>
 internal sealed partial class CertificateFolder(string path)
 {
     /// <summary>The name of the authority's files.</summary>
@@ -47,7 +49,9 @@ internal sealed partial class CertificateFolder(string path)
     }
 
     /// <summary>Creates or replaces the certificate of a node or of a user.</summary>
-    /// <param name="hosts">The names and addresses of a node. Empty for a user, whose certificate is then valid only for clients.</param>
+    /// <param name="hosts">
+    /// The names and addresses of a node. Empty for a user, whose certificate is then valid only for clients.
+    /// </param>
     /// <returns>When the certificate expires, which is never after the authority does.</returns>
     /// <exception cref="CommandException">
     /// The name or a host is invalid, a node would replace a user or a user a node, or the authority cannot be used.

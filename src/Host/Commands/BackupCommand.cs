@@ -282,7 +282,9 @@ internal sealed class BackupCommand
         );
     }
 
-    /// <summary>Returns the backup or the log that is named, or else the backup that a restore would take, and all logs.</summary>
+    /// <summary>
+    /// Returns the backup or the log that is named, or else the backup that a restore would take, and all logs.
+    /// </summary>
     private async Task<(string? Backup, IReadOnlyList<BackupLogInfo> Logs)> ChooseAsync(
         ParseResult parsed,
         BackupLocation location,

@@ -5,7 +5,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The arguments and options that the commands for backups share. Each command adds those that it takes.</summary>
+/// <summary>
+/// The arguments and options that the commands for backups share. Each command adds those that it takes.
+/// </summary>
 internal sealed class BackupFlags
 {
     public Argument<string> Location { get; } =

@@ -5,7 +5,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv backup schedule …</c>, which manage the backups that the cluster makes by itself.</summary>
+/// <summary>
+/// The commands <c>tkv backup schedule …</c>, which manage the backups that the cluster makes by itself.
+/// </summary>
 internal static class BackupScheduleCommand
 {
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);

@@ -7,7 +7,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// The commands <c>tkv bench put|get|txn|scan|tso|ycsb</c>, which run many clients and measure what that costs the servers.
+/// The commands <c>tkv bench put|get|txn|scan|tso|ycsb</c>, which run many clients and measure what that costs the
+/// servers.
 /// </summary>
 internal static partial class BenchCommand
 {

@@ -5,7 +5,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv cert create …</c>, which make an authority, and certificates for nodes and users.</summary>
+/// <summary>
+/// The commands <c>tkv cert create …</c>, which make an authority, and certificates for nodes and users.
+/// </summary>
 internal static class CertCommand
 {
     private static readonly TimeSpan _maxValidity = TimeSpan.FromDays(36_500);

@@ -73,7 +73,9 @@ internal static class ClusterCommand
         return command;
     }
 
-    /// <returns>The nodes, or the reason why the asked node is not Up. A node accepts no connections until it is ready.</returns>
+    /// <returns>
+    /// The nodes, or the reason why the asked node is not Up. A node accepts no connections until it is ready.
+    /// </returns>
     private static async Task<(ClusterStateResponse? State, string Why)> TryGetNodesAsync(
         AdminApi client,
         CancellationToken cancellation

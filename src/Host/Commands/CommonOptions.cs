@@ -8,7 +8,8 @@ namespace TiKvActors.Host.Commands;
 internal sealed class CommonOptions
 {
     /// <summary>
-    /// PD's ports in a playground, or in a first cluster on this machine. If the first node is down, the next one is asked.
+    /// PD's ports in a playground, or in a first cluster on this machine. If the first node is down, the next one is
+    /// asked.
     /// </summary>
     private const string DefaultEndpoints = "127.0.0.1:2379,127.0.0.1:2380,127.0.0.1:2381";
 

@@ -8,7 +8,9 @@ using TiKvActors.Regions.Monitoring;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The command <c>tkv ctl compact</c>, which has stores rewrite their files without the data that is gone.</summary>
+/// <summary>
+/// The command <c>tkv ctl compact</c>, which has stores rewrite their files without the data that is gone.
+/// </summary>
 internal static class CompactCommand
 {
     private static readonly TimeSpan _progressInterval = TimeSpan.FromSeconds(5);

@@ -4,7 +4,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// Prints completion scripts for shells. The scripts ask the program itself for suggestions (directive <c>[suggest]</c>).
+/// Prints completion scripts for shells. The scripts ask the program itself for suggestions (directive
+/// <c>[suggest]</c>).
 /// </summary>
 internal static class CompletionCommand
 {

@@ -6,7 +6,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The command <c>tkv ctl diagnose</c>, which checks a cluster, and can write a bundle for a bug report.</summary>
+/// <summary>
+/// The command <c>tkv ctl diagnose</c>, which checks a cluster, and can write a bundle for a bug report.
+/// </summary>
 internal static class DiagnoseCommand
 {
     public static Command Create(CommonOptions common)

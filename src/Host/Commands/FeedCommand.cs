@@ -7,7 +7,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv ctl feed …</c>, and <c>tkv backup log …</c>, which has a backup's words for three of them.</summary>
+/// <summary>
+/// The commands <c>tkv ctl feed …</c>, and <c>tkv backup log …</c>, which has a backup's words for three of them.
+/// </summary>
 internal sealed class FeedCommand(CommonOptions common)
 {
     private const string DefaultName = "log";

@@ -118,7 +118,9 @@ internal static class FindingPrinter
         json.WriteEndArray();
     }
 
-    /// <returns>ok, unknown or a severity, and the other check whose finding explains the result, if there is one.</returns>
+    /// <returns>
+    /// ok, unknown or a severity, and the other check whose finding explains the result, if there is one.
+    /// </returns>
     private static (string Result, Severity? Severity, string? Cause) ResultOf(ClusterReport report, string check)
     {
         if (report.Findings.FirstOrDefault(f => f.Check == check || f.RelatedChecks.Contains(check)) is { } worst)

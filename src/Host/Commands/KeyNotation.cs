@@ -3,7 +3,9 @@ using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>Reads and prints keys and values as UTF-8 with <c>\xNN</c> escapes, or as hexadecimal with <c>--hex</c>.</summary>
+/// <summary>
+/// Reads and prints keys and values as UTF-8 with <c>\xNN</c> escapes, or as hexadecimal with <c>--hex</c>.
+/// </summary>
 internal sealed class KeyNotation
 {
     private readonly Option<bool> _hex = new("--hex")

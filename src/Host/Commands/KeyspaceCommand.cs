@@ -9,7 +9,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// The commands <c>tkv ctl keyspace …</c>, which manage keyspaces: named sets of keys that are independent of each other.
+/// The commands <c>tkv ctl keyspace …</c>, which manage keyspaces: named sets of keys that are independent of each
+/// other.
 /// </summary>
 internal static class KeyspaceCommand
 {

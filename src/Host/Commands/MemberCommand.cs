@@ -8,7 +8,8 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// The commands <c>tkv ctl member …</c>, which manage the members of the meta group: the Raft group that stores PD's state.
+/// The commands <c>tkv ctl member …</c>, which manage the members of the meta group: the Raft group that stores PD's
+/// state.
 /// </summary>
 internal static class MemberCommand
 {

@@ -18,7 +18,9 @@ internal static class PastTimes
     private static readonly TimeSpan _maxClockDifference = TimeSpan.FromSeconds(2);
 
     /// <returns>The timestamp.</returns>
-    /// <exception cref="CommandException">The text has none of the <see cref="Forms"/>, or is in the future.</exception>
+    /// <exception cref="CommandException">
+    /// The text has none of the <see cref="Forms"/>, or is in the future.
+    /// </exception>
     public static async Task<ulong> ParseAsync(
         string option,
         string text,

@@ -5,7 +5,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv ctl placement …</c>, which show and change the rules for the replicas of key ranges.</summary>
+/// <summary>
+/// The commands <c>tkv ctl placement …</c>, which show and change the rules for the replicas of key ranges.
+/// </summary>
 internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
 {
     public Command Create() =>

@@ -6,15 +6,17 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// The command <c>tkv playground</c>, which runs a whole cluster on this machine, and the hidden command that runs a single store in its
-/// own process.
+/// The command <c>tkv playground</c>, which runs a whole cluster on this machine, and the hidden command that runs a
+/// single store in its own process.
 /// </summary>
 internal static class PlaygroundCommand
 {
     private const int MaxStores = 9;
     private const int DefaultStores = 3;
 
-    /// <summary>The demo has one store more than a region has replicas, so that replicas move, and a store can be removed.</summary>
+    /// <summary>
+    /// The demo has one store more than a region has replicas, so that replicas move, and a store can be removed.
+    /// </summary>
     private const int DemoStores = 4;
 
     public static Command Create()
@@ -179,7 +181,9 @@ internal static class PlaygroundCommand
         return command;
     }
 
-    /// <summary>Records the sites of a new cluster, and refuses other ones later: its nodes would change their sites and ports.</summary>
+    /// <summary>
+    /// Records the sites of a new cluster, and refuses other ones later: its nodes would change their sites and ports.
+    /// </summary>
     private static void KeepSites(string directory, SiteLayout? sites)
     {
         var file = Path.Combine(directory, "sites");

@@ -145,8 +145,8 @@ internal static class RawCommand
     {
         var start = KeyArgument("START");
         var end = KeyArgument("END");
-        // The client takes an empty key as an open end of the range. An unset variable in a script would then delete everything up
-        // to there.
+        // The client takes an empty key as an open end of the range. An unset variable in a script would then delete
+        // everything up to there.
         foreach (var bound in new[] { start, end })
         {
             bound.Validators.Add(result =>

@@ -6,7 +6,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv ctl region …</c>, which show regions, split and move them, and explain what PD does with them.</summary>
+/// <summary>
+/// The commands <c>tkv ctl region …</c>, which show regions, split and move them, and explain what PD does with them.
+/// </summary>
 internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
 {
     public Command Create() =>

@@ -9,8 +9,8 @@ using RegionInfo = TiKvActors.Client.RegionInfo;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// Prints regions as a table, in detail or as JSON. Boundaries are shown as the user keys that <c>raw</c>, <c>txn</c> and
-/// <c>ctl region split</c> take; those between keyspaces as the keys in requests.
+/// Prints regions as a table, in detail or as JSON. Boundaries are shown as the user keys that <c>raw</c>, <c>txn</c>
+/// and <c>ctl region split</c> take; those between keyspaces as the keys in requests.
 /// </summary>
 internal static class RegionPrinter
 {

@@ -3,7 +3,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>A file for the result of a long measurement. It is checked before the measurement, and replaced only after it.</summary>
+/// <summary>
+/// A file for the result of a long measurement. It is checked before the measurement, and replaced only after it.
+/// </summary>
 internal sealed class ResultFile(string option, string path)
 {
     /// <returns>Null if the option is not given.</returns>

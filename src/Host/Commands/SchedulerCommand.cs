@@ -6,7 +6,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv ctl scheduler …</c>, which control what PD does to spread regions and leaders.</summary>
+/// <summary>
+/// The commands <c>tkv ctl scheduler …</c>, which control what PD does to spread regions and leaders.
+/// </summary>
 internal static class SchedulerCommand
 {
     private static readonly TimeSpan _longestPause = TimeSpan.FromDays(365);

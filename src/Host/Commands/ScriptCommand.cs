@@ -4,8 +4,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// Placeholders for the commands that the script <c>./tkv</c> builds from the sources and runs itself. Help and completion show them only
-/// if the script has started this program.
+/// Placeholders for the commands that the script <c>./tkv</c> builds from the sources and runs itself. Help and
+/// completion show them only if the script has started this program.
 /// </summary>
 internal static class ScriptCommand
 {

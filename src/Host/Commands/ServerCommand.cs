@@ -191,7 +191,9 @@ internal static class ServerCommand
             HelpName = "KEY=VALUE",
         };
 
-    /// <summary>Returns how long a command may wait after a signal before it begins to stop: zero for all but this one.</summary>
+    /// <summary>
+    /// Returns how long a command may wait after a signal before it begins to stop: zero for all but this one.
+    /// </summary>
     /// <exception cref="CommandException">The time is malformed, or too long.</exception>
     public static TimeSpan StopWaitOf(ParseResult parsed)
     {

@@ -8,7 +8,8 @@ using TiKvActors.Regions.Monitoring;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// The commands <c>tkv ctl store …</c>, which show the stores as PD sees them, remove stores, and change how much data and load they get.
+/// The commands <c>tkv ctl store …</c>, which show the stores as PD sees them, remove stores, and change how much data
+/// and load they get.
 /// </summary>
 internal static class StoreCommand
 {
@@ -133,7 +134,8 @@ internal static class StoreCommand
                 ]
         );
 
-        // PD takes one weight at a time, so both are checked first: an invalid second one must not leave the first one changed.
+        // PD takes one weight at a time, so both are checked first: an invalid second one must not leave the first one
+        // changed.
         static Argument<string> Share(string name, string what)
         {
             var share = new Argument<string>(name) { Description = $"Share of {what}, for example 0.5" };

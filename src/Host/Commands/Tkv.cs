@@ -5,7 +5,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// The root of the program: parses the command line, runs the command, and turns every failure into a message and an exit status.
+/// The root of the program: parses the command line, runs the command, and turns every failure into a message and an
+/// exit status.
 /// </summary>
 internal static class Tkv
 {
@@ -18,7 +19,8 @@ internal static class Tkv
     /// <summary>Runs a command line of this process with its standard streams.</summary>
     internal static async Task<int> RunOnConsoleAsync(Command root, string[] args)
     {
-        // Use UTF-8 for keys and values in every locale: the locale's own character set may lack some of their characters.
+        // Use UTF-8 for keys and values in every locale: the locale's own character set may lack some of their
+        // characters.
         Console.InputEncoding = Console.OutputEncoding = new UTF8Encoding(encoderShouldEmitUTF8Identifier: false);
         if (SystemText.FindEncodingError(args) is { } encodingError)
         {

@@ -5,7 +5,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The command <c>tkv ctl top</c>, which shows the health and the load of a cluster until it is ended.</summary>
+/// <summary>
+/// The command <c>tkv ctl top</c>, which shows the health and the load of a cluster until it is ended.
+/// </summary>
 internal static class TopCommand
 {
     private static readonly TimeSpan _keyInterval = TimeSpan.FromMilliseconds(100);
@@ -67,7 +69,9 @@ internal static class TopCommand
         return command;
     }
 
-    /// <exception cref="TikvException">No node answers for the first snapshot, so the endpoints are probably wrong.</exception>
+    /// <exception cref="TikvException">
+    /// No node answers for the first snapshot, so the endpoints are probably wrong.
+    /// </exception>
     private static async IAsyncEnumerable<TopSnapshot> WatchAsync(
         TikvClient tikv,
         TimeSpan interval,
@@ -142,7 +146,8 @@ internal static class TopCommand
                         hasMore = await next.MoveNextAsync();
                     } while (hasMore && width == screen.Profile.Width);
                 });
-                // A display pads its lines to their greatest width so far, so a terminal of another width needs a new one.
+                // A display pads its lines to their greatest width so far, so a terminal of another width needs a new
+                // one.
                 if (hasMore)
                     screen.Clear();
             }
@@ -154,7 +159,9 @@ internal static class TopCommand
         }
     }
 
-    /// <summary>Polls the keyboard, because a blocking read can't be cancelled, and would leave the terminal without echo.</summary>
+    /// <summary>
+    /// Polls the keyboard, because a blocking read can't be cancelled, and would leave the terminal without echo.
+    /// </summary>
     private static async Task EndOnKeyAsync(CancellationTokenSource ending)
     {
         while (!ending.IsCancellationRequested)

@@ -8,7 +8,9 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>Lays out a snapshot of <c>tkv ctl top</c>. It fits into 80 columns, and shows a little more in a wider terminal.</summary>
+/// <summary>
+/// Lays out a snapshot of <c>tkv ctl top</c>. It fits into 80 columns, and shows a little more in a wider terminal.
+/// </summary>
 internal static class TopScreen
 {
     private const int MaxFindings = 3;
@@ -163,7 +165,9 @@ internal static class TopScreen
             Bytes(region.Status?.Statistics?.ApproximateSize),
         ];
 
-    /// <param name="texts">The number of columns on the left that have text. They are cut short if the numbers need the room.</param>
+    /// <param name="texts">
+    /// The number of columns on the left that have text. They are cut short if the numbers need the room.
+    /// </param>
     private static Grid Table(string[] header, int width, int texts, IEnumerable<(string[] Cells, Style Style)> body)
     {
         // A width that doesn't depend on the values keeps the columns from moving at each refresh.

@@ -85,7 +85,9 @@ internal sealed record TopSnapshot(
             RegionPrinter.PerSecond(region, s => s.ReadRequests + s.WriteRequests);
     }
 
-    /// <summary>Returns the number of regions with a replica on a node; null without a store, or while PD is away.</summary>
+    /// <summary>
+    /// Returns the number of regions with a replica on a node; null without a store, or while PD is away.
+    /// </summary>
     public uint? RegionsOf(NodeReport node) => Report?.Stores.FirstOrDefault(s => s.Store.Id == node.StoreId)?.Regions;
 
     public void Write(Utf8JsonWriter json, RegionPrinter.KeyFormat format)

@@ -249,7 +249,8 @@ internal sealed class TransferCommands(CommonOptions common, KeyNotation keys, b
                         null,
                         !Console.IsErrorRedirected
                     );
-                    // The console doesn't buffer, and a system call for each line would cost more than producing the line.
+                    // The console doesn't buffer, and a system call for each line would cost more than producing the
+                    // line.
                     using var page = new StringWriter();
                     var output = new Output(page, TextWriter.Null, common.Output(parsed).Json);
                     long count = 0,

@@ -5,7 +5,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Commands;
 
 /// <summary>
-/// The commands <c>tkv txn …</c>, which run operations and transactions on transactional keys. These are separate from raw keys.
+/// The commands <c>tkv txn …</c>, which run operations and transactions on transactional keys. These are separate from
+/// raw keys.
 /// </summary>
 internal static class TxnCommand
 {

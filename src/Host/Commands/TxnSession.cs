@@ -4,7 +4,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>Runs operations given as words: in the transaction that was begun, or else each in its own transaction.</summary>
+/// <summary>
+/// Runs operations given as words: in the transaction that was begun, or else each in its own transaction.
+/// </summary>
 /// <param name="parse">Converts a word to a key or value.</param>
 /// <param name="format">Converts a key or value to text.</param>
 /// <param name="operations">The operations that the message about an unknown one lists.</param>
@@ -24,8 +26,8 @@ internal sealed partial class TxnSession(
         "the transaction was not committed: it was rolled back, and none of its writes took effect";
 
     /// <summary>
-    /// The transaction that was begun. It is kept until commit or rollback, even if it fails before: the operations that follow must not
-    /// run outside of it.
+    /// The transaction that was begun. It is kept until commit or rollback, even if it fails before: the operations
+    /// that follow must not run outside of it.
     /// </summary>
     private ITransaction? _begun;
 
@@ -88,8 +90,8 @@ internal sealed partial class TxnSession(
         );
 
     /// <summary>
-    /// Splits a line at blanks and tabs; other white space is part of a word. A word that begins with a quote ends at the next quote.
-    /// Quotes elsewhere are ordinary characters.
+    /// Splits a line at blanks and tabs; other white space is part of a word. A word that begins with a quote ends at
+    /// the next quote. Quotes elsewhere are ordinary characters.
     /// </summary>
     /// <exception cref="CommandException">A quoted word has no end.</exception>
     public static IReadOnlyList<string> Split(string line)
@@ -114,7 +116,8 @@ internal sealed partial class TxnSession(
     }
 
     /// <summary>
-    /// Rolls back the open transaction after a failure. The failure decides the exit status, so lost writes are only reported.
+    /// Rolls back the open transaction after a failure. The failure decides the exit status, so lost writes are only
+    /// reported.
     /// </summary>
     public async ValueTask DisposeAsync()
     {

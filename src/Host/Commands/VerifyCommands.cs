@@ -8,7 +8,9 @@ using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 
 namespace TiKvActors.Host.Commands;
 
-/// <summary>The commands <c>tkv ctl region verify</c> and <c>replace-replica</c>, which find and repair replicas that differ.</summary>
+/// <summary>
+/// The commands <c>tkv ctl region verify</c> and <c>replace-replica</c>, which find and repair replicas that differ.
+/// </summary>
 internal static class VerifyCommands
 {
     private static readonly TimeSpan _progressInterval = TimeSpan.FromSeconds(10);

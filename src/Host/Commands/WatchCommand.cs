@@ -160,7 +160,9 @@ internal sealed class WatchCommand
         };
     }
 
-    /// <summary>Writes to a pipe directly. The console ignores that its reader has gone, so <c>watch | head</c> would never end.</summary>
+    /// <summary>
+    /// Writes to a pipe directly. The console ignores that its reader has gone, so <c>watch | head</c> would never end.
+    /// </summary>
     private Output OpenOutput(ParseResult parsed)
     {
         var io = parsed.InvocationConfiguration;

@@ -4,7 +4,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Management;
 
-/// <summary>Writes the members of the Akka cluster, as one node sees them, and whether one of them is safe to stop, as JSON.</summary>
+/// <summary>
+/// Writes the members of the Akka cluster, as one node sees them, and whether one of them is safe to stop, as JSON.
+/// </summary>
 internal static class ClusterJson
 {
     public static string Text(ClusterStateResponse state) => Text(json => Write(json, state));

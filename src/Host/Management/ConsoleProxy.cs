@@ -10,8 +10,8 @@ using Yarp.ReverseProxy.Forwarder;
 namespace TiKvActors.Host.Management;
 
 /// <summary>
-/// Lets a browser on this machine use a management port that requires a client certificate. Other users of the machine can reach the proxy,
-/// too, so it serves only the browser that has opened <see cref="Url"/>.
+/// Lets a browser on this machine use a management port that requires a client certificate. Other users of the machine
+/// can reach the proxy, too, so it serves only the browser that has opened <see cref="Url"/>.
 /// </summary>
 internal sealed class ConsoleProxy : IAsyncDisposable
 {
@@ -35,7 +35,9 @@ internal sealed class ConsoleProxy : IAsyncDisposable
         _client = client;
     }
 
-    /// <summary>The address to open. It works once, and gives the browser a cookie that lasts as long as the proxy.</summary>
+    /// <summary>
+    /// The address to open. It works once, and gives the browser a cookie that lasts as long as the proxy.
+    /// </summary>
     public string Url { get; private set; } = "";
 
     /// <param name="client">Connects to the target. The caller disposes of it.</param>

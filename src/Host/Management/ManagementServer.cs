@@ -16,7 +16,9 @@ using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Host.Management;
 
-/// <summary>Serves a node's management port: the console, and pages for supervisors, load balancers and Prometheus.</summary>
+/// <summary>
+/// Serves a node's management port: the console, and pages for supervisors, load balancers and Prometheus.
+/// </summary>
 internal sealed class ManagementServer : IAsyncDisposable
 {
     private const string Json = ConfigJson.ContentType;
@@ -79,7 +81,9 @@ internal sealed class ManagementServer : IAsyncDisposable
         }
     }
 
-    /// <summary>Refuses input that a page would ignore. Its sender may rely on it, as with <c>dry-run=true</c>.</summary>
+    /// <summary>
+    /// Refuses input that a page would ignore. Its sender may rely on it, as with <c>dry-run=true</c>.
+    /// </summary>
     private static Task RefuseUnknownInputAsync(HttpContext http, RequestDelegate next)
     {
         if (http.GetEndpoint()?.Metadata.GetMetadata<KnownParameters>()?.WhyRefused(http.Request) is not { } reason)

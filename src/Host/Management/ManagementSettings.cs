@@ -28,14 +28,18 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
     public static Config Reference() =>
         ConfigurationFactory.FromResource("TiKvActors.Host.reference.conf", typeof(ManagementSettings).Assembly);
 
-    /// <summary>Returns a node's configuration with the port that is really used, so that the node shows the settings in force.</summary>
+    /// <summary>
+    /// Returns a node's configuration with the port that is really used, so that the node shows the settings in force.
+    /// </summary>
     public Config AddTo(Config node) =>
         ConfigurationFactory
             .ParseString(string.Create(CultureInfo.InvariantCulture, $"tikv.management.port = {Port}"))
             .WithFallback(node)
             .WithFallback(Reference());
 
-    /// <exception cref="ConfigurationException">The port has no TLS although its host requires it, or a value is unknown.</exception>
+    /// <exception cref="ConfigurationException">
+    /// The port has no TLS although its host requires it, or a value is unknown.
+    /// </exception>
     public static ManagementSettings From(Config system)
     {
         var config = system.WithFallback(Reference()).GetConfig("tikv.management");

@@ -8,7 +8,9 @@ namespace TiKvActors.Host.Management;
 /// <summary>Serves all metrics of this process in Prometheus' text format. Thread-safe.</summary>
 internal static class MetricsPage
 {
-    /// <summary>One provider for the whole process: its nodes share the meters, and each measurement names its node.</summary>
+    /// <summary>
+    /// One provider for the whole process: its nodes share the meters, and each measurement names its node.
+    /// </summary>
     private static readonly Lazy<MeterProvider> _provider = new(() =>
         Sdk.CreateMeterProviderBuilder()
             .AddMeter("TiKvActors", "System.Runtime")

@@ -8,8 +8,8 @@ using TiKvActors.WebConsole;
 namespace TiKvActors.Host.Management;
 
 /// <summary>
-/// Connects the management console to a node. No other class of a server names the console's types, so its assembly is loaded only when
-/// <see cref="Create"/> is called.
+/// Connects the management console to a node. No other class of a server names the console's types, so its assembly is
+/// loaded only when <see cref="Create"/> is called.
 /// </summary>
 internal static class NodeConsole
 {
@@ -17,7 +17,8 @@ internal static class NodeConsole
         new ConsoleSite(
             new()
             {
-                // A certificate has the name by which others know the node, which may not be that of the listening address.
+                // A certificate has the name by which others know the node, which may not be that of the listening
+                // address.
                 Client = () =>
                     host.Clients is not { } ports
                         ? null

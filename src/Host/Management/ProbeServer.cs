@@ -7,8 +7,8 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Host.Management;
 
 /// <summary>
-/// Serves the statuses of <c>/alive</c> and <c>/ready</c> to supervisors that can't show a certificate, such as Kubernetes' kubelet. The
-/// port has no TLS, so its answers have no body.
+/// Serves the statuses of <c>/alive</c> and <c>/ready</c> to supervisors that can't show a certificate, such as
+/// Kubernetes' kubelet. The port has no TLS, so its answers have no body.
 /// </summary>
 internal sealed class ProbeServer : IAsyncDisposable
 {

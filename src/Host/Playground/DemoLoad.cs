@@ -6,10 +6,13 @@ using TiKvActors.Client;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// The load of <c>tkv playground --demo</c>. Raw requests go to a range of users that wanders through all users and then begins again.
-/// Transactions transfer money between a few accounts, and now and then one of them keeps another waiting for a lock.
+/// The load of <c>tkv playground --demo</c>. Raw requests go to a range of users that wanders through all users and
+/// then begins again. Transactions transfer money between a few accounts, and now and then one of them keeps another
+/// waiting for a lock.
 /// </summary>
-/// <param name="messages">Receives a message when requests begin to fail, and when they succeed again. Called on any thread.</param>
+/// <param name="messages">
+/// Receives a message when requests begin to fail, and when they succeed again. Called on any thread.
+/// </param>
 internal sealed class DemoLoad(ITikvClient client, Action<string> messages)
 {
     public const int Accounts = 20;
@@ -19,7 +22,9 @@ internal sealed class DemoLoad(ITikvClient client, Action<string> messages)
     private const int HotUsers = 400;
     private const int HotUsersPerSecond = 50;
 
-    /// <summary>Only every fourth user exists at the start. The load adds the others, so regions keep splitting for minutes.</summary>
+    /// <summary>
+    /// Only every fourth user exists at the start. The load adds the others, so regions keep splitting for minutes.
+    /// </summary>
     private const int FirstUsersStep = 4;
 
     private const int ReadsPerBurst = 100;
@@ -131,7 +136,9 @@ internal sealed class DemoLoad(ITikvClient client, Action<string> messages)
             $$"""{"name":"User {{number}}","email":"user{{number}}@example.com","seen":"{{DateTime.UtcNow:s}}Z"}"""
         );
 
-    /// <summary>An account that doesn't exist yet has the first balance, and so has one that the user has filled with text.</summary>
+    /// <summary>
+    /// An account that doesn't exist yet has the first balance, and so has one that the user has filled with text.
+    /// </summary>
     private static long BalanceOf(byte[]? value) =>
         value is not null && long.TryParse(value, CultureInfo.InvariantCulture, out var balance)
             ? balance
@@ -160,7 +167,9 @@ internal sealed class DemoLoad(ITikvClient client, Action<string> messages)
             cancellation
         );
 
-    /// <summary>Holds the lock of an account for a while, as a slow application would, while a transfer waits for it.</summary>
+    /// <summary>
+    /// Holds the lock of an account for a while, as a slow application would, while a transfer waits for it.
+    /// </summary>
     private async Task BlockAsync(CancellationToken cancellation)
     {
         await using var blocker = await client.Transactions.BeginAsync(_pessimistic, cancellation);

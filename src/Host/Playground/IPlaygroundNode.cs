@@ -4,7 +4,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// One store of a playground, which can be stopped and started again with its data. Not thread-safe: call one method at a time.
+/// One store of a playground, which can be stopped and started again with its data. Not thread-safe: call one method at
+/// a time.
 /// </summary>
 internal interface IPlaygroundNode
 {
@@ -29,6 +30,8 @@ internal interface IPlaygroundNode
     Task<string> MissingAsync();
 
     /// <summary>Stops the store in an orderly way.</summary>
-    /// <param name="handsOver">Whether the store first hands its regions over to other stores. False if those stop as well.</param>
+    /// <param name="handsOver">
+    /// Whether the store first hands its regions over to other stores. False if those stop as well.
+    /// </param>
     Task StopAsync(bool handsOver = true);
 }

@@ -20,7 +20,8 @@ internal sealed class Network(SiteLayout? sites = null)
     public event Action<NetworkCut>? CutBegun;
 
     /// <summary>
-    /// Completes when data from <paramref name="from"/> can reach <paramref name="to"/>. Null stands for a process that is never cut off.
+    /// Completes when data from <paramref name="from"/> can reach <paramref name="to"/>. Null stands for a process that
+    /// is never cut off.
     /// </summary>
     public async Task ReachesAsync(Party? from, Party? to, CancellationToken cancellation)
     {

@@ -5,8 +5,9 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// Runs one store of a playground in its own process (<c>tkv playground-node</c>), which can also be killed, paused and resumed. The
-/// process executes the lines on its standard input. It ends when that is closed, which also happens when this process ends in any way.
+/// Runs one store of a playground in its own process (<c>tkv playground-node</c>), which can also be killed, paused and
+/// resumed. The process executes the lines on its standard input. It ends when that is closed, which also happens when
+/// this process ends in any way.
 /// </summary>
 /// <param name="root">The directory with the data of all stores.</param>
 /// <param name="messages">
@@ -17,7 +18,8 @@ internal sealed class NodeProcess(int number, string root, PlaygroundOptions opt
         IDisposable
 {
     /// <summary>
-    /// How long an orderly stop may take before the process is killed. The store may wait for transactions (tikv.txn.drain-timeout).
+    /// How long an orderly stop may take before the process is killed. The store may wait for transactions
+    /// (tikv.txn.drain-timeout).
     /// </summary>
     private static readonly TimeSpan _stopTimeout = TimeSpan.FromSeconds(60);
 

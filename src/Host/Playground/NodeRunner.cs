@@ -4,8 +4,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// Runs in the process that <see cref="NodeProcess"/> starts: serves until standard input is closed or has the command to stop. Each line
-/// gets one answer.
+/// Runs in the process that <see cref="NodeProcess"/> starts: serves until standard input is closed or has the command
+/// to stop. Each line gets one answer.
 /// </summary>
 internal sealed class NodeRunner
 {
@@ -45,7 +45,9 @@ internal sealed class NodeRunner
         _node = new PlaygroundNode(number, root, options, output.Alert);
     }
 
-    /// <exception cref="StorageException">The store cannot be opened, or its files were later found to be damaged.</exception>
+    /// <exception cref="StorageException">
+    /// The store cannot be opened, or its files were later found to be damaged.
+    /// </exception>
     public async Task RunAsync(TextReader commands, CancellationToken cancellation)
     {
         // The parent waits for this answer after it has started the process.

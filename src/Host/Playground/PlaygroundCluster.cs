@@ -10,8 +10,9 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// Runs a cluster on this machine. Each store is an actor system with its own data directory and port, in this process or in its own, and
-/// the stores communicate through Akka.Remote on loopback. Commands on standard input stop and start single stores.
+/// Runs a cluster on this machine. Each store is an actor system with its own data directory and port, in this process
+/// or in its own, and the stores communicate through Akka.Remote on loopback. Commands on standard input stop and start
+/// single stores.
 /// </summary>
 internal sealed class PlaygroundCluster : IAsyncDisposable
 {
@@ -127,7 +128,9 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
             ? string.Create(CultureInfo.InvariantCulture, $"node {node.Number} is process {process}")
             : $"node {node.Number} is in this process";
 
-    /// <summary>Starts all stores that can start. The others are reported, and the cluster serves without them.</summary>
+    /// <summary>
+    /// Starts all stores that can start. The others are reported, and the cluster serves without them.
+    /// </summary>
     /// <exception cref="CommandException">The cluster can't serve without the stores that failed.</exception>
     private async Task StartAsync()
     {
@@ -190,7 +193,9 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Waits until clients are served and a linearizable read succeeds: then there is a leader that a majority follows.</summary>
+    /// <summary>
+    /// Waits until clients are served and a linearizable read succeeds: then there is a leader that a majority follows.
+    /// </summary>
     private async Task ServingAsync(IReadOnlyCollection<IPlaygroundNode> running, CancellationToken cancellation)
     {
         try
@@ -244,7 +249,9 @@ internal sealed class PlaygroundCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Waits for a step of the start. If that takes long, tells the user now and then what is missing.</summary>
+    /// <summary>
+    /// Waits for a step of the start. If that takes long, tells the user now and then what is missing.
+    /// </summary>
     private async Task WaitAsync(Task step, Func<Task<string>> missing)
     {
         while (await Task.WhenAny(step, Task.Delay(_reportInterval)) != step)

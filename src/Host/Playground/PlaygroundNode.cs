@@ -14,7 +14,9 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>Runs one store of a playground as an actor system in this process.</summary>
-/// <param name="messages">Receives the reason when the actor system restarts or the store is down. Called on any thread.</param>
+/// <param name="messages">
+/// Receives the reason when the actor system restarts or the store is down. Called on any thread.
+/// </param>
 internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions options, Action<string> messages)
     : IPlaygroundNode
 {
@@ -40,7 +42,9 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
     public static string DirectoryOf(string root, int number) =>
         Path.Combine(root, string.Create(CultureInfo.InvariantCulture, $"store-{number}"));
 
-    /// <summary>Returns the number of PD nodes in the cluster whose data is in a directory; 0 if none is recorded yet.</summary>
+    /// <summary>
+    /// Returns the number of PD nodes in the cluster whose data is in a directory; 0 if none is recorded yet.
+    /// </summary>
     public static int CountPds(string root, int stores) =>
         Enumerable.Range(1, stores).Count(n => StoreEngines.PeekMetaMembership(DirectoryOf(root, n)) is not null);
 
@@ -96,8 +100,8 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
     }
 
     /// <summary>
-    /// Returns the checksum of every region with a peer on this store, as <c>REGION@APPLIED-INDEX=CHECKSUM/KEYS</c>, separated by blanks.
-    /// Empty while the engines are closed.
+    /// Returns the checksum of every region with a peer on this store, as <c>REGION@APPLIED-INDEX=CHECKSUM/KEYS</c>,
+    /// separated by blanks. Empty while the engines are closed.
     /// </summary>
     public string Checksums()
     {

@@ -9,7 +9,9 @@ internal sealed record PlaygroundOptions
 {
     public required int Stores { get; init; }
 
-    /// <summary>How many nodes may run PD, counted from the first one. These are the members of the meta group.</summary>
+    /// <summary>
+    /// How many nodes may run PD, counted from the first one. These are the members of the meta group.
+    /// </summary>
     public required int Pds { get; init; }
 
     /// <summary>Returns how many nodes may run PD by default.</summary>
@@ -27,7 +29,8 @@ internal sealed record PlaygroundOptions
     public required int PortOffset { get; init; }
 
     /// <summary>
-    /// The port by which others reach each store, if they connect through a relay. Empty if they connect to the store's own port.
+    /// The port by which others reach each store, if they connect through a relay. Empty if they connect to the store's
+    /// own port.
     /// </summary>
     public IReadOnlyList<int> PublicPorts { get; init; } = [];
 

@@ -3,7 +3,9 @@ using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Playground;
 
-/// <summary>Executes the lines on a playground's standard input, which stop and start nodes and sites, and cut sites off.</summary>
+/// <summary>
+/// Executes the lines on a playground's standard input, which stop and start nodes and sites, and cut sites off.
+/// </summary>
 /// <param name="links">Null if the playground has no sites.</param>
 internal sealed class PlaygroundPrompt(
     IReadOnlyList<IPlaygroundNode> nodes,
@@ -13,7 +15,8 @@ internal sealed class PlaygroundPrompt(
 )
 {
     /// <summary>
-    /// Executes commands until it is cancelled. Without a terminal standard input may be closed at once, which doesn't end the cluster.
+    /// Executes commands until it is cancelled. Without a terminal standard input may be closed at once, which doesn't
+    /// end the cluster.
     /// </summary>
     public async Task RunAsync(TextReader commands, CancellationToken cancellation)
     {
@@ -100,7 +103,8 @@ internal sealed class PlaygroundPrompt(
         foreach (var node in named)
         {
             var process = node is { IsRunning: true, ProcessId: { } id } ? $" (process {id})" : "";
-            // Name the address, by which the store is found in the lists of the cluster. Its id may differ from its number.
+            // Name the address, by which the store is found in the lists of the cluster. Its id may differ from its
+            // number.
             output.Message(
                 $"node {node.Number} is {(node.IsRunning ? "running" : "stopped")}{process}: {node.Endpoint}"
             );

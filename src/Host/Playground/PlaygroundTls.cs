@@ -3,7 +3,9 @@ using TiKvActors.Host.Certificates;
 
 namespace TiKvActors.Host.Playground;
 
-/// <summary>The certificates of <c>playground --tls</c>: a lasting authority, and new ones for the nodes and a user.</summary>
+/// <summary>
+/// The certificates of <c>playground --tls</c>: a lasting authority, and new ones for the nodes and a user.
+/// </summary>
 internal sealed class PlaygroundTls
 {
     private const string Node = "node";

@@ -69,7 +69,9 @@ internal sealed partial class SiteLayout
 
     public int Stores => _nodes.Count;
 
-    /// <summary>The safest plan that the nodes allow, with the first site as the primary one; null if they allow none.</summary>
+    /// <summary>
+    /// The safest plan that the nodes allow, with the first site as the primary one; null if they allow none.
+    /// </summary>
     public SitePlan? Plan =>
         new (SurvivalGoal Goal, int Voters)[] { (SurvivalGoal.Site, 5), (SurvivalGoal.Site, 3), (SurvivalGoal.Node, 3) }
             .Select(choice => new SitePlan(Names, Names[0], choice.Goal, choice.Voters))

@@ -6,12 +6,15 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Playground;
 
 /// <summary>
-/// The network between the sites of a playground. Nodes reach each other through relays, which delay data and can cut a site off. Clients
-/// connect to the nodes directly.
+/// The network between the sites of a playground. Nodes reach each other through relays, which delay data and can cut a
+/// site off. Clients connect to the nodes directly.
 /// </summary>
 internal sealed class SiteLinks(SiteLayout sites, int portOffset) : IAsyncDisposable
 {
-    /// <summary>The relays' ports follow those of the nodes. They are the same at each start, because the cluster remembers them.</summary>
+    /// <summary>
+    /// The relays' ports follow those of the nodes. They are the same at each start, because the cluster remembers
+    /// them.
+    /// </summary>
     private const int PortDistance = 10;
 
     private readonly Network _network = new(sites);
@@ -55,7 +58,9 @@ internal sealed class SiteLinks(SiteLayout sites, int portOffset) : IAsyncDispos
             await relay.DisposeAsync();
     }
 
-    /// <summary>Looks at Akka.Remote's handshake, which begins each connection and has the address of the sender.</summary>
+    /// <summary>
+    /// Looks at Akka.Remote's handshake, which begins each connection and has the address of the sender.
+    /// </summary>
     /// <returns>Null if the sender is no node of the playground.</returns>
     private async Task<Party?> FindSenderAsync(Socket connection)
     {

@@ -83,7 +83,9 @@ internal sealed class TidbProcess(string program, string directory, int portOffs
         }
     }
 
-    /// <summary>Waits until TiDB has ended, and describes how. It quotes the log, which a temporary playground removes.</summary>
+    /// <summary>
+    /// Waits until TiDB has ended, and describes how. It quotes the log, which a temporary playground removes.
+    /// </summary>
     public async Task<string> EndedAsync(CancellationToken cancellation)
     {
         await _process!.WaitForExitAsync(cancellation);
@@ -95,7 +97,9 @@ internal sealed class TidbProcess(string program, string directory, int portOffs
         return $"TiDB has ended with exit code {_process.ExitCode}{(reason is null ? "" : $": {reason}")}";
     }
 
-    /// <summary>Lets TiDB give up its leases while the cluster runs. Otherwise its next start would wait for them to expire.</summary>
+    /// <summary>
+    /// Lets TiDB give up its leases while the cluster runs. Otherwise its next start would wait for them to expire.
+    /// </summary>
     public async ValueTask DisposeAsync()
     {
         using var process = _process;

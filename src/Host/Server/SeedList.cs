@@ -13,12 +13,16 @@ internal static partial class SeedList
     private const string Loopback = "127.0.0.1";
 
     /// <summary>
-    /// Returns the members as <c>id@host:port</c>. Seeds with ids keep them. Others are numbered in the order of their addresses, so that
-    /// every node assigns the same ids, in whatever order it lists the seeds.
+    /// Returns the members as <c>id@host:port</c>. Seeds with ids keep them. Others are numbered in the order of their
+    /// addresses, so that every node assigns the same ids, in whatever order it lists the seeds.
     /// </summary>
     /// <param name="seeds"><c>host:port</c>, <c>id@host:port</c> or <c>akka.tcp://tikv@host:port</c>.</param>
-    /// <param name="host">The node's own host. If it is a name of the loopback address, seeds on loopback get the same name.</param>
-    /// <param name="founders">The first members of the meta group, if the node's directory belongs to one: they keep their ids.</param>
+    /// <param name="host">
+    /// The node's own host. If it is a name of the loopback address, seeds on loopback get the same name.
+    /// </param>
+    /// <param name="founders">
+    /// The first members of the meta group, if the node's directory belongs to one: they keep their ids.
+    /// </param>
     /// <exception cref="CommandException">A seed is malformed, or only some of the seeds have an id.</exception>
     public static IReadOnlyList<string> Number(
         IEnumerable<string> seeds,
@@ -84,7 +88,9 @@ internal static partial class SeedList
         return new MetaMember { Id = id, Address = NetworkAddress.Join(isLoopback ? host : name, port) };
     }
 
-    /// <summary>Returns a key that sorts 10.0.0.9 before 10.0.0.10, and is the same for both names of the loopback address.</summary>
+    /// <summary>
+    /// Returns a key that sorts 10.0.0.9 before 10.0.0.10, and is the same for both names of the loopback address.
+    /// </summary>
     private static string SortKey(string address)
     {
         var key = address.ToLowerInvariant();

@@ -11,7 +11,8 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Host.Server;
 
 /// <summary>
-/// The options of <c>tkv server</c>. Flags win over environment variables, these over files, and these over the defaults.
+/// The options of <c>tkv server</c>. Flags win over environment variables, these over files, and these over the
+/// defaults.
 /// </summary>
 internal sealed record ServerOptions
 {
@@ -40,7 +41,9 @@ internal sealed record ServerOptions
     /// <summary>The format of the log, text or json; null for the one in the configuration.</summary>
     public string? LogFormat { get; init; }
 
-    /// <summary>The roles, separated by commas. With <c>auto</c>, the seeds decide, so all nodes can have the same options.</summary>
+    /// <summary>
+    /// The roles, separated by commas. With <c>auto</c>, the seeds decide, so all nodes can have the same options.
+    /// </summary>
     public string? Roles { get; init; }
 
     public string? DataDirectory { get; init; }
@@ -58,7 +61,9 @@ internal sealed record ServerOptions
 
     public int PortOffset { get; init; }
 
-    /// <summary>Whether TiKV's own clients are served. False wins over <c>tikv.grpc.enabled</c>; true leaves it to that setting.</summary>
+    /// <summary>
+    /// Whether TiKV's own clients are served. False wins over <c>tikv.grpc.enabled</c>; true leaves it to that setting.
+    /// </summary>
     public bool HasGrpc { get; init; } = true;
 
     /// <summary>Whether ports that other machines reach may have no TLS. True wins over the configuration.</summary>

@@ -23,7 +23,9 @@ internal sealed class ServerRun(ServerOptions options, Output output)
 
     /// <summary>Serves until it is cancelled.</summary>
     /// <exception cref="CommandException">The port cannot be used, or the settings are invalid.</exception>
-    /// <exception cref="StorageException">The data directory cannot be used, or the store's files are found to be damaged.</exception>
+    /// <exception cref="StorageException">
+    /// The data directory cannot be used, or the store's files are found to be damaged.
+    /// </exception>
     public async Task RunAsync(CancellationToken cancellation)
     {
         var watch = Stopwatch.StartNew();
@@ -67,7 +69,8 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     }
 
     /// <summary>
-    /// Waits until the cluster can spare the node. The time is limited, because the other nodes may have stopped for good.
+    /// Waits until the cluster can spare the node. The time is limited, because the other nodes may have stopped for
+    /// good.
     /// </summary>
     private async Task WaitUntilSafeAsync(TikvHost host)
     {
@@ -91,7 +94,9 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         }
     }
 
-    /// <summary>Waits until the names on which the node listens resolve. Only then is it known whether their ports need TLS.</summary>
+    /// <summary>
+    /// Waits until the names on which the node listens resolve. Only then is it known whether their ports need TLS.
+    /// </summary>
     /// <returns>False if the node was stopped meanwhile.</returns>
     private async Task<bool> WaitForNamesAsync(TikvNodeOptions node, CancellationToken cancellation)
     {
@@ -134,8 +139,8 @@ internal sealed class ServerRun(ServerOptions options, Output output)
     }
 
     /// <summary>
-    /// Checks that the seeds name this node as it names itself. Other nodes reach it only by that name; with another one it would wait for
-    /// itself forever.
+    /// Checks that the seeds name this node as it names itself. Other nodes reach it only by that name; with another
+    /// one it would wait for itself forever.
     /// </summary>
     private static async Task CheckNameAsync(TikvNodeOptions node, CancellationToken cancellation)
     {

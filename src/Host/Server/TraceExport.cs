@@ -9,8 +9,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Server;
 
 /// <summary>
-/// Sends the spans of this process to a collector by OTLP, as long as a node uses it. The nodes of a process share one exporter, because
-/// each exporter would get the spans of all of them. Thread-safe.
+/// Sends the spans of this process to a collector by OTLP, as long as a node uses it. The nodes of a process share one
+/// exporter, because each exporter would get the spans of all of them. Thread-safe.
 /// </summary>
 internal sealed class TraceExport : IDisposable
 {
@@ -41,7 +41,9 @@ internal sealed class TraceExport : IDisposable
         return user;
     }
 
-    /// <summary>Ends this use. The last one sends the remaining spans, and waits a few seconds at most for that.</summary>
+    /// <summary>
+    /// Ends this use. The last one sends the remaining spans, and waits a few seconds at most for that.
+    /// </summary>
     public void Dispose()
     {
         lock (_gate)

@@ -3,8 +3,8 @@ using System.Text.RegularExpressions;
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>
-/// Rewrites the remedies in the libraries' messages for users of the command line. A library names a call or a setting, because an
-/// application has no <c>./tkv</c>.
+/// Rewrites the remedies in the libraries' messages for users of the command line. A library names a call or a setting,
+/// because an application has no <c>./tkv</c>.
 /// </summary>
 internal static class CommandHints
 {
@@ -47,10 +47,14 @@ internal static class CommandHints
         (@"(listed in|check) tikv\.meta\.members", "$1 --seed (tikv.meta.members)"),
     ];
 
-    /// <summary>The parsed patterns. .NET's own cache is too small for them, and the console rewrites hundreds of texts.</summary>
+    /// <summary>
+    /// The parsed patterns. .NET's own cache is too small for them, and the console rewrites hundreds of texts.
+    /// </summary>
     private static readonly Regex[] _patterns = Array.ConvertAll(_hints, hint => new Regex(hint.Pattern));
 
-    /// <summary>Returns the message with commands and options in place of the calls and settings that it recommends.</summary>
+    /// <summary>
+    /// Returns the message with commands and options in place of the calls and settings that it recommends.
+    /// </summary>
     public static string Apply(string message) =>
         _hints.Index().Aggregate(message, (text, hint) => _patterns[hint.Index].Replace(text, hint.Item.Replacement));
 }

@@ -7,7 +7,9 @@ namespace TiKvActors.Host.Terminal;
 /// <summary>Recognizes a node whose host the user names differently than the cluster does.</summary>
 internal static class HostNames
 {
-    /// <summary>Finds the only address, <c>host:port</c>, that leads to the same machine and port as the given one.</summary>
+    /// <summary>
+    /// Finds the only address, <c>host:port</c>, that leads to the same machine and port as the given one.
+    /// </summary>
     /// <returns>Null if there is none, or more than one.</returns>
     public static async Task<string?> FindAsync(
         string given,

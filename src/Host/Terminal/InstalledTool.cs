@@ -3,10 +3,15 @@ using System.Text;
 
 namespace TiKvActors.Host.Terminal;
 
-/// <summary>Adapts help and messages to a program that was installed as a .NET tool. Its user types <c>tkv</c>, not <c>./tkv</c>.</summary>
+/// <summary>
+/// Adapts help and messages to a program that was installed as a .NET tool. Its user types <c>tkv</c>, not
+/// <c>./tkv</c>.
+/// </summary>
 internal static class InstalledTool
 {
-    /// <summary>True if the process is the tool's own executable. The repository's script starts the program with <c>dotnet</c>.</summary>
+    /// <summary>
+    /// True if the process is the tool's own executable. The repository's script starts the program with <c>dotnet</c>.
+    /// </summary>
     public static bool IsRunning { get; } = Path.GetFileNameWithoutExtension(Environment.ProcessPath) == "tkv";
 
     /// <summary>Rewords the descriptions of a command, and of all that belongs to it.</summary>

@@ -4,7 +4,8 @@ namespace TiKvActors.Host.Terminal;
 internal static class Lines
 {
     /// <summary>
-    /// Reads the next line. A read from a terminal ends only with a line: if it is cancelled, it is left running on a thread of the pool.
+    /// Reads the next line. A read from a terminal ends only with a line: if it is cancelled, it is left running on a
+    /// thread of the pool.
     /// </summary>
     /// <returns>Null at the end of the input.</returns>
     /// <exception cref="OperationCanceledException"/>

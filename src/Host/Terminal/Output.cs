@@ -4,8 +4,8 @@ using Spectre.Console;
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>
-/// Prints a command's output. Results go to standard output: tables for people, or one JSON document or JSON lines with <c>--json</c>.
-/// Messages and progress go to standard error.
+/// Prints a command's output. Results go to standard output: tables for people, or one JSON document or JSON lines with
+/// <c>--json</c>. Messages and progress go to standard error.
 /// </summary>
 internal sealed class Output(TextWriter results, TextWriter messages, bool json)
 {
@@ -53,7 +53,9 @@ internal sealed class Output(TextWriter results, TextWriter messages, bool json)
         console.Write(table);
     }
 
-    /// <summary>Returns a console that prints results in the terminal's width and colours, or else plainly in 80 columns.</summary>
+    /// <summary>
+    /// Returns a console that prints results in the terminal's width and colours, or else plainly in 80 columns.
+    /// </summary>
     internal IAnsiConsole CreateScreen()
     {
         var screen = AnsiConsole.Create(
@@ -77,8 +79,8 @@ internal sealed class Output(TextWriter results, TextWriter messages, bool json)
     }
 
     /// <summary>
-    /// Tables are never wrapped: a key that is cut at the edge of the terminal can't be copied. There is room for the largest value,
-    /// escaped.
+    /// Tables are never wrapped: a key that is cut at the edge of the terminal can't be copied. There is room for the
+    /// largest value, escaped.
     /// </summary>
     private sealed class WideOutput(TextWriter writer) : IAnsiConsoleOutput
     {

@@ -7,7 +7,9 @@ namespace TiKvActors.Host.Terminal;
 internal static class PortInUse
 {
     /// <param name="host">The host on which the actor protocol listens.</param>
-    /// <returns>A message if another program listens on one of the node's ports; null if the failure has another cause.</returns>
+    /// <returns>
+    /// A message if another program listens on one of the node's ports; null if the failure has another cause.
+    /// </returns>
     public static string? Describe(Exception e, string host, int port)
     {
         if (e is PortInUseException other)

@@ -4,8 +4,8 @@ using System.Globalization;
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>
-/// Shows the progress of work that takes longer than a second, on standard error: on a terminal as one line that is redrawn, elsewhere as a
-/// new line every ten seconds. Not thread-safe.
+/// Shows the progress of work that takes longer than a second, on standard error: on a terminal as one line that is
+/// redrawn, elsewhere as a new line every ten seconds. Not thread-safe.
 /// </summary>
 internal sealed class ProgressLine(TextWriter messages, string what, long? totalBytes, bool terminal)
 {

@@ -4,7 +4,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>What has yet to move until a cluster follows its plans for sites.</summary>
-/// <param name="Replicas">The number of regions whose replicas are not as their rules want, by the most frequent problem.</param>
+/// <param name="Replicas">
+/// The number of regions whose replicas are not as their rules want, by the most frequent problem.
+/// </param>
 /// <param name="Leaders">The number of regions without a leader in the right place.</param>
 /// <param name="PdSite">The site in which PD runs; empty if its node has none.</param>
 /// <param name="MovesPd">Whether PD could run in the primary site, but doesn't.</param>
@@ -13,7 +15,9 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
 {
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>A store that has just returned gets no leaders for a while, and a failed transfer is not repeated at once.</summary>
+    /// <summary>
+    /// A store that has just returned gets no leaders for a while, and a failed transfer is not repeated at once.
+    /// </summary>
     private static readonly TimeSpan _leastPatience = TimeSpan.FromSeconds(30);
 
     public bool IsDone => this is { Replicas: 0, Leaders: 0, MovesPd: false };

@@ -1,8 +1,8 @@
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>
-/// Tells whether a command that waits for the cluster is getting anywhere. Numbers that only go up and down, as they do while regions
-/// split and merge, are no progress.
+/// Tells whether a command that waits for the cluster is getting anywhere. Numbers that only go up and down, as they do
+/// while regions split and merge, are no progress.
 /// </summary>
 /// <param name="patience">How long to wait for the next progress.</param>
 internal sealed class StallWatch(TimeSpan patience, TimeProvider time)
@@ -11,7 +11,9 @@ internal sealed class StallWatch(TimeSpan patience, TimeProvider time)
     private readonly List<long[]> _best = [];
     private long _lastProgress;
 
-    /// <summary>Records a state. It is progress unless an earlier state was at least as good in every respect.</summary>
+    /// <summary>
+    /// Records a state. It is progress unless an earlier state was at least as good in every respect.
+    /// </summary>
     /// <param name="left">How much is left of each kind of work.</param>
     /// <returns>Whether there was no progress for too long.</returns>
     public bool HasStalled(params long[] left)

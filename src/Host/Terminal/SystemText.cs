@@ -4,8 +4,9 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>
-/// Refuses arguments and environment variables that are not UTF-8. .NET replaces invalid bytes by U+FFFD, so two different keys could
-/// become the same. The operating system's own copy shows whether a U+FFFD was typed or replaces a byte.
+/// Refuses arguments and environment variables that are not UTF-8. .NET replaces invalid bytes by U+FFFD, so two
+/// different keys could become the same. The operating system's own copy shows whether a U+FFFD was typed or replaces a
+/// byte.
 /// </summary>
 internal static class SystemText
 {
@@ -42,7 +43,9 @@ internal static class SystemText
             : value;
     }
 
-    /// <param name="original">The original bytes. Null if the system doesn't provide them: then any U+FFFD is refused.</param>
+    /// <param name="original">
+    /// The original bytes. Null if the system doesn't provide them: then any U+FFFD is refused.
+    /// </param>
     /// <returns>Null if <paramref name="text"/> is what the user gave.</returns>
     internal static string? FindEncodingError(string name, string text, byte[]? original)
     {

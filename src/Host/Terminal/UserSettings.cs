@@ -16,9 +16,14 @@ internal static class UserSettings
         .Reference()
         .WithFallback(new TikvNodeOptions().ToConfig());
 
-    /// <summary>Returns the settings of --set and --config. Single settings win over files, and an earlier file over a later one.</summary>
+    /// <summary>
+    /// Returns the settings of --set and --config. Single settings win over files, and an earlier file over a later
+    /// one.
+    /// </summary>
     /// <param name="settings">Each of the form <c>key=value</c>.</param>
-    /// <exception cref="CommandException">A setting or file is invalid, or has an unknown name under <c>tikv</c>.</exception>
+    /// <exception cref="CommandException">
+    /// A setting or file is invalid, or has an unknown name under <c>tikv</c>.
+    /// </exception>
     public static IReadOnlyList<SettingSource> Sources(IEnumerable<string> settings, IEnumerable<string> files) =>
         [
             .. settings.Select(setting => new SettingSource(SettingOrigins.CommandLine, ParseSetting(setting))),
@@ -84,7 +89,8 @@ internal static class UserSettings
         {
             if (including.Contains(file))
                 throw new FormatException("the file includes itself");
-            // Substitutions are resolved within the file. Akka would look for them under a wrong path in the including one.
+            // Substitutions are resolved within the file. Akka would look for them under a wrong path in the including
+            // one.
             return new HoconRoot(ReadFile(file, including).Root, []);
         }
         catch (Exception e) when (IsOfFile(e))

@@ -4,8 +4,9 @@ using System.Text.Unicode;
 namespace TiKvActors.Host.Terminal;
 
 /// <summary>
-/// Reads the lines of a file or of standard input as UTF-8, whatever the locale. A byte that is not UTF-8 becomes a lone surrogate, which
-/// no valid text contains. <see cref="Protocol.Keys.KeyText.Parse"/> refuses it, and the other lines can still be read.
+/// Reads the lines of a file or of standard input as UTF-8, whatever the locale. A byte that is not UTF-8 becomes a
+/// lone surrogate, which no valid text contains. <see cref="Protocol.Keys.KeyText.Parse"/> refuses it, and the other
+/// lines can still be read.
 /// </summary>
 /// <param name="typed">Whether the stream is a terminal, where .NET has already replaced such bytes by U+FFFD.</param>
 internal sealed class Utf8Lines(Stream stream, bool typed = false) : TextReader

@@ -3,11 +3,12 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Host.Transfer;
 
 /// <summary>
-/// Reads lines and stores them in batches, several at a time. If two lines have the same key, the later one wins: before a key is stored
-/// again, the importer waits for its earlier batch.
+/// Reads lines and stores them in batches, several at a time. If two lines have the same key, the later one wins:
+/// before a key is stored again, the importer waits for its earlier batch.
 /// </summary>
 /// <remarks>
-/// Everything up to <see cref="ImportedLines"/> is acknowledged. Puts are idempotent, so an interrupted import can continue from there.
+/// Everything up to <see cref="ImportedLines"/> is acknowledged. Puts are idempotent, so an interrupted import can
+/// continue from there.
 /// </remarks>
 /// <param name="hex">Whether keys and values in the lines are hexadecimal.</param>
 internal sealed class Importer(Importer.Put put, Action<long, long> progress, bool hex = false, bool allowsTtl = true)

@@ -6,7 +6,8 @@ using TiKvActors.Hosting.Grpc.Services;
 namespace TiKvActors.Hosting.Grpc;
 
 /// <summary>
-/// gzip that refuses a message as soon as its inflated part exceeds a limit. The gRPC package limits only the compressed length.
+/// gzip that refuses a message as soon as its inflated part exceeds a limit. The gRPC package limits only the
+/// compressed length.
 /// </summary>
 internal sealed class BoundedGzip(int maxBytes) : ICompressionProvider
 {

@@ -24,8 +24,9 @@ using TikvRpc = TiKvActors.Protocol.Tikvpb.Tikv;
 namespace TiKvActors.Hosting.Grpc;
 
 /// <summary>
-/// The ports on which a node serves clients: PD's port, and two for the store if the node has one. They open at once, but calls to TiKV and
-/// PD fail with UNAVAILABLE until the node can answer them quickly (<see cref="Serving"/>). Thread-safe.
+/// The ports on which a node serves clients: PD's port, and two for the store if the node has one. They open at once,
+/// but calls to TiKV and PD fail with UNAVAILABLE until the node can answer them quickly (<see cref="Serving"/>).
+/// Thread-safe.
 /// </summary>
 internal sealed class GrpcNode : IAsyncDisposable
 {
@@ -35,8 +36,8 @@ internal sealed class GrpcNode : IAsyncDisposable
     private static readonly TimeSpan _startTimeout = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// The same for a store that was part of a cluster before. Clients that know its regions don't need PD, and PD may run on stores that
-    /// are down.
+    /// The same for a store that was part of a cluster before. Clients that know its regions don't need PD, and PD may
+    /// run on stores that are down.
     /// </summary>
     private static readonly TimeSpan _knownStoreStartTimeout = TimeSpan.FromSeconds(1);
 
@@ -80,7 +81,9 @@ internal sealed class GrpcNode : IAsyncDisposable
     /// <summary>The way to the store for clients in this process; null on a node without a store.</summary>
     internal LocalStore? LocalStore { get; private set; }
 
-    /// <param name="system">Returns the node's actor system, which runs <see cref="Tikv"/>. It may return another one at each call.</param>
+    /// <param name="system">
+    /// Returns the node's actor system, which runs <see cref="Tikv"/>. It may return another one at each call.
+    /// </param>
     /// <returns>The node, once its ports are open.</returns>
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
     /// <exception cref="IOException">A port or the certificates cannot be used.</exception>
@@ -104,8 +107,8 @@ internal sealed class GrpcNode : IAsyncDisposable
     }
 
     /// <summary>
-    /// Closes the ports. If the node has handed over its regions, the store's port stays open for as long as clients need it to learn of
-    /// the new leaders.
+    /// Closes the ports. If the node has handed over its regions, the store's port stays open for as long as clients
+    /// need it to learn of the new leaders.
     /// </summary>
     public ValueTask DisposeAsync()
     {
@@ -114,7 +117,8 @@ internal sealed class GrpcNode : IAsyncDisposable
     }
 
     /// <summary>
-    /// Finds the addresses of PD for a client in this process: the node's own port, if it serves PD, and those that PD names.
+    /// Finds the addresses of PD for a client in this process: the node's own port, if it serves PD, and those that PD
+    /// names.
     /// </summary>
     /// <returns>host:port of each. Empty if PD did not answer in time.</returns>
     internal async Task<IReadOnlyList<string>> FindPdAsync(TimeSpan timeout, CancellationToken cancellation)

@@ -54,7 +54,9 @@ internal sealed record GrpcNodeSettings(
 
     private int? AdvertisedStatusPort { get; init; }
 
-    /// <param name="system">The configuration of an actor system; what it does not set comes from reference.conf.</param>
+    /// <param name="system">
+    /// The configuration of an actor system; what it does not set comes from reference.conf.
+    /// </param>
     /// <exception cref="ConfigurationException">A value is out of its range; the message names the key.</exception>
     public static GrpcNodeSettings From(Config system)
     {

@@ -20,8 +20,8 @@ internal sealed class GrpcServer : IAsyncDisposable
     private static readonly TimeSpan _firstBytesTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// How long calls under way may still take when the server stops. Their deadlines may be far away, and the actors that should answer
-    /// may be gone.
+    /// How long calls under way may still take when the server stops. Their deadlines may be far away, and the actors
+    /// that should answer may be gone.
     /// </summary>
     private static readonly TimeSpan _lastAnswersTimeout = TimeSpan.FromSeconds(2);
 
@@ -38,7 +38,9 @@ internal sealed class GrpcServer : IAsyncDisposable
 
     /// <param name="isServing">Returns what health checks answer.</param>
     /// <param name="pages">Maps the HTTP pages.</param>
-    /// <param name="report">Called, on any thread, when a handler fails or when changed certificates cannot be read.</param>
+    /// <param name="report">
+    /// Called, on any thread, when a handler fails or when changed certificates cannot be read.
+    /// </param>
     /// <param name="hostKey">The name of the setting for the host, for error messages.</param>
     /// <param name="portKey">The name of the setting for the port.</param>
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
@@ -77,7 +79,9 @@ internal sealed class GrpcServer : IAsyncDisposable
         return new GrpcServer(web, endpoint!.IPEndPoint?.Port ?? 0);
     }
 
-    /// <summary>Returns the routes for pages. The route, and not a header that a client chooses, tells a page from a gRPC call.</summary>
+    /// <summary>
+    /// Returns the routes for pages. The route, and not a header that a client chooses, tells a page from a gRPC call.
+    /// </summary>
     private static IEndpointRouteBuilder GuardPages(WebApplication web, GrpcSettings settings)
     {
         if (settings.Access is not { } access)
@@ -91,8 +95,8 @@ internal sealed class GrpcServer : IAsyncDisposable
     }
 
     /// <summary>
-    /// Keeps a call with a large response open until the client has taken it. Otherwise a unary call would end, and release the memory that
-    /// it has reserved, while Kestrel still holds its whole response.
+    /// Keeps a call with a large response open until the client has taken it. Otherwise a unary call would end, and
+    /// release the memory that it has reserved, while Kestrel still holds its whole response.
     /// </summary>
     private static async Task ServeUntilSentAsync(HttpContext context, RequestDelegate serve)
     {
@@ -102,7 +106,9 @@ internal sealed class GrpcServer : IAsyncDisposable
             await body.FlushAsync().ConfigureAwait(false);
     }
 
-    /// <summary>Ends all streams and waits a moment for other calls. Calls that are still open then lose their connection.</summary>
+    /// <summary>
+    /// Ends all streams and waits a moment for other calls. Calls that are still open then lose their connection.
+    /// </summary>
     public async ValueTask DisposeAsync()
     {
         using var patience = new CancellationTokenSource(_lastAnswersTimeout);

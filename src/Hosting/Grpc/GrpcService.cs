@@ -6,7 +6,9 @@ using TiKvActors.Protocol.Serialization;
 
 namespace TiKvActors.Hosting.Grpc;
 
-/// <summary>A gRPC service: its description, and the generated code that binds its methods to an implementation.</summary>
+/// <summary>
+/// A gRPC service: its description, and the generated code that binds its methods to an implementation.
+/// </summary>
 internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceBinderBase> Bind)
 {
     /// <param name="guard">Checks every call; null if the server checks no access.</param>
@@ -19,8 +21,8 @@ internal sealed record GrpcService(ServiceDescriptor Descriptor, Action<ServiceB
     }
 
     /// <summary>
-    /// Replaces the generated parsing of requests. That trusts the lengths in nested messages, so a hostile message can make it
-    /// allocate gigabytes.
+    /// Replaces the generated parsing of requests. That trusts the lengths in nested messages, so a hostile message can
+    /// make it allocate gigabytes.
     /// </summary>
     private sealed class Binder(ServerServiceDefinition.Builder definition, CallGuard? guard, StreamEnds ends)
         : ServiceBinderBase

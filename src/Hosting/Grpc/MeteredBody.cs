@@ -9,9 +9,9 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Hosting.Grpc;
 
 /// <summary>
-/// Limits the memory of requests that have partly arrived. The gRPC package collects a whole message before a service sees it, for any
-/// number of calls at once. A call that finds no room fails with RESOURCE_EXHAUSTED. It can't wait, because its unread bytes would block
-/// the other calls of its connection.
+/// Limits the memory of requests that have partly arrived. The gRPC package collects a whole message before a service
+/// sees it, for any number of calls at once. A call that finds no room fails with RESOURCE_EXHAUSTED. It can't wait,
+/// because its unread bytes would block the other calls of its connection.
 /// </summary>
 internal sealed class MeteredBody(PipeReader inner, MemoryAccount memory) : PipeReader, IRequestBodyPipeFeature
 {

@@ -5,9 +5,9 @@ using TiKvActors.Hosting.Grpc.Services;
 namespace TiKvActors.Hosting.Grpc;
 
 /// <summary>
-/// Ends streams when the server stops, which would otherwise wait for them. Clients then open new streams on other nodes. Also ends a
-/// stream whose caller has lost a grant. Handlers write to a stream without a cancellation token: if such a token is cancelled, the gRPC
-/// package resets the stream, and the client gets no status.
+/// Ends streams when the server stops, which would otherwise wait for them. Clients then open new streams on other
+/// nodes. Also ends a stream whose caller has lost a grant. Handlers write to a stream without a cancellation token: if
+/// such a token is cancelled, the gRPC package resets the stream, and the client gets no status.
 /// </summary>
 /// <param name="guard">Null if the server checks no access.</param>
 internal sealed class StreamEnds(CallGuard? guard, CancellationToken stopping)

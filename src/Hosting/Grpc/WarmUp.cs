@@ -10,12 +10,14 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Hosting.Grpc;
 
 /// <summary>
-/// Makes the calls with which clients begin, before clients are served. The first calls of a process take longer, because their code is
-/// compiled then, and some clients give up after 200 ms. Nothing is written.
+/// Makes the calls with which clients begin, before clients are served. The first calls of a process take longer,
+/// because their code is compiled then, and some clients give up after 200 ms. Nothing is written.
 /// </summary>
 internal static class WarmUp
 {
-    /// <summary>The timeout of each call. A node that is too busy to answer itself in this time should not wait any longer.</summary>
+    /// <summary>
+    /// The timeout of each call. A node that is too busy to answer itself in this time should not wait any longer.
+    /// </summary>
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(1);
     private static readonly Lock _gate = new();
     private static Task? _warmUp;
@@ -115,8 +117,8 @@ internal static class WarmUp
             Context = new Context { ApiVersion = mode, Sender = RequestSender.Node },
             Key = key,
         };
-        // This region doesn't exist, so the write is refused. A write that succeeded would decide whether a new cluster of API mode v1 has
-        // raw or transactional keys.
+        // This region doesn't exist, so the write is refused. A write that succeeded would decide whether a new cluster
+        // of API mode v1 has raw or transactional keys.
         var nowhere = new Context
         {
             ApiVersion = mode,

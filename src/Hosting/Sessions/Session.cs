@@ -14,13 +14,14 @@ namespace TiKvActors.Hosting.Sessions;
 ///   New ──Begin──► Open ──Commit or Rollback; fatal error; owner ended or silent; node leaves──► Ended ──► (stops)
 ///    └─────────────────────────(any other request: the session is unknown)─────────────────────────┘
 /// </code>
-/// A failed session stays for a while, so that later requests learn the reason. A session never stops by itself, but asks its shard to stop
-/// it. So no message is lost: the shard delivers later messages to a new session.
+/// A failed session stays for a while, so that later requests learn the reason. A session never stops by itself, but
+/// asks its shard to stop it. So no message is lost: the shard delivers later messages to a new session.
 /// </summary>
 internal sealed class Session : UntypedActor, IWithTimers
 {
     /// <summary>
-    /// The shard's stop message. The shard sends it when the session has asked for it, or when the shard moves to another node.
+    /// The shard's stop message. The shard sends it when the session has asked for it, or when the shard moves to
+    /// another node.
     /// </summary>
     public sealed class Stop
     {
@@ -57,7 +58,9 @@ internal sealed class Session : UntypedActor, IWithTimers
     private TimeSpan _idleTimeout;
     private long _bytes;
 
-    /// <summary>The request that is being carried out; its response arrives as a message. Null if there is none.</summary>
+    /// <summary>
+    /// The request that is being carried out; its response arrives as a message. Null if there is none.
+    /// </summary>
     private ITxnSessionRequest? _current;
 
     private bool _hasToStop;
@@ -197,7 +200,9 @@ internal sealed class Session : UntypedActor, IWithTimers
             StartNextRequest();
     }
 
-    /// <summary>Returns the error for a request that can't be accepted; null if it can. Reserves the memory for a write.</summary>
+    /// <summary>
+    /// Returns the error for a request that can't be accepted; null if it can. Reserves the memory for a write.
+    /// </summary>
     private TxnSessionError? Refusal(ITxnSessionRequest request)
     {
         if (_waiting.Count >= _host.Settings.MaxWaiting)
@@ -265,10 +270,12 @@ internal sealed class Session : UntypedActor, IWithTimers
         End(SessionErrors.Of(Kind.Aborted, $"session {_name} was rolled back, because {why}: begin a new transaction"));
 
     /// <summary>
-    /// Ends the session. Rolls back the transaction unless it is being committed. The request that is being carried out still gets its
-    /// response.
+    /// Ends the session. Rolls back the transaction unless it is being committed. The request that is being carried out
+    /// still gets its response.
     /// </summary>
-    /// <param name="failure">The error for later requests. Ignored while a commit is running, because the commit may still succeed.</param>
+    /// <param name="failure">
+    /// The error for later requests. Ignored while a commit is running, because the commit may still succeed.
+    /// </param>
     private void End(TxnSessionError? failure)
     {
         Become(Ended);
@@ -348,8 +355,8 @@ internal sealed class Session : UntypedActor, IWithTimers
         Timers.StartSingleTimer(IdleTimeout.Instance, IdleTimeout.Instance, _idleTimeout);
 
     /// <summary>
-    /// Returns whether the session can watch the caller: it must be an actor on a member of the cluster. The temporary actors of Ask don't
-    /// count, because they end after each response.
+    /// Returns whether the session can watch the caller: it must be an actor on a member of the cluster. The temporary
+    /// actors of Ask don't count, because they end after each response.
     /// </summary>
     private static bool IsOnClusterMember(IActorRef caller)
     {

@@ -6,7 +6,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Hosting.Sessions;
 
 /// <summary>
-/// The state that the sessions of a node share: the client, the limits on number and memory, and whether the node is leaving. Thread-safe.
+/// The state that the sessions of a node share: the client, the limits on number and memory, and whether the node is
+/// leaving. Thread-safe.
 /// </summary>
 internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
 {
@@ -92,7 +93,9 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
         }
     }
 
-    /// <summary>Waits until all open sessions have ended, at most for the drain timeout. Then rolls back the remaining ones.</summary>
+    /// <summary>
+    /// Waits until all open sessions have ended, at most for the drain timeout. Then rolls back the remaining ones.
+    /// </summary>
     public async Task DrainAsync()
     {
         if (await EndsWithinAsync(settings.DrainTimeout).ConfigureAwait(false))
@@ -107,8 +110,8 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
     }
 
     /// <summary>
-    /// Closes the client. Waits a short time until the locks of ended transactions are removed. Any that remain are removed by the
-    /// transactions that meet them.
+    /// Closes the client. Waits a short time until the locks of ended transactions are removed. Any that remain are
+    /// removed by the transactions that meet them.
     /// </summary>
     public async Task CloseAsync()
     {

@@ -9,9 +9,9 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Hosting.Sessions;
 
 /// <summary>
-/// Creates the names of sessions. The first part is the shard, which determines on which node the session runs; the second is the id that
-/// the caller has chosen. A shard near a key is named after the start of the key's region instead of the key, because the shard coordinator
-/// remembers every shard that ever existed.
+/// Creates the names of sessions. The first part is the shard, which determines on which node the session runs; the
+/// second is the id that the caller has chosen. A shard near a key is named after the start of the key's region instead
+/// of the key, because the shard coordinator remembers every shard that ever existed.
 /// <code>
 ///   x000000616461...-ID    on the node that leads the region of "ada..."
 ///   any17-ID               on the node that has the shard any17

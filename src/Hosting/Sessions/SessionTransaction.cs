@@ -7,8 +7,8 @@ using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 namespace TiKvActors.Hosting.Sessions;
 
 /// <summary>
-/// Carries out the requests of a session, one at a time, with a transaction of the client library. <see cref="End"/> may be called on any
-/// thread.
+/// Carries out the requests of a session, one at a time, with a transaction of the client library. <see cref="End"/>
+/// may be called on any thread.
 /// </summary>
 /// <param name="name">The name of the session.</param>
 /// <param name="maxResponseBytes">The largest response that can reach the caller.</param>
@@ -32,7 +32,8 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
     public bool IsOpen => transaction.IsOpen;
 
     /// <summary>
-    /// Rolls back the transaction as soon as no request is being carried out. A commit that is already running is completed.
+    /// Rolls back the transaction as soon as no request is being carried out. A commit that is already running is
+    /// completed.
     /// </summary>
     public void End()
     {
@@ -55,7 +56,8 @@ internal sealed class SessionTransaction(ITransaction transaction, string name, 
         try
         {
             await ExecuteAsync(request, response).ConfigureAwait(false);
-            // Other requests can't be split into smaller ones, and a commit that has succeeded must be reported as such.
+            // Other requests can't be split into smaller ones, and a commit that has succeeded must be reported as
+            // such.
             var size = request is TxnGetRequest or TxnScanRequest or TxnLockRequest ? response.CalculateSize() : 0;
             if (size > maxResponseBytes)
             {

@@ -34,7 +34,8 @@ internal sealed class TikvSessions : IExtension
     }
 
     /// <summary>
-    /// Creates the client of the sessions. Null until the node serves gRPC clients; until then, new sessions are refused.
+    /// Creates the client of the sessions. Null until the node serves gRPC clients; until then, new sessions are
+    /// refused.
     /// </summary>
     public Func<TikvClient>? CreateClient
     {

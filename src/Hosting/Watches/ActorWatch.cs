@@ -7,7 +7,9 @@ using Update = TiKvActors.Protocol.ChangeBatch.Types.Update;
 
 namespace TiKvActors.Hosting.Watches;
 
-/// <summary>Packs the updates of one watch into batches, and sends each when its subscriber has acknowledged the one before.</summary>
+/// <summary>
+/// Packs the updates of one watch into batches, and sends each when its subscriber has acknowledged the one before.
+/// </summary>
 internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes, Action<ChangeBatch> send)
 {
     /// <summary>The largest message that fits into a frame with Akka's default settings.</summary>

@@ -6,7 +6,8 @@ using Reason = TiKvActors.Protocol.SubscriptionEnded.Types.Reason;
 namespace TiKvActors.Hosting.Watches;
 
 /// <summary>
-/// The endpoint <c>/user/tikv/watch</c>. Runs a watch of the client library for each subscription, until its subscriber stops.
+/// The endpoint <c>/user/tikv/watch</c>. Runs a watch of the client library for each subscription, until its subscriber
+/// stops.
 /// </summary>
 /// <param name="createClient">Creates a client of a keyspace.</param>
 /// <param name="maxMessageBytes">The size of the largest message that this node can send.</param>

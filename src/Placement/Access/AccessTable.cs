@@ -9,7 +9,9 @@ using Privilege = TiKvActors.Protocol.Grant.Types.Privilege;
 
 namespace TiKvActors.Placement.Access;
 
-/// <summary>Keeps the users' grants and the keyspaces' limits (docs/operating/access.md). The nodes enforce them.</summary>
+/// <summary>
+/// Keeps the users' grants and the keyspaces' limits (docs/operating/access.md). The nodes enforce them.
+/// </summary>
 /// <param name="splitsKeyspaces">Whether each keyspace gets regions of its own.</param>
 internal sealed class AccessTable(
     ClusterInfo cluster,
@@ -116,7 +118,9 @@ internal sealed class AccessTable(
         return null;
     }
 
-    /// <summary>Refuses a grant that the user doesn't have, because a misspelled name would leave the real one in place.</summary>
+    /// <summary>
+    /// Refuses a grant that the user doesn't have, because a misspelled name would leave the real one in place.
+    /// </summary>
     private string? Revoke(AccessPolicy policy, Grant given)
     {
         var grant = given.Clone();

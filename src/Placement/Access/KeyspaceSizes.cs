@@ -5,7 +5,10 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Placement.Access;
 
-/// <summary>Adds up the sizes of the regions of keyspaces that have a limit. Every node asks for them, so they are kept a moment.</summary>
+/// <summary>
+/// Adds up the sizes of the regions of keyspaces that have a limit. Every node asks for them, so they are kept a
+/// moment.
+/// </summary>
 internal sealed class KeyspaceSizes(RegionTable regions)
 {
     private static readonly TimeSpan _maxAge = TimeSpan.FromSeconds(2);

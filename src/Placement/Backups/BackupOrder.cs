@@ -5,17 +5,23 @@ namespace TiKvActors.Placement.Backups;
 /// <summary>Work that PD gives to its node.</summary>
 internal abstract record BackupOrder;
 
-/// <summary>Asks for one attempt to make or resume a backup. The node reports <see cref="BackupEnded"/> in any case.</summary>
+/// <summary>
+/// Asks for one attempt to make or resume a backup. The node reports <see cref="BackupEnded"/> in any case.
+/// </summary>
 internal sealed record StartBackup(string Name, BackupScheduleSpec Spec, BackupSeries Series) : BackupOrder;
 
 internal sealed record StopBackup(string Name) : BackupOrder;
 
-/// <summary>Asks to open the ranges of an import whose client has gone. PD repeats it until the import has ended.</summary>
+/// <summary>
+/// Asks to open the ranges of an import whose client has gone. PD repeats it until the import has ended.
+/// </summary>
 internal sealed record FinishImport(Import Import) : BackupOrder;
 
 internal sealed record BackupProgressed(string Name, BackupRunProgress Progress);
 
-/// <param name="Outcome">Whether the backup is complete, its sizes, and the error. The other fields are not set.</param>
+/// <param name="Outcome">
+/// Whether the backup is complete, its sizes, and the error. The other fields are not set.
+/// </param>
 internal sealed record BackupEnded(string Name, BackupRun Outcome);
 
 /// <summary>Asks to run a feed from its checkpoint. The node reports <see cref="FeedEnded"/> in any case.</summary>

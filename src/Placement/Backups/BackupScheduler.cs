@@ -11,8 +11,9 @@ using State = TiKvActors.Protocol.BackupScheduleStatus.Types.State;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>
-/// Keeps the backup schedules, and decides when their backups begin, are retried, and are given up. A backup's name is durable before its
-/// first attempt, so the next incarnation of PD resumes it. Records are replaced, not changed, so responses may share them.
+/// Keeps the backup schedules, and decides when their backups begin, are retried, and are given up. A backup's name is
+/// durable before its first attempt, so the next incarnation of PD resumes it. Records are replaced, not changed, so
+/// responses may share them.
 /// </summary>
 internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspaces, TimelineTable timeline)
 {
@@ -21,7 +22,9 @@ internal sealed class BackupScheduler(ClusterInfo cluster, KeyspaceTable keyspac
     private const int MaxHistory = 10;
     private const int MaxErrorLength = 500;
 
-    /// <summary>After this many failures a new backup replaces the current one, whose own files may be the cause.</summary>
+    /// <summary>
+    /// After this many failures a new backup replaces the current one, whose own files may be the cause.
+    /// </summary>
     private const int MaxAttempts = 5;
 
     private const long FirstBackoffMillis = 5_000;

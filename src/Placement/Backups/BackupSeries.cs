@@ -6,9 +6,10 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>
-/// Names the backups of one schedule, and decides which of them to delete. A name consists of the schedule's name, the time, and a hash of
-/// the cluster and the keyspace. So a schedule recognizes its own backups in a location that others use, too. It looks only at backups
-/// before its current one, so a PD that was superseded deletes nothing that its successor has begun.
+/// Names the backups of one schedule, and decides which of them to delete. A name consists of the schedule's name, the
+/// time, and a hash of the cluster and the keyspace. So a schedule recognizes its own backups in a location that others
+/// use, too. It looks only at backups before its current one, so a PD that was superseded deletes nothing that its
+/// successor has begun.
 /// </summary>
 internal sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
 {
@@ -27,7 +28,9 @@ internal sealed class BackupSeries(ulong clusterId, BackupScheduleSpec spec)
     public IEnumerable<string> Abandoned(IEnumerable<string> unfinished, string current) => Before(current, unfinished);
 
     /// <summary>Returns the backups that expire once <paramref name="current"/> is complete, oldest first.</summary>
-    /// <param name="damaged">Backups that expire like the others, but don't count as kept. An interrupted deletion leaves one.</param>
+    /// <param name="damaged">
+    /// Backups that expire like the others, but don't count as kept. An interrupted deletion leaves one.
+    /// </param>
     public IEnumerable<string> Expired(IReadOnlyList<string> complete, IReadOnlyList<string> damaged, string current)
     {
         var oldestKept = Before(current, complete).Append(current).SkipLast(spec.KeepCount - 1).LastOrDefault();

@@ -3,7 +3,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Placement.Backups;
 
-/// <summary>Checks a new schedule or feed. A refusal never repeats the location or the key's source, which may contain a secret.</summary>
+/// <summary>
+/// Checks a new schedule or feed. A refusal never repeats the location or the key's source, which may contain a secret.
+/// </summary>
 internal static partial class BackupValidation
 {
     private const int MaxBytes = 4096;

@@ -11,8 +11,8 @@ using State = TiKvActors.Protocol.FeedStatus.Types.State;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>
-/// Keeps the named feeds with their checkpoints and GC barriers, and decides which ones PD's node runs. The next incarnation of PD resumes
-/// them at their checkpoints. Records are replaced, not changed, so responses may share them.
+/// Keeps the named feeds with their checkpoints and GC barriers, and decides which ones PD's node runs. The next
+/// incarnation of PD resumes them at their checkpoints. Records are replaced, not changed, so responses may share them.
 /// </summary>
 internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, SafePointTable safePoints)
 {
@@ -23,7 +23,8 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
     private readonly SortedDictionary<string, FeedRecord> _feeds = new(StringComparer.Ordinal);
 
     /// <summary>
-    /// The creation times of the feeds that run on this incarnation's node. A new feed may have the name of a removed one.
+    /// The creation times of the feeds that run on this incarnation's node. A new feed may have the name of a removed
+    /// one.
     /// </summary>
     private readonly Dictionary<string, long> _running = [];
     private readonly Dictionary<string, long> _retryAt = [];
@@ -115,7 +116,9 @@ internal sealed class FeedTable(ClusterInfo cluster, KeyspaceTable keyspaces, Sa
         return orders;
     }
 
-    /// <summary>Records a feed's progress, and moves its barrier. The barrier expires when the lag reaches the feed's limit.</summary>
+    /// <summary>
+    /// Records a feed's progress, and moves its barrier. The barrier expires when the lag reaches the feed's limit.
+    /// </summary>
     public PdDecision NoteProgress(FeedProgressed report, long wall)
     {
         if (FindRunning(report.Name) is not { } feed)

@@ -6,18 +6,23 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Backups;
 
 /// <summary>
-/// The restores and bulk loads that have begun and not ended. An import's record decides whether its rows become visible: it is either
-/// committed or aborted, never both. Records are replaced, not changed, so responses may share them.
+/// The restores and bulk loads that have begun and not ended. An import's record decides whether its rows become
+/// visible: it is either committed or aborted, never both. Records are replaced, not changed, so responses may share
+/// them.
 /// </summary>
 internal sealed class ImportTable
 {
     /// <summary>The maximum size of all records together. They have to fit into one response.</summary>
     private const int MaxBytes = 1 << 20;
 
-    /// <summary>How long a client has to end its import once that is decided, and how often PD tries afterwards.</summary>
+    /// <summary>
+    /// How long a client has to end its import once that is decided, and how often PD tries afterwards.
+    /// </summary>
     private const long FinishMillis = 10_000;
 
-    /// <summary>How long an import may be closing without a keepalive. It has written nothing, but holds backups and logs up.</summary>
+    /// <summary>
+    /// How long an import may be closing without a keepalive. It has written nothing, but holds backups and logs up.
+    /// </summary>
     private const long ClosingMillis = 30_000;
 
     private readonly SortedDictionary<ulong, Import> _imports = [];
@@ -124,7 +129,9 @@ internal sealed class ImportTable
         call.Fail(ErrorType.InvalidValue, $"import {import.Id} cannot end before it is committed or aborted");
     }
 
-    /// <summary>Returns orders for the imports that their client has left, except those that have rows to resume with.</summary>
+    /// <summary>
+    /// Returns orders for the imports that their client has left, except those that have rows to resume with.
+    /// </summary>
     public IReadOnlyList<BackupOrder> TakeOrders(long wall)
     {
         if (wall < _nextFinish)

@@ -5,12 +5,14 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Checkers;
 
 /// <summary>
-/// Moves leaders to the stores that their placement rules prefer. That needs no operator, and has no limit: after an outage, all leaders
-/// of a site return within one round of the patrol.
+/// Moves leaders to the stores that their placement rules prefer. That needs no operator, and has no limit: after an
+/// outage, all leaders of a site return within one round of the patrol.
 /// </summary>
 internal sealed class LeaderChecker
 {
-    /// <summary>A transfer that fails keeps the region from writing for an election timeout, so it is not repeated sooner.</summary>
+    /// <summary>
+    /// A transfer that fails keeps the region from writing for an election timeout, so it is not repeated sooner.
+    /// </summary>
     private static readonly TimeSpan _retryInterval = TimeSpan.FromSeconds(8);
 
     private readonly HashSet<(ulong RegionId, ulong StoreId)> _recent = [];

@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Checkers;
 
 /// <summary>
-/// Finds out whether a small region can merge into a neighbour. The region serves no requests for a moment then, so it must be worth it:
-/// the merged region must not be split again soon.
+/// Finds out whether a small region can merge into a neighbour. The region serves no requests for a moment then, so it
+/// must be worth it: the merged region must not be split again soon.
 /// </summary>
 /// <param name="splitBytes">The size at which stores split a region.</param>
 /// <param name="splitRows">The number of rows at which they do.</param>
@@ -19,7 +19,9 @@ internal sealed class MergeChecker(long splitBytes, long splitRows)
     /// <summary>The merged region has at most this part of the size at which it would be split.</summary>
     private const double MaxPart = 0.75;
 
-    /// <summary>When each region was last split, was created by a split, or had its merge rolled back. Not durable.</summary>
+    /// <summary>
+    /// When each region was last split, was created by a split, or had its merge rolled back. Not durable.
+    /// </summary>
     private readonly Dictionary<ulong, TimeSpan> _postponedAt = [];
 
     /// <summary>Keeps the region from merging for split-merge-interval.</summary>

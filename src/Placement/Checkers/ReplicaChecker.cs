@@ -6,9 +6,9 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Checkers;
 
 /// <summary>
-/// Finds out whether a region needs a repair: a voter or learner is missing, a peer is on a store that is down, being removed, or not
-/// allowed by the region's placement rule, a replica is unfit, there is a voter or learner too many, or the replicas could be
-/// farther apart.
+/// Finds out whether a region needs a repair: a voter or learner is missing, a peer is on a store that is down, being
+/// removed, or not allowed by the region's placement rule, a replica is unfit, there is a voter or learner too many, or
+/// the replicas could be farther apart.
 /// </summary>
 internal sealed class ReplicaChecker(ClusterView view)
 {
@@ -39,8 +39,8 @@ internal sealed class ReplicaChecker(ClusterView view)
     }
 
     /// <summary>
-    /// Returns whether isolation-level would leave no store that can take the region's voter from this one. Stores that are silent or full
-    /// count, because they may recover.
+    /// Returns whether isolation-level would leave no store that can take the region's voter from this one. Stores that
+    /// are silent or full count, because they may recover.
     /// </summary>
     public bool IsolationNeeds(RegionInfo info, ulong storeId)
     {
@@ -96,7 +96,9 @@ internal sealed class ReplicaChecker(ClusterView view)
         return staying.Count == needed && fit.Locations.Count > 0 ? Spread(info, fit, staying) : null;
     }
 
-    /// <summary>Recognizes most regions that need no repair. This is cheap, because it runs for each heartbeat.</summary>
+    /// <summary>
+    /// Recognizes most regions that need no repair. This is cheap, because it runs for each heartbeat.
+    /// </summary>
     private bool IsHealthy(Region region, RegionRules rules)
     {
         if (
@@ -151,7 +153,8 @@ internal sealed class ReplicaChecker(ClusterView view)
             chosen.Add(best);
         // A learner on a silent store is still better than nothing.
         Promote(learners);
-        // A voter matters more than a learner that a rule wants. Another store gets a learner afterwards, if there is one.
+        // A voter matters more than a learner that a rule wants. Another store gets a learner afterwards, if there is
+        // one.
         Promote(wantedLearners.Where(view.IsUp));
         var waits = chosen.Count > staying.Count ? "" : WhyNoStore(region, fit, staying);
         var leaving = voters.Except(staying).ToList();
@@ -211,8 +214,8 @@ internal sealed class ReplicaChecker(ClusterView view)
     }
 
     /// <summary>
-    /// Returns the goal with one more learner. If only stores with a voter may have the learner, one voter moves to another store and
-    /// leaves a learner behind.
+    /// Returns the goal with one more learner. If only stores with a voter may have the learner, one voter moves to
+    /// another store and leaves a learner behind.
     /// </summary>
     private RegionGoal AddLearner(RegionInfo info, List<ulong> staying, List<ulong> learners)
     {
@@ -228,7 +231,8 @@ internal sealed class ReplicaChecker(ClusterView view)
         foreach (var id in staying.Where(id => fit.Takes(id, learners)))
         {
             var others = staying.Where(s => s != id).ToList();
-            // This goal must not be determined anew for each step: once the other store has a learner, BestStore no longer returns it.
+            // This goal must not be determined anew for each step: once the other store has a learner, BestStore no
+            // longer returns it.
             if (BestStore(info, others, view.VoterFit(info.Region)) is { } other)
                 return goal with
                 {
@@ -246,8 +250,8 @@ internal sealed class ReplicaChecker(ClusterView view)
     }
 
     /// <summary>
-    /// Orders the stores for a new peer. One that balance would soon take the peer away from, or that has little space left,
-    /// is a last resort.
+    /// Orders the stores for a new peer. One that balance would soon take the peer away from, or that has little space
+    /// left, is a last resort.
     /// </summary>
     private (double, bool, bool, bool, double, ulong) BySuitability(
         RegionInfo info,
@@ -283,8 +287,8 @@ internal sealed class ReplicaChecker(ClusterView view)
     }
 
     /// <summary>
-    /// Returns the goal without one voter. A voter that doesn't respond or has not caught up goes first. If all are healthy, it is the one
-    /// closest to the others, and among equals the one on the fullest store.
+    /// Returns the goal without one voter. A voter that doesn't respond or has not caught up goes first. If all are
+    /// healthy, it is the one closest to the others, and among equals the one on the fullest store.
     /// </summary>
     private RegionGoal RemoveVoter(RegionInfo info, RuleFit fit, List<ulong> staying, int needed)
     {
@@ -328,7 +332,8 @@ internal sealed class ReplicaChecker(ClusterView view)
                 )
             )
             {
-                // This goal must not be determined anew for each step: once the better store has a learner, BestStore no longer returns it.
+                // This goal must not be determined anew for each step: once the better store has a learner, BestStore
+                // no longer returns it.
                 var goal = Goal(
                     info.Region,
                     ImproveLocation,

@@ -5,18 +5,22 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Checkers;
 
 /// <summary>
-/// Completes the repair of a region with unfit replicas (see <see cref="ReplicaHealth"/>). If no other store can take a replica, it is
-/// replaced in place: it is removed first, and its store then gets the one that the region lacks.
+/// Completes the repair of a region with unfit replicas (see <see cref="ReplicaHealth"/>). If no other store can take a
+/// replica, it is replaced in place: it is removed first, and its store then gets the one that the region lacks.
 /// </summary>
 internal sealed class UnfitReplicas(ClusterView view)
 {
     public const string ReplaceDamaged = "replace-damaged-replica";
     public const string ReplaceChosen = "replace-chosen-replica";
 
-    /// <summary>A replica is replaced in place only while fewer repairs run, so that it doesn't wait long for its snapshot.</summary>
+    /// <summary>
+    /// A replica is replaced in place only while fewer repairs run, so that it doesn't wait long for its snapshot.
+    /// </summary>
     private const int MaxRepairs = 4;
 
-    /// <param name="goal">The goal in which other stores take the place of the unfit replicas, as far as there are any.</param>
+    /// <param name="goal">
+    /// The goal in which other stores take the place of the unfit replicas, as far as there are any.
+    /// </param>
     public RegionGoal Complete(RegionInfo info, RegionGoal goal, IReadOnlyList<Peer> unfit)
     {
         var stores = unfit.Select(p => p.StoreId).ToList();

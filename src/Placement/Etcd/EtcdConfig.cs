@@ -5,8 +5,8 @@ namespace TiKvActors.Placement.Etcd;
 internal sealed record EtcdConfig(long QuotaBytes = 4 << 20, long HistoryBytes = 8 << 20)
 {
     /// <summary>
-    /// The largest quota. One revision can change every key. It has to fit into a Raft entry, and with the previous values into a message
-    /// between nodes.
+    /// The largest quota. One revision can change every key. It has to fit into a Raft entry, and with the previous
+    /// values into a message between nodes.
     /// </summary>
     public const long MaxQuotaBytes = 6 << 20;
 

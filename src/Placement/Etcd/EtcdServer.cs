@@ -4,18 +4,23 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Placement.Etcd;
 
 /// <summary>
-/// One incarnation of the server. It executes the waiting requests in rounds, one round at a time. A round's answers leave only after the
-/// journal has confirmed that no other incarnation has written to it (docs/internals/adr/0012-etcd.md). Its calls take monotonic times.
+/// One incarnation of the server. It executes the waiting requests in rounds, one round at a time. A round's answers
+/// leave only after the journal has confirmed that no other incarnation has written to it
+/// (docs/internals/adr/0012-etcd.md). Its calls take monotonic times.
 /// </summary>
 /// <param name="store">The state that was recovered from the journal.</param>
 /// <param name="header">The header of responses, without a revision.</param>
 /// <param name="startedAt">The time of day at which this incarnation begins.</param>
 internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header, DateTimeOffset startedAt)
 {
-    /// <summary>How often <see cref="TryBeginRound"/> has to be called while <see cref="NeedsTicks"/> is true.</summary>
+    /// <summary>
+    /// How often <see cref="TryBeginRound"/> has to be called while <see cref="NeedsTicks"/> is true.
+    /// </summary>
     public static readonly TimeSpan TickInterval = TimeSpan.FromMilliseconds(250);
 
-    /// <summary>The size of changes and answers that completes a round. Small rounds don't hold up PD's own writes.</summary>
+    /// <summary>
+    /// The size of changes and answers that completes a round. Small rounds don't hold up PD's own writes.
+    /// </summary>
     private const int RoundBytes = 256 << 10;
 
     private const int MaxRequests = 10_000;
@@ -32,8 +37,9 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
     private bool _isInRound;
 
     /// <summary>
-    /// Whether the first round must write before it serves. Renewals are not in the journal, so TTLs can start only after a write has
-    /// fenced the earlier incarnation. That write also skips revisions, because the journal may be an old copy that was put back.
+    /// Whether the first round must write before it serves. Renewals are not in the journal, so TTLs can start only
+    /// after a write has fenced the earlier incarnation. That write also skips revisions, because the journal may be an
+    /// old copy that was put back.
     /// </summary>
     private bool _mustFence = store.Leases.Count > 0 || store.Keys.Revision > 1;
 
@@ -62,8 +68,9 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
 
     /// <summary>Begins a round, unless one is under way or there is nothing to do.</summary>
     /// <param name="changes">
-    /// The event to append to the journal. If it is null, the caller instead checks that the journal still ends with the last event that
-    /// this incarnation knows. Then it calls <see cref="EndRound"/>, or <see cref="Stop"/> after a failure.
+    /// The event to append to the journal. If it is null, the caller instead checks that the journal still ends with
+    /// the last event that this incarnation knows. Then it calls <see cref="EndRound"/>, or <see cref="Stop"/> after a
+    /// failure.
     /// </param>
     public bool TryBeginRound(TimeSpan now, out EtcdChanged? changes)
     {
@@ -75,7 +82,9 @@ internal sealed class EtcdServer<TCaller>(EtcdStore store, ResponseHeader header
         return _isInRound = changes is not null || _answers.Count > 0;
     }
 
-    /// <summary>Ends a round that the journal has confirmed. Until the next round the store holds exactly what the journal does.</summary>
+    /// <summary>
+    /// Ends a round that the journal has confirmed. Until the next round the store holds exactly what the journal does.
+    /// </summary>
     /// <returns>The answers to send.</returns>
     public List<(TCaller Caller, EtcdResponse Response)> EndRound(TimeSpan now)
     {

@@ -5,8 +5,8 @@ using static TiKvActors.Placement.Etcd.EtcdException;
 namespace TiKvActors.Placement.Etcd;
 
 /// <summary>
-/// Executes requests on the keys and leases in memory, and collects their changes for the journal. The journal holds results, not requests,
-/// so a recovery doesn't depend on settings, time or random numbers.
+/// Executes requests on the keys and leases in memory, and collects their changes for the journal. The journal holds
+/// results, not requests, so a recovery doesn't depend on settings, time or random numbers.
 /// </summary>
 /// <param name="random">The source of the ids of leases.</param>
 internal sealed class EtcdStore(EtcdConfig config, Random random)
@@ -36,7 +36,9 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
         return taken is { Keys.Count: 0, Leases.Count: 0, CompactRevision: 0 } ? null : taken;
     }
 
-    /// <summary>Returns the change that skips all revisions that any history can have used by a time: one for each microsecond.</summary>
+    /// <summary>
+    /// Returns the change that skips all revisions that any history can have used by a time: one for each microsecond.
+    /// </summary>
     public static EtcdChanged SkipUntil(DateTimeOffset time) =>
         new() { SkipsTo = time.ToUnixTimeMilliseconds() * TimeSpan.MicrosecondsPerMillisecond };
 
@@ -91,7 +93,9 @@ internal sealed class EtcdStore(EtcdConfig config, Random random)
         }
     }
 
-    /// <summary>Drops the oldest events if the history is too large. It drops a quarter, so that this is seldom needed.</summary>
+    /// <summary>
+    /// Drops the oldest events if the history is too large. It drops a quarter, so that this is seldom needed.
+    /// </summary>
     public void LimitHistory()
     {
         if (Keys.HistoryBytes > config.HistoryBytes && Keys.CompactRevision < Keys.Revision)

@@ -4,7 +4,9 @@ using TiKvActors.Protocol.Mvccpb;
 
 namespace TiKvActors.Placement.Etcd;
 
-/// <summary>Looks for the next events of a stream's watches. While the poll waits, it looks at each new event once.</summary>
+/// <summary>
+/// Looks for the next events of a stream's watches. While the poll waits, it looks at each new event once.
+/// </summary>
 internal sealed class EventPoll(EtcdPoll poll)
 {
     /// <summary>How long a poll waits for an event. Its sender then knows that the server is alive.</summary>

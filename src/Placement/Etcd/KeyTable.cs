@@ -6,8 +6,9 @@ using TiKvActors.Protocol.Mvccpb;
 namespace TiKvActors.Placement.Etcd;
 
 /// <summary>
-/// The current keys, and the events since the last compaction. Each event has its key's previous state, so an earlier revision is read by
-/// undoing the later events. Stored messages are shared with answers and snapshots, and are never modified.
+/// The current keys, and the events since the last compaction. Each event has its key's previous state, so an earlier
+/// revision is read by undoing the later events. Stored messages are shared with answers and snapshots, and are never
+/// modified.
 /// </summary>
 internal sealed class KeyTable
 {
@@ -36,7 +37,9 @@ internal sealed class KeyTable
 
     public List<ByteString> KeysOf(long lease) => _byLease.TryGetValue(lease, out var keys) ? [.. keys] : [];
 
-    /// <summary>Returns the keys of an interval in their order, as they were at a revision that is not compacted.</summary>
+    /// <summary>
+    /// Returns the keys of an interval in their order, as they were at a revision that is not compacted.
+    /// </summary>
     public List<KeyValue> Read(KeyInterval interval, long revision)
     {
         var earlier = new Dictionary<ByteString, KeyValue?>();
@@ -52,7 +55,9 @@ internal sealed class KeyTable
             : [.. unchanged.Concat(earlier.Values.OfType<KeyValue>()).OrderBy(pair => pair.Key, KeyInterval.Order)];
     }
 
-    /// <summary>Returns the events of this revision and of all later ones. They are valid until the table changes.</summary>
+    /// <summary>
+    /// Returns the events of this revision and of all later ones. They are valid until the table changes.
+    /// </summary>
     public ReadOnlySpan<Event> EventsFrom(long revision) => CollectionsMarshal.AsSpan(_history)[IndexOf(revision)..];
 
     /// <param name="pair">The key's new state, in the current or the next revision. Version 0 deletes the key.</param>
@@ -102,7 +107,9 @@ internal sealed class KeyTable
         CompactRevision = revision;
     }
 
-    /// <summary>Goes on at a later revision. A client that names a skipped one has it from a history that was lost.</summary>
+    /// <summary>
+    /// Goes on at a later revision. A client that names a skipped one has it from a history that was lost.
+    /// </summary>
     public void SkipTo(long revision)
     {
         if (revision <= Revision)
@@ -123,7 +130,9 @@ internal sealed class KeyTable
         return _gaps.Find(gap => gap.After + 1 < revision && revision < gap.Before)?.Before ?? revision;
     }
 
-    /// <summary>Returns the oldest revision from which on the events fit into a size, or else the current one.</summary>
+    /// <summary>
+    /// Returns the oldest revision from which on the events fit into a size, or else the current one.
+    /// </summary>
     public long OldestRevisionWithin(long bytes)
     {
         for (var i = _history.Count - 1; i >= 0; i--)

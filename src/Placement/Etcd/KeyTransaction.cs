@@ -114,7 +114,9 @@ internal sealed class KeyTransaction(KeyTable keys, LeaseTable leases)
         };
     }
 
-    /// <summary>Compares the keys as they were before the request, even in a nested transaction. An absent key's numbers are 0.</summary>
+    /// <summary>
+    /// Compares the keys as they were before the request, even in a nested transaction. An absent key's numbers are 0.
+    /// </summary>
     private bool Holds(Compare compare) =>
         Read(compare.Key, compare.RangeEnd, _startRevision) is { Count: > 0 } pairs
             ? pairs.TrueForAll(pair => Holds(compare, pair))

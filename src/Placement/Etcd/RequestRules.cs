@@ -11,13 +11,17 @@ internal static class RequestRules
     /// <summary>The maximum size of a request, as in etcd.</summary>
     public const int MaxBytes = 1536 << 10;
 
-    /// <summary>The maximum length of a transaction's lists, as in etcd. A nested transaction may use what its parent has left.</summary>
+    /// <summary>
+    /// The maximum length of a transaction's lists, as in etcd. A nested transaction may use what its parent has left.
+    /// </summary>
     private const int MaxListLength = 128;
 
     /// <summary>The maximum number of operations in all nested transactions together.</summary>
     private const int MaxOperations = 1024;
 
-    /// <summary>The maximum nesting of transactions, well below that which nodes can parse in each other's messages.</summary>
+    /// <summary>
+    /// The maximum nesting of transactions, well below that which nodes can parse in each other's messages.
+    /// </summary>
     private const int MaxDepth = 16;
 
     /// <summary>Whether a request can be sent again although it may have been executed.</summary>
@@ -65,8 +69,8 @@ internal static class RequestRules
     }
 
     /// <summary>
-    /// Refuses a branch that puts a key twice, or that puts and deletes it. etcd accepts two such cases, so they pass here, too: a deletion
-    /// without an end, and a nested deletion after a nested put.
+    /// Refuses a branch that puts a key twice, or that puts and deletes it. etcd accepts two such cases, so they pass
+    /// here, too: a deletion without an end, and a nested deletion after a nested put.
     /// </summary>
     private static void CheckOverlaps(IEnumerable<RequestOp> branch)
     {

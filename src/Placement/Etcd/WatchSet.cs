@@ -7,8 +7,8 @@ using static TiKvActors.Protocol.Etcdserverpb.WatchCreateRequest.Types;
 namespace TiKvActors.Placement.Etcd;
 
 /// <summary>
-/// The watches of one stream, on the node to which the client is connected. Each poll names the revision that each watch needs next. So no
-/// event is lost or repeated if a poll gets no answer, or if PD moves.
+/// The watches of one stream, on the node to which the client is connected. Each poll names the revision that each
+/// watch needs next. So no event is lost or repeated if a poll gets no answer, or if PD moves.
 /// </summary>
 /// <param name="streamId">A random number other than 0.</param>
 internal sealed class WatchSet(long streamId)
@@ -85,7 +85,8 @@ internal sealed class WatchSet(long streamId)
             );
         }
 
-        // A response without events promises that the client has all events up to its revision, and the client resumes there.
+        // A response without events promises that the client has all events up to its revision, and the client resumes
+        // there.
         var isCurrent = found.ThroughRevision == header.Revision;
         var reportsProgress = isCurrent && age >= _nextProgress;
         if (reportsProgress)

@@ -6,7 +6,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement.Identity;
 
-/// <summary>The facts decided once in a cluster's life: its id, its API mode, its first region, and the kind of its keys.</summary>
+/// <summary>
+/// The facts decided once in a cluster's life: its id, its API mode, its first region, and the kind of its keys.
+/// </summary>
 /// <param name="initialMode">The API mode that the cluster gets when it is founded.</param>
 /// <param name="clientUrl">The URL of this node's PD port for clients; empty if it has none.</param>
 internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, string clientUrl)
@@ -31,7 +33,9 @@ internal sealed class ClusterInfo(int initialStores, APIVersion initialMode, str
 
     public bool HasTransactions => ApiVersion == APIVersion.V2 || KeyKind == KeyKind.Transactional;
 
-    /// <summary>Returns the header of a successful response. It has no error at all: clients test its presence, not its type.</summary>
+    /// <summary>
+    /// Returns the header of a successful response. It has no error at all: clients test its presence, not its type.
+    /// </summary>
     public ResponseHeader OkHeader() => new() { ClusterId = Id };
 
     public ResponseHeader ErrorHeader(ErrorType type, string message) =>

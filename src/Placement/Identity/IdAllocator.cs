@@ -5,20 +5,28 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Identity;
 
-/// <summary>Issues the ids of stores, regions and peers. One event reserves a window of ids, so most ids need no write.</summary>
+/// <summary>
+/// Issues the ids of stores, regions and peers. One event reserves a window of ids, so most ids need no write.
+/// </summary>
 /// <param name="windowSize">The number of ids that one event reserves.</param>
 internal sealed class IdAllocator(uint windowSize)
 {
-    /// <summary>Invariant: <c>_nextId &lt;= WindowEnd + 1</c> once the events of the last answer are applied. Not durable.</summary>
+    /// <summary>
+    /// Invariant: <c>_nextId &lt;= WindowEnd + 1</c> once the events of the last answer are applied. Not durable.
+    /// </summary>
     private ulong _nextId = 1;
 
     /// <summary>The highest id that is reserved durably.</summary>
     public ulong WindowEnd { get; set; }
 
-    /// <summary>Skips the rest of the last window, because an earlier incarnation may have issued some of its ids.</summary>
+    /// <summary>
+    /// Skips the rest of the last window, because an earlier incarnation may have issued some of its ids.
+    /// </summary>
     public void SkipWindow() => _nextId = WindowEnd + 1;
 
-    /// <summary>Takes consecutive ids, and returns the first. They may be used once <paramref name="events"/> are durable.</summary>
+    /// <summary>
+    /// Takes consecutive ids, and returns the first. They may be used once <paramref name="events"/> are durable.
+    /// </summary>
     public ulong Take(uint count, List<IMessage> events)
     {
         var first = _nextId;

@@ -14,7 +14,9 @@ internal sealed class Incarnations(ByteString self, string address)
     /// <summary>The newest incarnation whose start is durable.</summary>
     public IncarnationStarted? Newest { get; set; }
 
-    /// <summary>The newest timestamp window. Has no lease if its incarnation was released. Null if no timestamp was ever issued.</summary>
+    /// <summary>
+    /// The newest timestamp window. Has no lease if its incarnation was released. Null if no timestamp was ever issued.
+    /// </summary>
     public TimestampWindowExtended? TimestampWindow { get; set; }
 
     /// <summary>The time that no issued timestamp exceeds, in milliseconds since 1970 UTC.</summary>
@@ -45,8 +47,8 @@ internal sealed class Incarnations(ByteString self, string address)
 
     public void Apply(IncarnationReleased released)
     {
-        // Clear only the released incarnation's own lease. An incarnation that is released soon after its start has not waited for its
-        // predecessor's lease, which may still be valid.
+        // Clear only the released incarnation's own lease. An incarnation that is released soon after its start has not
+        // waited for its predecessor's lease, which may still be valid.
         if (TimestampWindow is { } window && window.IncarnationId == released.Id)
             TimestampWindow = new TimestampWindowExtended { End = window.End, IncarnationId = window.IncarnationId };
     }

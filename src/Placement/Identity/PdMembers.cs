@@ -12,7 +12,8 @@ namespace TiKvActors.Placement.Identity;
 internal sealed class PdMembers(Func<IReadOnlyList<MetaMember>> metaMembers, string ownAddress, string ownClientUrl)
 {
     /// <summary>
-    /// The URLs that nodes have reported, by peer URL. Includes nodes that are not members of the meta group: they may become members.
+    /// The URLs that nodes have reported, by peer URL. Includes nodes that are not members of the meta group: they may
+    /// become members.
     /// </summary>
     private readonly SortedDictionary<string, Member> _urls = new(StringComparer.Ordinal);
 

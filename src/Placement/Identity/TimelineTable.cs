@@ -8,7 +8,9 @@ namespace TiKvActors.Placement.Identity;
 /// <summary>Records the cluster's <see cref="Timeline"/> (docs/internals/timeline.md).</summary>
 internal sealed class TimelineTable(Incarnations incarnations)
 {
-    /// <summary>The number of eras, and of spans, that are kept. Older positions and times of day are refused.</summary>
+    /// <summary>
+    /// The number of eras, and of spans, that are kept. Older positions and times of day are refused.
+    /// </summary>
     private const int MaxItems = 256;
 
     /// <summary>How far the lead of timestamps may change within a span.</summary>
@@ -17,7 +19,9 @@ internal sealed class TimelineTable(Incarnations incarnations)
     /// <summary>A smaller change of the clock is taken for the difference between two good clocks.</summary>
     private const long MinStepMillis = 2_000;
 
-    /// <summary>How far a window of an earlier build, which has no time of day, may have been ahead of a good clock.</summary>
+    /// <summary>
+    /// How far a window of an earlier build, which has no time of day, may have been ahead of a good clock.
+    /// </summary>
     private const long OldWindowMillis = 10_000;
 
     /// <summary>The spans that the next window of timestamps makes durable.</summary>
@@ -49,7 +53,9 @@ internal sealed class TimelineTable(Incarnations incarnations)
         call.Response.Timeline.Eras[^1].Marks++;
     }
 
-    /// <summary>Begins a span if PD has just started, or if timestamps no longer keep their distance from the time of day.</summary>
+    /// <summary>
+    /// Begins a span if PD has just started, or if timestamps no longer keep their distance from the time of day.
+    /// </summary>
     /// <param name="now">Monotonic.</param>
     /// <param name="time">The time of day.</param>
     /// <param name="pdTime">The time that timestamps follow.</param>

@@ -19,8 +19,8 @@ internal sealed class LeaderRules
 }
 
 /// <summary>
-/// The state of the cluster, as a checker or scheduler needs it for one decision. The scores include the changes that running operators
-/// will make.
+/// The state of the cluster, as a checker or scheduler needs it for one decision. The scores include the changes that
+/// running operators will make.
 /// </summary>
 /// <param name="wellPlaced">See <see cref="WellPlaced"/>.</param>
 /// <param name="expected">The changes by the running operators; null to find them out when they are needed.</param>
@@ -42,7 +42,9 @@ internal sealed class ClusterView(
     /// <summary>A store with less than this part of its capacity available gets no peers at all.</summary>
     private const double FullRatio = 0.05;
 
-    /// <summary>The score of a store that has something, but whose weight is 0. Short enough to be read in messages.</summary>
+    /// <summary>
+    /// The score of a store that has something, but whose weight is 0. Short enough to be read in messages.
+    /// </summary>
     public const double HighestScore = 1e12;
 
     private ExpectedChanges? _expected = expected;
@@ -64,8 +66,8 @@ internal sealed class ClusterView(
     public LeaderRules Rules => rules;
 
     /// <summary>
-    /// Groups of stores that were found to be as far from each other as they can. Many regions have the same stores, and each of them is
-    /// checked at each heartbeat.
+    /// Groups of stores that were found to be as far from each other as they can. Many regions have the same stores,
+    /// and each of them is checked at each heartbeat.
     /// </summary>
     public HashSet<string> WellPlaced => wellPlaced;
 
@@ -83,7 +85,10 @@ internal sealed class ClusterView(
             stores.PolicyOf(storeId).LeaderWeight
         );
 
-    /// <summary>Returns the size of the regions in MiB, divided by the store's weight and its capacity in proportion to the mean.</summary>
+    /// <summary>
+    /// Returns the size of the regions in MiB, divided by the store's weight and its capacity in proportion to the
+    /// mean.
+    /// </summary>
     /// <param name="change">Bytes to add to the size.</param>
     public double RegionScore(ulong storeId, double change = 0) =>
         Score((regions.On(storeId).Size + Expected(storeId).Size + change) / (1 << 20), ShareOf(storeId));
@@ -97,10 +102,14 @@ internal sealed class ClusterView(
     public double MeanPeerSize =>
         _meanPeerSize ??= UpStores.Sum(id => (double)regions.On(id).Size) / Math.Max(1, UpStores.Sum(regions.PeersOn));
 
-    /// <summary>The mean <see cref="LeaderScore"/> of the stores that are up. Stores with the weight 0 don't count.</summary>
+    /// <summary>
+    /// The mean <see cref="LeaderScore"/> of the stores that are up. Stores with the weight 0 don't count.
+    /// </summary>
     public double MeanLeaderScore => _meanLeaderScore ??= Mean(id => LeaderScore(id));
 
-    /// <summary>The mean <see cref="RegionScore"/> of the stores that are up. Stores with the weight 0 don't count.</summary>
+    /// <summary>
+    /// The mean <see cref="RegionScore"/> of the stores that are up. Stores with the weight 0 don't count.
+    /// </summary>
     public double MeanRegionScore => _meanRegionScore ??= Mean(id => RegionScore(id));
 
     private double Mean(Func<ulong, double> score) =>
@@ -143,7 +152,9 @@ internal sealed class ClusterView(
         return WhyThrottled(storeId, size);
     }
 
-    /// <summary>Returns why the store gets no new peers at all in order to balance the cluster; empty if it does.</summary>
+    /// <summary>
+    /// Returns why the store gets no new peers at all in order to balance the cluster; empty if it does.
+    /// </summary>
     public string WhyTakesNoPeers(ulong storeId)
     {
         if (!IsUp(storeId))
@@ -170,14 +181,18 @@ internal sealed class ClusterView(
     public bool IsFull(ulong storeId) => FreeRatio(storeId) < FullRatio;
 
     /// <summary>
-    /// Returns why a full disk keeps the region from having a peer on each of these stores, and the way out; empty if none does.
+    /// Returns why a full disk keeps the region from having a peer on each of these stores, and the way out; empty if
+    /// none does.
     /// </summary>
     public string WhyNoSpace(Region region, IEnumerable<ulong> storeIds) =>
         storeIds.FirstOrDefault(id => IsFull(id) && region.Peers.All(p => p.StoreId != id)) is not 0 and var full
             ? $"the disk of store {full} is full, so it takes no new replicas: free some space there, or use another store"
             : "";
 
-    /// <summary>Returns why a full disk keeps the region from moving to the stores of the target for a merge; empty if none does.</summary>
+    /// <summary>
+    /// Returns why a full disk keeps the region from moving to the stores of the target for a merge; empty if none
+    /// does.
+    /// </summary>
     public string WhyNoSpace(Region region, Region target) => WhyNoSpace(region, target.Peers.Select(p => p.StoreId));
 
     /// <summary>Returns the available part of the store's capacity; 1 if it is unknown.</summary>
@@ -226,12 +241,14 @@ internal sealed class ClusterView(
 
     // ---- Placement rules
 
-    /// <summary>Returns whether the region's leader may move now. <see cref="WhyLeaderStays"/> has the conditions.</summary>
+    /// <summary>
+    /// Returns whether the region's leader may move now. <see cref="WhyLeaderStays"/> has the conditions.
+    /// </summary>
     public bool IsLeaderMovable(RegionInfo info) => WhyLeaderStays(info).Length == 0;
 
     /// <summary>
-    /// Returns why no scheduler can transfer the region's leader now; empty if one can. A transfer needs only the old and the new leader,
-    /// so the state of the other peers doesn't matter.
+    /// Returns why no scheduler can transfer the region's leader now; empty if one can. A transfer needs only the old
+    /// and the new leader, so the state of the other peers doesn't matter.
     /// </summary>
     public string WhyLeaderStays(RegionInfo info)
     {
@@ -247,7 +264,9 @@ internal sealed class ClusterView(
         return "";
     }
 
-    /// <summary>Returns whether the region's peers may move or merge now. <see cref="WhyNotMovable"/> has the conditions.</summary>
+    /// <summary>
+    /// Returns whether the region's peers may move or merge now. <see cref="WhyNotMovable"/> has the conditions.
+    /// </summary>
     public bool IsMovable(RegionInfo info) => WhyNotMovable(info).Length == 0;
 
     public string WhyNotMovable(RegionInfo info)
@@ -279,15 +298,17 @@ internal sealed class ClusterView(
 
     public RuleFit LearnerFit(Region region) => new(RulesOf(region).Learners, stores, config);
 
-    /// <summary>Returns the voter rules and the other voters' stores if the store has a voter; else the same for learners.</summary>
+    /// <summary>
+    /// Returns the voter rules and the other voters' stores if the store has a voter; else the same for learners.
+    /// </summary>
     public (RuleFit Fit, List<ulong> Others) RoleOf(RegionInfo info, ulong storeId) =>
         info.Voters.Contains(storeId)
             ? (VoterFit(info.Region), [.. info.Voters.Where(id => id != storeId)])
             : (LearnerFit(info.Region), [.. info.Learners.Where(id => id != storeId)]);
 
     /// <summary>
-    /// Returns the stores whose learners the region should have by its rules. Other learners are about to become voters, or are left over
-    /// from a move.
+    /// Returns the stores whose learners the region should have by its rules. Other learners are about to become
+    /// voters, or are left over from a move.
     /// </summary>
     public List<ulong> WantedLearners(RegionInfo info)
     {
@@ -307,8 +328,8 @@ internal sealed class ClusterView(
             .Select(p => p.StoreId);
         return [.. fit.Keep(usable).Take(fit.Wanted)];
 
-        // A voter that moves to another store becomes a learner before it is removed. A learner that moves stays until the new
-        // one has caught up.
+        // A voter that moves to another store becomes a learner before it is removed. A learner that moves stays until
+        // the new one has caught up.
         bool IsLeaving(ulong storeId) =>
             goal is not null && goal.OriginalStores.Contains(storeId) && !goal.Learners.Contains(storeId);
     }

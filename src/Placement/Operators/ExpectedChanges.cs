@@ -4,7 +4,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>
-/// The leaders, peers and bytes that stores will get or lose by the running operators, as far as these haven't moved them yet.
+/// The leaders, peers and bytes that stores will get or lose by the running operators, as far as these haven't moved
+/// them yet.
 /// </summary>
 internal sealed class ExpectedChanges
 {

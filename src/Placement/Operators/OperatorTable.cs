@@ -21,7 +21,8 @@ internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
     public TimeSpan SeenAt { get; set; } = began;
 
     /// <summary>
-    /// The store that got the last new peer. The peer counts towards the store's limit once, even if the step is repeated.
+    /// The store that got the last new peer. The peer counts towards the store's limit once, even if the step is
+    /// repeated.
     /// </summary>
     public ulong CountedStore { get; set; }
 
@@ -35,7 +36,9 @@ internal sealed class RegionOperator(RegionGoal goal, TimeSpan began)
     /// <summary>Why the next step has to wait, or why the operator ended.</summary>
     public string Detail { get; set; } = "";
 
-    /// <summary>Returns whether the operator has taken too long. Repairs may take any time while the region's leader reports.</summary>
+    /// <summary>
+    /// Returns whether the operator has taken too long. Repairs may take any time while the region's leader reports.
+    /// </summary>
     public bool HasTimedOut(TimeSpan now) =>
         now - SeenAt > _silenceLimit
         || (!Goal.IsRepair && now - Began > (Goal.Stores.Count == 0 && Goal.MergeInto == 0 ? _leaderTime : _peerTime));
@@ -83,7 +86,9 @@ internal sealed class OperatorTable
 
     public IReadOnlyCollection<RegionOperator> Running => _running.Values;
 
-    /// <summary>The running merges. They are few: merge-schedule-limit, and those that administrators have asked for.</summary>
+    /// <summary>
+    /// The running merges. They are few: merge-schedule-limit, and those that administrators have asked for.
+    /// </summary>
     public IReadOnlyCollection<RegionOperator> Merges => _merges;
 
     /// <summary>The newest first.</summary>
@@ -138,7 +143,9 @@ internal sealed class OperatorTable
         _counts[running.Goal.Limit]--;
     }
 
-    /// <summary>Ignores a time in which PD itself was not running, so that no operator times out because of it.</summary>
+    /// <summary>
+    /// Ignores a time in which PD itself was not running, so that no operator times out because of it.
+    /// </summary>
     public void SkipSuspension(TimeSpan time)
     {
         foreach (var running in _running.Values)
@@ -146,8 +153,8 @@ internal sealed class OperatorTable
     }
 
     /// <summary>
-    /// Ends the operators that take too long, and those of regions that no longer exist. A repair goes on, but no longer keeps other
-    /// regions waiting.
+    /// Ends the operators that take too long, and those of regions that no longer exist. A repair goes on, but no
+    /// longer keeps other regions waiting.
     /// </summary>
     public void Expire(RegionTable regions, TimeSpan now)
     {

@@ -15,8 +15,8 @@ internal enum OperatorLimit
 }
 
 /// <summary>
-/// The state that an operator wants for a region. <see cref="RegionPlanner"/> derives the steps from the region's configuration, so neither
-/// a lost step nor a new PD leaves anything half done.
+/// The state that an operator wants for a region. <see cref="RegionPlanner"/> derives the steps from the region's
+/// configuration, so neither a lost step nor a new PD leaves anything half done.
 /// </summary>
 /// <param name="Kind">The name of the scheduler or checker that has this goal, or admin.</param>
 internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, OperatorLimit Limit)
@@ -26,28 +26,39 @@ internal sealed record RegionGoal(ulong RegionId, string Kind, string Reason, Op
     /// <summary>The stores that are to have a voter. Empty if no peer is to move.</summary>
     public IReadOnlyList<ulong> Stores { get; init; } = [];
 
-    /// <summary>The stores that are to have a learner. Learners on other stores are removed if the goal has <see cref="Stores"/>.</summary>
+    /// <summary>
+    /// The stores that are to have a learner. Learners on other stores are removed if the goal has
+    /// <see cref="Stores"/>.
+    /// </summary>
     public IReadOnlyList<ulong> Learners { get; init; } = [];
 
-    /// <summary>Whether a learner moves to another store. The goal is reached only when the new one has caught up.</summary>
+    /// <summary>
+    /// Whether a learner moves to another store. The goal is reached only when the new one has caught up.
+    /// </summary>
     public bool MovesLearner { get; init; }
 
     /// <summary>The store that is to lead the region. 0 if any store may lead it.</summary>
     public ulong Leader { get; init; }
 
     /// <summary>
-    /// The adjacent region into which the region is to merge; its stores then replace those of this goal. 0 if the region is not to merge.
+    /// The adjacent region into which the region is to merge; its stores then replace those of this goal. 0 if the
+    /// region is not to merge.
     /// </summary>
     public ulong MergeInto { get; init; }
 
-    /// <summary>Stores that had a voter when the goal was set, or whose learner moves. A learner that remains there is removed.</summary>
+    /// <summary>
+    /// Stores that had a voter when the goal was set, or whose learner moves. A learner that remains there is removed.
+    /// </summary>
     public IReadOnlyList<ulong> OriginalStores { get; init; } = [];
 
-    /// <summary>The stores whose replica is damaged or wrong. It must not lead, because new replicas are copies of the leader's.</summary>
+    /// <summary>
+    /// The stores whose replica is damaged or wrong. It must not lead, because new replicas are copies of the leader's.
+    /// </summary>
     public IReadOnlyList<ulong> Unfit { get; init; } = [];
 
     /// <summary>
-    /// Whether the goal is a repair. A repair follows from the state of the region and the stores, so it is determined anew for each step.
+    /// Whether the goal is a repair. A repair follows from the state of the region and the stores, so it is determined
+    /// anew for each step.
     /// </summary>
     public bool IsRepair { get; init; }
 

@@ -32,11 +32,12 @@ internal readonly record struct RegionStep(
 }
 
 /// <summary>
-/// Plans how a region reaches its goal, one step at a time. A leader on a store that has to be left hands over first. Then a store that
-/// shall have a voter gets a learner. Once the learner has caught up, one joint change makes it a voter and turns a leaving voter into a
-/// learner, which is removed next, unless the goal wants a learner there. So the region never has fewer voters than before. Then missing
-/// learners are added, and finally the leadership moves to the store that shall lead. Each step depends only on the goal, the region's
-/// configuration and the stores, so a lost step is simply decided again.
+/// Plans how a region reaches its goal, one step at a time. A leader on a store that has to be left hands over first.
+/// Then a store that shall have a voter gets a learner. Once the learner has caught up, one joint change makes it a
+/// voter and turns a leaving voter into a learner, which is removed next, unless the goal wants a learner there. So the
+/// region never has fewer voters than before. Then missing learners are added, and finally the leadership moves to the
+/// store that shall lead. Each step depends only on the goal, the region's configuration and the stores, so a lost step
+/// is simply decided again.
 /// </summary>
 /// <param name="leaderRank">Returns a number that is lower the more the store should lead the region.</param>
 internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas, Func<ulong, int> leaderRank)
@@ -119,7 +120,9 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
             : Transfer(region, pending, goal.Leader, now);
     }
 
-    /// <summary>Returns the step that moves the leadership to a better store that the goal keeps; null if none can.</summary>
+    /// <summary>
+    /// Returns the step that moves the leadership to a better store that the goal keeps; null if none can.
+    /// </summary>
     public RegionStep? HandOver(
         Region region,
         Peer leader,
@@ -189,8 +192,8 @@ internal sealed class RegionPlanner(StoreTable stores, bool removesExtraReplicas
             : RegionStep.Wait($"the peer on store {storeId} cannot lead yet");
 
     /// <summary>
-    /// Returns the peers that can become leader, the preferred one first. The order depends on the region's id, so that the leaders of one
-    /// store don't all move to the same store.
+    /// Returns the peers that can become leader, the preferred one first. The order depends on the region's id, so that
+    /// the leaders of one store don't all move to the same store.
     /// </summary>
     private List<Peer> Successors(
         Region region,

@@ -3,8 +3,8 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Operators;
 
 /// <summary>
-/// Limits how many new peers a store gets in a minute. A store that got none for a while may get as many as a minute's worth at once.
-/// Not durable.
+/// Limits how many new peers a store gets in a minute. A store that got none for a while may get as many as a minute's
+/// worth at once. Not durable.
 /// </summary>
 internal sealed class StoreLimits
 {

@@ -3,18 +3,24 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Recovery;
 
-/// <summary>The stores' reports of their peers. PD asks for them only during a recovery. All times are monotonic.</summary>
+/// <summary>
+/// The stores' reports of their peers. PD asks for them only during a recovery. All times are monotonic.
+/// </summary>
 internal sealed class PeerReports
 {
     private static readonly TimeSpan _interval = TimeSpan.FromSeconds(1);
 
-    /// <summary>After this time without an answer PD asks again, because the question or an answer may be lost.</summary>
+    /// <summary>
+    /// After this time without an answer PD asks again, because the question or an answer may be lost.
+    /// </summary>
     private static readonly TimeSpan _retryInterval = TimeSpan.FromSeconds(5);
 
     /// <summary>After this time PD gives up a question. A later answer would describe an old state.</summary>
     private static readonly TimeSpan _maxDelay = TimeSpan.FromMinutes(2);
 
-    /// <summary>Reports that arrived earlier don't count, so that a recovery never begins with those of an earlier one.</summary>
+    /// <summary>
+    /// Reports that arrived earlier don't count, so that a recovery never begins with those of an earlier one.
+    /// </summary>
     private static readonly TimeSpan _maxAge = TimeSpan.FromSeconds(15);
 
     private sealed class Reporter
@@ -46,9 +52,9 @@ internal sealed class PeerReports
         _stores.TryGetValue(storeId, out var store) && now - store.LastArrivedAt < _maxAge ? store.Last : null;
 
     /// <summary>
-    /// Asks a store for a new report, or repeats a question without an answer. A repeated question keeps its number, so that a store that
-    /// needs long is heard. But if only a part of the answer has arrived, the rest is lost, and parts of two answers would not
-    /// fit together.
+    /// Asks a store for a new report, or repeats a question without an answer. A repeated question keeps its number, so
+    /// that a store that needs long is heard. But if only a part of the answer has arrived, the rest is lost, and parts
+    /// of two answers would not fit together.
     /// </summary>
     /// <returns>The number of the question; 0 if it is too early for one.</returns>
     public ulong Ask(ulong storeId, TimeSpan now)
@@ -73,7 +79,9 @@ internal sealed class PeerReports
     public ulong LearnerIndex(ulong storeId, ulong regionId) =>
         _stores[storeId].LearnerIndices.GetValueOrDefault(regionId);
 
-    /// <summary>Returns when a store last heard from another one, in milliseconds since 1970 UTC; 0 if that is unknown.</summary>
+    /// <summary>
+    /// Returns when a store last heard from another one, in milliseconds since 1970 UTC; 0 if that is unknown.
+    /// </summary>
     public long HeardAt(ulong storeId, ulong otherId) =>
         _stores.GetValueOrDefault(storeId)?.HeardAt.GetValueOrDefault(otherId) ?? 0;
 

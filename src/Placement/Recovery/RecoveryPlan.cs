@@ -7,10 +7,12 @@ using KeyRange = TiKvActors.Protocol.Pdpb.KeyRange;
 namespace TiKvActors.Placement.Recovery;
 
 /// <summary>
-/// What is left of the regions after stores were lost. This is found from the peers of the remaining stores, because PD's own table may be
-/// older than the last split, or newer than all remaining replicas.
+/// What is left of the regions after stores were lost. This is found from the peers of the remaining stores, because
+/// PD's own table may be older than the last split, or newer than all remaining replicas.
 /// </summary>
-/// <param name="Regions">The regions that lost the majority of their voters, in the configuration of the best remaining peer.</param>
+/// <param name="Regions">
+/// The regions that lost the majority of their voters, in the configuration of the best remaining peer.
+/// </param>
 /// <param name="Others">The regions that have a majority.</param>
 /// <param name="LostRanges">The ranges of which no replica is left.</param>
 /// <param name="Leftovers">The peers that don't fit to these regions.</param>
@@ -23,10 +25,14 @@ internal sealed record RecoveryPlan(
 {
     public static readonly RecoveryPlan Empty = new([], [], [], []);
 
-    /// <summary>The store whose learner takes over, for each region without a voter. That learner has applied the most.</summary>
+    /// <summary>
+    /// The store whose learner takes over, for each region without a voter. That learner has applied the most.
+    /// </summary>
     public IReadOnlyDictionary<ulong, ulong> Heirs { get; private init; } = new Dictionary<ulong, ulong>();
 
-    /// <param name="peers">The regions that have a peer on each of the remaining stores, as that peer knows them.</param>
+    /// <param name="peers">
+    /// The regions that have a peer on each of the remaining stores, as that peer knows them.
+    /// </param>
     /// <param name="isLost">Returns whether a store is destroyed.</param>
     /// <param name="learnerIndex">Returns the applied index of a store's learner of a region.</param>
     public static RecoveryPlan Make(
@@ -53,8 +59,8 @@ internal sealed record RecoveryPlan(
             )
             .ToList();
         var table = new RegionTable();
-        // A peer whose keys belong to a newer region missed a split, a merge or its own removal. Learners get only the keys that
-        // no voter has.
+        // A peer whose keys belong to a newer region missed a split, a merge or its own removal. Learners get only the
+        // keys that no voter has.
         foreach (
             var region in best.OrderByDescending(own => (HasVote(own.Peer), EpochOf(own.Region)))
                 .Select(own => own.Region)
@@ -95,7 +101,9 @@ internal sealed record RecoveryPlan(
     }
 
     /// <summary>Returns whether newer regions have all keys of a region.</summary>
-    /// <param name="neighbours">The regions of the same store. A region that is about to merge into one of them is still needed.</param>
+    /// <param name="neighbours">
+    /// The regions of the same store. A region that is about to merge into one of them is still needed.
+    /// </param>
     private static bool IsReplaced(Region region, HashSet<ulong> neighbours, RegionTable table)
     {
         var successors = table.Scan(region.StartKey, region.EndKey, limit: 0).ConvertAll(r => r.Region);
@@ -139,13 +147,14 @@ internal enum LeftoverKind
     Late,
 
     /// <summary>
-    /// Newer regions have all keys of the peer, or its region has removed it. The stores that would have told it are lost.
+    /// Newer regions have all keys of the peer, or its region has removed it. The stores that would have told it are
+    /// lost.
     /// </summary>
     Obsolete,
 
     /// <summary>
-    /// The peer cannot take its region over, or it has missed newer regions of some of its keys. The peer stays as long as no empty region
-    /// needs its place, because the reports may be from different times.
+    /// The peer cannot take its region over, or it has missed newer regions of some of its keys. The peer stays as long
+    /// as no empty region needs its place, because the reports may be from different times.
     /// </summary>
     Abandoned,
 }

@@ -13,9 +13,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Placement.Recovery;
 
 /// <summary>
-/// Recovers regions whose majority was lost for good. The caller repeats its request until nothing is left to do. Each time PD compares
-/// the reports of the remaining stores, and tells them the next step. So a recovery can be interrupted anywhere, and PD may move to
-/// another node.
+/// Recovers regions whose majority was lost for good. The caller repeats its request until nothing is left to do. Each
+/// time PD compares the reports of the remaining stores, and tells them the next step. So a recovery can be interrupted
+/// anywhere, and PD may move to another node.
 /// </summary>
 internal sealed class UnsafeRecovery(
     ClusterInfo cluster,
@@ -28,18 +28,26 @@ internal sealed class UnsafeRecovery(
     /// <summary>The maximum number of regions, and of lost ranges, in the answer to the caller.</summary>
     private const int MaxListed = 10_000;
 
-    /// <summary>The maximum number of regions in one message to a store. The next message contains the remaining ones.</summary>
+    /// <summary>
+    /// The maximum number of regions in one message to a store. The next message contains the remaining ones.
+    /// </summary>
     private const int MaxRecovered = 10_000;
 
-    /// <summary>The maximum number of lost ranges that get a region with one request. All their events are stored in one write.</summary>
+    /// <summary>
+    /// The maximum number of lost ranges that get a region with one request. All their events are stored in one write.
+    /// </summary>
     private const int MaxCreated = 500;
 
-    /// <summary>A recovery counts as abandoned or complete when its caller has not repeated the request for this long.</summary>
+    /// <summary>
+    /// A recovery counts as abandoned or complete when its caller has not repeated the request for this long.
+    /// </summary>
     private static readonly TimeSpan _callerTimeout = TimeSpan.FromSeconds(10);
 
     private readonly PeerReports _reports = new();
 
-    /// <summary>The stores of the learners that were told to take over, by region. A second heir would make a second group.</summary>
+    /// <summary>
+    /// The stores of the learners that were told to take over, by region. A second heir would make a second group.
+    /// </summary>
     private IReadOnlyDictionary<ulong, ulong> _heirs = RecoveryPlan.Empty.Heirs;
     private TimeSpan? _lastRequestAt;
 
@@ -47,8 +55,8 @@ internal sealed class UnsafeRecovery(
     private HashSet<ulong> _recordedLoss = [];
 
     /// <summary>
-    /// Returns whether a caller is recovering regions. The stores report at different times, so their reports fit together only while
-    /// regions neither merge nor move.
+    /// Returns whether a caller is recovering regions. The stores report at different times, so their reports fit
+    /// together only while regions neither merge nor move.
     /// </summary>
     public bool IsUnderWay(TimeSpan now) => now - _lastRequestAt < _callerTimeout;
 
@@ -134,7 +142,8 @@ internal sealed class UnsafeRecovery(
             );
         }
 
-        // The caller has to wait for these stores: they can take no replicas of the new regions until they have destroyed the old peers.
+        // The caller has to wait for these stores: they can take no replicas of the new regions until they have
+        // destroyed the old peers.
         answer.WaitsForStoreIds.AddRange(givenUp.Select(l => l.StoreId).Distinct());
         var calls = new List<StoreCall>();
         foreach (var store in survivors)
@@ -171,7 +180,9 @@ internal sealed class UnsafeRecovery(
         call.StoreCalls = calls;
     }
 
-    /// <summary>Returns the leader of a reported region, or of the region into which it has merged since; null if none is known.</summary>
+    /// <summary>
+    /// Returns the leader of a reported region, or of the region into which it has merged since; null if none is known.
+    /// </summary>
     private Peer? LeaderOf(Region reported)
     {
         if (regions.Find(reported.Id) is { } known)
@@ -184,7 +195,9 @@ internal sealed class UnsafeRecovery(
         return null;
     }
 
-    /// <summary>Returns for each lost voter's store the earliest time at which a replica that goes on last heard from it.</summary>
+    /// <summary>
+    /// Returns for each lost voter's store the earliest time at which a replica that goes on last heard from it.
+    /// </summary>
     private Dictionary<ulong, long> FindLastContacts(RecoveryPlan plan, HashSet<ulong> lost)
     {
         var contacts = new Dictionary<ulong, long>();
@@ -237,7 +250,9 @@ internal sealed class UnsafeRecovery(
         return new StoreTableChanged { Store = destroyed };
     }
 
-    /// <summary>Forgets lost leaders and their terms. The next leader may have a lower term, and PD would ignore its reports.</summary>
+    /// <summary>
+    /// Forgets lost leaders and their terms. The next leader may have a lower term, and PD would ignore its reports.
+    /// </summary>
     private void ForgetLeaders(IReadOnlyList<Region> recovered, HashSet<ulong> lost)
     {
         foreach (var region in recovered)
@@ -250,8 +265,8 @@ internal sealed class UnsafeRecovery(
     }
 
     /// <summary>
-    /// Returns the version that the region needs to replace what PD knows of its keys; 0 if it can keep its own. The lost stores may have
-    /// reported a split or another change that no remaining peer has.
+    /// Returns the version that the region needs to replace what PD knows of its keys; 0 if it can keep its own. The
+    /// lost stores may have reported a split or another change that no remaining peer has.
     /// </summary>
     private ulong MinVersion(Region region)
     {
@@ -270,9 +285,13 @@ internal sealed class UnsafeRecovery(
             && known.RegionEpoch.ConfVer <= region.RegionEpoch.ConfVer;
     }
 
-    /// <summary>Creates an empty region with a single peer for a key range that has lost all replicas. PD adds more peers later.</summary>
+    /// <summary>
+    /// Creates an empty region with a single peer for a key range that has lost all replicas. PD adds more peers later.
+    /// </summary>
     /// <param name="givenUp">Gets the peers that keep all stores from taking the region.</param>
-    /// <returns>Null if no store can take it yet, or if a region there is alive and has moved during the reports.</returns>
+    /// <returns>
+    /// Null if no store can take it yet, or if a region there is alive and has moved during the reports.
+    /// </returns>
     private Region? CreateEmptyRegion(
         KeyRange range,
         List<Store> survivors,

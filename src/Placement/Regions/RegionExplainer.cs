@@ -10,7 +10,9 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Regions;
 
-/// <summary>Tells an administrator what the checkers and the balancing schedulers would do with a region, and why.</summary>
+/// <summary>
+/// Tells an administrator what the checkers and the balancing schedulers would do with a region, and why.
+/// </summary>
 internal sealed class RegionExplainer(
     ClusterViews views,
     RegionInspector inspector,

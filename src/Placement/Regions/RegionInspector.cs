@@ -111,10 +111,14 @@ internal sealed class RegionInspector(
             Operator = operators.Find(info.Region.Id)?.Describe(now),
         };
 
-    /// <summary>Visits the regions of a key range. If there are many, the call continues later: PD issues timestamps in between.</summary>
+    /// <summary>
+    /// Visits the regions of a key range. If there are many, the call continues later: PD issues timestamps in between.
+    /// </summary>
     /// <param name="visit">Returns whether the answer needs further regions.</param>
     /// <param name="complete">Completes the answer.</param>
-    /// <param name="last">The last region of the previous slice. If another one has merged into it since, it comes again.</param>
+    /// <param name="last">
+    /// The last region of the previous slice. If another one has merged into it since, it comes again.
+    /// </param>
     private void VisitInSlices(
         PdCall call,
         ByteString startKey,

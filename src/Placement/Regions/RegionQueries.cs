@@ -103,7 +103,9 @@ internal sealed class RegionQueries(RegionTable regions)
         return true;
     }
 
-    /// <summary>Adds the regions of a range, up to the limit. Skips the first region if the previous range ended in it.</summary>
+    /// <summary>
+    /// Adds the regions of a range, up to the limit. Skips the first region if the previous range ended in it.
+    /// </summary>
     /// <returns>Whether regions cover the whole range, or its part up to the limit, without gaps.</returns>
     private bool AddRegionsOf(KeyRange range, int limit, BatchScanRegionsResponse answer)
     {

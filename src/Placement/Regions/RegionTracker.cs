@@ -8,7 +8,9 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Regions;
 
-/// <summary>Follows the heartbeats and splits that leaders report, and answers each heartbeat with the region's next step.</summary>
+/// <summary>
+/// Follows the heartbeats and splits that leaders report, and answers each heartbeat with the region's next step.
+/// </summary>
 internal sealed class RegionTracker(
     RegionTable regions,
     IdAllocator ids,
@@ -19,7 +21,9 @@ internal sealed class RegionTracker(
     /// <summary>The maximum number of ids for the regions and peers of one split.</summary>
     private const int MaxSplitIds = 1 << 18;
 
-    /// <summary>Heartbeats whose region change isn't durable yet. Their leaders and sizes are taken over once it is.</summary>
+    /// <summary>
+    /// Heartbeats whose region change isn't durable yet. Their leaders and sizes are taken over once it is.
+    /// </summary>
     private readonly Dictionary<ulong, RegionHeartbeatRequest> _pending = [];
 
     public void Apply(RegionTableChanged changed)
@@ -29,7 +33,9 @@ internal sealed class RegionTracker(
         regions.Put(changed.Regions);
     }
 
-    /// <summary>Takes over the leaders and sizes from pending heartbeats. Called after the events of an answer are applied.</summary>
+    /// <summary>
+    /// Takes over the leaders and sizes from pending heartbeats. Called after the events of an answer are applied.
+    /// </summary>
     public void ApplyPendingHeartbeats()
     {
         foreach (var report in _pending.Values)
@@ -84,7 +90,9 @@ internal sealed class RegionTracker(
             ApplyPendingHeartbeats();
     }
 
-    /// <summary>Handles the heartbeats of unchanged regions. Asks for a full one if a region differs from what PD knows.</summary>
+    /// <summary>
+    /// Handles the heartbeats of unchanged regions. Asks for a full one if a region differs from what PD knows.
+    /// </summary>
     public void ShortHeartbeats(RegionHeartbeatsRequest request, PdCall<RegionHeartbeatsResponse> call)
     {
         foreach (var heartbeat in request.Heartbeats)
@@ -162,7 +170,8 @@ internal sealed class RegionTracker(
             if (stale || !changed)
                 continue;
             change.Regions.Add(region);
-            // The new regions' peers on the parent leader's store campaign at once. Name them as leaders until the real leaders report.
+            // The new regions' peers on the parent leader's store campaign at once. Name them as leaders until the real
+            // leaders report.
             if (
                 regions.Find(region.Id) is null
                 && region.Peers.FirstOrDefault(p => p.StoreId == request.Header.SenderId) is { } leader
@@ -171,13 +180,16 @@ internal sealed class RegionTracker(
             overlapped.AddRange(replaced);
         }
 
-        // Another region of the same split may still have its old, wider range here. It gets its new one with the same event.
+        // Another region of the same split may still have its old, wider range here. It gets its new one with the same
+        // event.
         change.RemovedRegionIds.AddRange(overlapped.Except(change.Regions.Select(r => r.Id)));
         if (change.Regions.Count > 0)
             call.Events.Add(change);
     }
 
-    /// <summary>Returns the region's new size and load. Values that the leader has not measured stay as they are known.</summary>
+    /// <summary>
+    /// Returns the region's new size and load. Values that the leader has not measured stay as they are known.
+    /// </summary>
     /// <returns>Null if the leader has measured nothing yet.</returns>
     private static RegionStatistics? StatisticsOf(RegionHeartbeatRequest report, RegionInfo known)
     {

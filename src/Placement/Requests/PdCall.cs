@@ -22,7 +22,9 @@ internal abstract class PdCall(ResponseHeader header, TimeSpan now, long wall)
     /// <inheritdoc cref="PdDecision.Calls"/>
     public IReadOnlyList<StoreCall> StoreCalls { get; set; } = [];
 
-    /// <summary>The rest of a long handler. PD processes other commands first, and then calls it with the new time.</summary>
+    /// <summary>
+    /// The rest of a long handler. PD processes other commands first, and then calls it with the new time.
+    /// </summary>
     public Action<TimeSpan>? Continuation { get; set; }
 
     public bool HasFailed => header.Error is not null;

@@ -12,8 +12,8 @@ internal readonly record struct PdDecision(IMessage Answer, IReadOnlyList<IMessa
     public string? StoreToProbe { get; init; }
 
     /// <summary>
-    /// Continues a long decision at the given time; null if the decision is complete. Until then it has no answer, and PD can process
-    /// other commands.
+    /// Continues a long decision at the given time; null if the decision is complete. Until then it has no answer, and
+    /// PD can process other commands.
     /// </summary>
     public Func<TimeSpan, PdDecision>? Continuation { get; init; }
 

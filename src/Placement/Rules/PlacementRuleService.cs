@@ -44,7 +44,9 @@ internal sealed class PlacementRuleService(
         + (rule.Constraints.Count == 0 ? "" : $" on stores with {RuleFit.Describe(rule)}")
         + (rule.IsolationLevel.Length == 0 ? "" : $", each in another {rule.IsolationLevel}");
 
-    /// <summary>Returns why rules that have enough stores now would have too few without this one; null if there are none.</summary>
+    /// <summary>
+    /// Returns why rules that have enough stores now would have too few without this one; null if there are none.
+    /// </summary>
     public string? WhyStoreIsNeeded(ulong storeId) =>
         placement
             .Combinations.Where(r => WhyTooFewStores(r) is null)
@@ -185,7 +187,9 @@ internal sealed class PlacementRuleService(
         ];
 
     /// <param name="leaving">A store that does not count; 0 if all do.</param>
-    /// <returns>Null if there are enough stores for all of the rules together. The default rule alone is not checked.</returns>
+    /// <returns>
+    /// Null if there are enough stores for all of the rules together. The default rule alone is not checked.
+    /// </returns>
     private string? WhyTooFewStores(RegionRules rules, ulong leaving = 0)
     {
         if (rules.AreDefault)

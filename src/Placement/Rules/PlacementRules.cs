@@ -6,9 +6,10 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Rules;
 
 /// <summary>
-/// The rules that say how many replicas the regions of a key range have, and on which stores. As in TiKV's PD, they are ordered by group
-/// and index. All rules that contain a key add up, but one that overrides cancels the earlier ones of its group, and a group that overrides
-/// cancels the earlier groups. Among rules with the same index, a narrower one comes later.
+/// The rules that say how many replicas the regions of a key range have, and on which stores. As in TiKV's PD, they are
+/// ordered by group and index. All rules that contain a key add up, but one that overrides cancels the earlier ones of
+/// its group, and a group that overrides cancels the earlier groups. Among rules with the same index, a narrower one
+/// comes later.
 /// </summary>
 internal sealed class PlacementRules
 {
@@ -68,7 +69,9 @@ internal sealed class PlacementRules
     /// <summary>Returns the rule with the same group and id; null if there is none.</summary>
     public PlacementRule? Find(PlacementRule rule) => _rules.GetValueOrDefault((rule.Group, rule.Id));
 
-    /// <summary>Returns the rules that a change replaces or removes. Without a group, it means the groups of both roles.</summary>
+    /// <summary>
+    /// Returns the rules that a change replaces or removes. Without a group, it means the groups of both roles.
+    /// </summary>
     public IEnumerable<PlacementRule> Named(PlacementRule rule) =>
         (rule.Group.Length > 0 ? [rule.Group] : new[] { PlacementRule.DefaultGroup, PlacementRule.LearnerGroup })
             .Select(group => _rules.GetValueOrDefault((group, rule.Id)))
@@ -124,7 +127,9 @@ internal sealed class PlacementRules
     public IEnumerable<ByteString> BoundsIn(Region region) =>
         Bounds.Skip(LastBoundUpTo(region.StartKey) + 1).TakeWhile(key => KeyRanges.Contains(region, key));
 
-    /// <summary>Returns a rule that would override this one, or the other way round, only by chance: neither is narrower.</summary>
+    /// <summary>
+    /// Returns a rule that would override this one, or the other way round, only by chance: neither is narrower.
+    /// </summary>
     public PlacementRule? FindRival(PlacementRule rule) =>
         !rule.Override
             ? null

@@ -8,8 +8,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Rules;
 
 /// <summary>
-/// The keys that no region may span: those at which a keyspace, or the range of a placement rule, begins or ends. Clients scan a keyspace
-/// region by region, and some expect the last region to end with the keyspace.
+/// The keys that no region may span: those at which a keyspace, or the range of a placement rule, begins or ends.
+/// Clients scan a keyspace region by region, and some expect the last region to end with the keyspace.
 /// </summary>
 /// <param name="splitsKeyspaces">Whether keyspaces get regions of their own in API mode v2.</param>
 internal sealed class RegionBorders(
@@ -27,8 +27,8 @@ internal sealed class RegionBorders(
     public bool Contains(ByteString key) => (SplitsKeyspaces && keyspaces.IsBound(key)) || placement.IsBound(key);
 
     /// <summary>
-    /// Returns the keys at which to split the region. The result depends only on the region, the keyspaces and the rules, so a lost split
-    /// command is simply decided again.
+    /// Returns the keys at which to split the region. The result depends only on the region, the keyspaces and the
+    /// rules, so a lost split command is simply decided again.
     /// </summary>
     public List<ByteString> In(Region region)
     {

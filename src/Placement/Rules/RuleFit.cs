@@ -4,13 +4,15 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Placement.Rules;
 
 /// <summary>
-/// Finds out which stores can have the replicas that some rules want. A store may suit several rules, but serves only one, so this is a
-/// bipartite matching. Stores that fit together can always be completed to a largest such set. So callers choose them one by one, the best
-/// first, and never have to take one back.
+/// Finds out which stores can have the replicas that some rules want. A store may suit several rules, but serves only
+/// one, so this is a bipartite matching. Stores that fit together can always be completed to a largest such set. So
+/// callers choose them one by one, the best first, and never have to take one back.
 /// </summary>
 internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, SchedulingConfig config)
 {
-    /// <summary>The number of replicas that the rules want together. 0 for voters: a region keeps those that it has.</summary>
+    /// <summary>
+    /// The number of replicas that the rules want together. 0 for voters: a region keeps those that it has.
+    /// </summary>
     public int Wanted
     {
         get
@@ -54,15 +56,19 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
         );
 
     /// <summary>
-    /// Returns the stores whose replicas may stay; earlier ones are preferred. Replicas that are not isolated stay until there is a better
-    /// store. A single rule keeps any number of them.
+    /// Returns the stores whose replicas may stay; earlier ones are preferred. Replicas that are not isolated stay
+    /// until there is a better store. A single rule keeps any number of them.
     /// </summary>
     public List<ulong> Keep(IEnumerable<ulong> storeIds) => Match(storeIds, isolates: false);
 
-    /// <summary>Returns how many of the stores can have a replica together, if each rule's replicas are isolated.</summary>
+    /// <summary>
+    /// Returns how many of the stores can have a replica together, if each rule's replicas are isolated.
+    /// </summary>
     public int CountIsolated(IEnumerable<ulong> storeIds) => Match(storeIds, isolates: true).Count;
 
-    /// <summary>Returns whether the rules' labels and counts allow a replica on the store, besides those on the other stores.</summary>
+    /// <summary>
+    /// Returns whether the rules' labels and counts allow a replica on the store, besides those on the other stores.
+    /// </summary>
     public bool HasRoom(ulong storeId, IEnumerable<ulong> others) =>
         rules is [var only] ? stores.Satisfies(storeId, only) : Keep(others.Append(storeId)).Contains(storeId);
 
@@ -85,8 +91,8 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
     }
 
     /// <summary>
-    /// Returns how far a store is from others, by the location labels. A difference in a larger unit counts for more than any number of
-    /// differences in smaller ones.
+    /// Returns how far a store is from others, by the location labels. A difference in a larger unit counts for more
+    /// than any number of differences in smaller ones.
     /// </summary>
     public double Distance(ulong storeId, IEnumerable<ulong> others)
     {
@@ -102,7 +108,9 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
         return sum;
     }
 
-    /// <summary>Returns whether the store differs from all others in the largest unit. Then no other store is farther.</summary>
+    /// <summary>
+    /// Returns whether the store differs from all others in the largest unit. Then no other store is farther.
+    /// </summary>
     public bool IsFarthest(ulong storeId, IEnumerable<ulong> others)
     {
         foreach (var other in others)
@@ -143,7 +151,9 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
         return matched;
     }
 
-    /// <summary>Gives the store to a rule. If need be, it takes the place of another store, which goes to another rule.</summary>
+    /// <summary>
+    /// Gives the store to a rule. If need be, it takes the place of another store, which goes to another rule.
+    /// </summary>
     private bool TryAssign(ulong storeId, List<ulong>[] holders, bool isolates, List<ulong> moved)
     {
         moved.Add(storeId);
@@ -174,7 +184,9 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
         return false;
     }
 
-    /// <returns>The position of the store that the rule's isolation level forbids beside this one; -1 if there is none.</returns>
+    /// <returns>
+    /// The position of the store that the rule's isolation level forbids beside this one; -1 if there is none.
+    /// </returns>
     private int FindNeighbour(ulong storeId, PlacementRule rule, List<ulong> held)
     {
         var labels = LocationsOf(rule);

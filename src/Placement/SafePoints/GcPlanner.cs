@@ -6,8 +6,9 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.SafePoints;
 
 /// <summary>
-/// Asks whether there is garbage to collect. The answer is an <see cref="AdvanceTxnSafePointResponse"/>. Its new safe point is 0 if there
-/// is nothing to do. Otherwise all locks older than it have to be resolved before the GC safe point may follow.
+/// Asks whether there is garbage to collect. The answer is an <see cref="AdvanceTxnSafePointResponse"/>. Its new safe
+/// point is 0 if there is nothing to do. Otherwise all locks older than it have to be resolved before the GC safe point
+/// may follow.
 /// </summary>
 internal sealed class BeginGc
 {
@@ -18,8 +19,8 @@ internal sealed class BeginGc
 internal sealed record GcEnded(string Problem);
 
 /// <summary>
-/// Advances the safe point according to <see cref="GcPolicy"/> when the GC worker asks for its next run. Progress is stored only in the
-/// safe points, so another worker can continue at any moment.
+/// Advances the safe point according to <see cref="GcPolicy"/> when the GC worker asks for its next run. Progress is
+/// stored only in the safe points, so another worker can continue at any moment.
 /// </summary>
 /// <param name="policy">Null: PD doesn't run garbage collection.</param>
 internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnations incarnations, SafePointTable points)
@@ -29,21 +30,25 @@ internal sealed class GcPlanner(GcPolicy? policy, ClusterInfo cluster, Incarnati
     /// <summary>When a client last requested a timestamp, in milliseconds since 1970 UTC.</summary>
     private long _lastTxnStart;
 
-    /// <summary>Whether TiDB advances the safe points. Only TiDB knows its transactions, and how long its users keep versions.</summary>
+    /// <summary>
+    /// Whether TiDB advances the safe points. Only TiDB knows its transactions, and how long its users keep versions.
+    /// </summary>
     public bool IsLeftToTidb { get; set; }
 
     /// <summary>
-    /// Whether TiDB only chooses the transaction safe point, and PD lets the GC safe point follow. TiDB doesn't see the locks in keyspaces,
-    /// and no version may be removed before they are resolved.
+    /// Whether TiDB only chooses the transaction safe point, and PD lets the GC safe point follow. TiDB doesn't see the
+    /// locks in keyspaces, and no version may be removed before they are resolved.
     /// </summary>
     public bool FinishesRunsOfTidb => IsLeftToTidb && policy is not null && cluster.ApiVersion == APIVersion.V2;
 
-    /// <summary>Treats the timestamps of earlier incarnations as a client's, because this one can't tell who requested them.</summary>
+    /// <summary>
+    /// Treats the timestamps of earlier incarnations as a client's, because this one can't tell who requested them.
+    /// </summary>
     public void Start() => _lastTxnStart = incarnations.TimestampWindowEnd;
 
     /// <summary>
-    /// Records that a client requested a timestamp and may start a transaction. Ignores requests from stores, which need timestamps for
-    /// other purposes.
+    /// Records that a client requested a timestamp and may start a transaction. Ignores requests from stores, which
+    /// need timestamps for other purposes.
     /// </summary>
     /// <param name="wall">Milliseconds since 1970 UTC.</param>
     public void NoteTimestamps(TsoRequest request, long wall)

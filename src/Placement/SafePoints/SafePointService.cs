@@ -9,7 +9,9 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.SafePoints;
 
-/// <summary>Answers requests for safe points and barriers, in the newer and the older API (docs/internals/architecture.md).</summary>
+/// <summary>
+/// Answers requests for safe points and barriers, in the newer and the older API (docs/internals/architecture.md).
+/// </summary>
 internal sealed class SafePointService(
     SafePointTable points,
     KeyspaceTable keyspaces,
@@ -98,9 +100,9 @@ internal sealed class SafePointService(
     }
 
     /// <summary>
-    /// Answers with the lowest safe point of all services. This is the barrier that has just blocked the transaction safe point, or else
-    /// the transaction safe point itself, because no barrier is below it. A service that asks for a lower safe point gets no error; it
-    /// sees from the answer that it is too late.
+    /// Answers with the lowest safe point of all services. This is the barrier that has just blocked the transaction
+    /// safe point, or else the transaction safe point itself, because no barrier is below it. A service that asks for a
+    /// lower safe point gets no error; it sees from the answer that it is too late.
     /// </summary>
     public void UpdateService(UpdateServiceGCSafePointRequest request, PdCall<UpdateServiceGCSafePointResponse> call)
     {
@@ -136,9 +138,9 @@ internal sealed class SafePointService(
     // ---- Both
 
     /// <summary>
-    /// Returns whether the request applies to the safe points that all keyspaces share; if not, fails the call. No keyspace has safe
-    /// points of its own. As in TiKV's PD, reads and barriers of a single keyspace therefore use the shared ones, and requests to advance
-    /// the safe point of a single keyspace are refused.
+    /// Returns whether the request applies to the safe points that all keyspaces share; if not, fails the call. No
+    /// keyspace has safe points of its own. As in TiKV's PD, reads and barriers of a single keyspace therefore use the
+    /// shared ones, and requests to advance the safe point of a single keyspace are refused.
     /// </summary>
     private bool CheckScope(KeyspaceScope? scope, PdCall call, bool advances)
     {
@@ -155,7 +157,8 @@ internal sealed class SafePointService(
     }
 
     /// <summary>
-    /// Refuses a target that is beyond all issued timestamps. Safe points never decrease, so it would block every future transaction.
+    /// Refuses a target that is beyond all issued timestamps. Safe points never decrease, so it would block every
+    /// future transaction.
     /// </summary>
     /// <returns>Null if the target is not in the future.</returns>
     private SafePointDecision? RefuseFuture(ulong target, long wall)
@@ -171,7 +174,9 @@ internal sealed class SafePointService(
             );
     }
 
-    /// <summary>Adds the decision's event to the call, or fails the call. The safe points change only when the event is applied.</summary>
+    /// <summary>
+    /// Adds the decision's event to the call, or fails the call. The safe points change only when the event is applied.
+    /// </summary>
     /// <returns>False if the decision is a refusal.</returns>
     private static bool Record(SafePointDecision decision, PdCall call)
     {

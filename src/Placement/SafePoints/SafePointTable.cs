@@ -5,7 +5,9 @@ namespace TiKvActors.Placement.SafePoints;
 /// <param name="Txn">The transaction safe point once <paramref name="Event"/> is applied.</param>
 /// <param name="Gc">The GC safe point once <paramref name="Event"/> is applied.</param>
 /// <param name="Event">The event to persist; null if nothing changes.</param>
-/// <param name="Blocker">The barrier that keeps the transaction safe point below the target; null if there is none.</param>
+/// <param name="Blocker">
+/// The barrier that keeps the transaction safe point below the target; null if there is none.
+/// </param>
 /// <param name="Refusal">Why the request is invalid; null if it is valid.</param>
 internal readonly record struct SafePointDecision(
     ulong Txn,
@@ -16,11 +18,12 @@ internal readonly record struct SafePointDecision(
 );
 
 /// <summary>
-/// The safe points and barriers that keep old versions readable. No transaction may read below <see cref="Txn"/>. Versions that no read at
-/// or above <see cref="Gc"/> needs may be removed. Both safe points only grow. A barrier blocks <see cref="Txn"/> until the barrier is
-/// removed or expires, and can't be set below it. The older API calls these service safe points: the one of <see cref="GcWorker"/> is
-/// <see cref="Txn"/>, every other one is a barrier. Timestamps have the format of <see cref="TimestampLayout"/>. The caller passes in the
-/// wall clock, in milliseconds since 1970 UTC. Does no I/O. Invariant: <c>Gc &lt;= Txn &lt;= Ts</c> of every barrier.
+/// The safe points and barriers that keep old versions readable. No transaction may read below <see cref="Txn"/>.
+/// Versions that no read at or above <see cref="Gc"/> needs may be removed. Both safe points only grow. A barrier
+/// blocks <see cref="Txn"/> until the barrier is removed or expires, and can't be set below it. The older API calls
+/// these service safe points: the one of <see cref="GcWorker"/> is <see cref="Txn"/>, every other one is a barrier.
+/// Timestamps have the format of <see cref="TimestampLayout"/>. The caller passes in the wall clock, in milliseconds
+/// since 1970 UTC. Does no I/O. Invariant: <c>Gc &lt;= Txn &lt;= Ts</c> of every barrier.
 /// </summary>
 internal sealed class SafePointTable
 {
@@ -44,7 +47,9 @@ internal sealed class SafePointTable
 
     public GcBarrier? Find(string id) => _barriers.GetValueOrDefault(id);
 
-    /// <returns>The remaining seconds, rounded down; <see cref="long.MaxValue"/> if the barrier never expires.</returns>
+    /// <returns>
+    /// The remaining seconds, rounded down; <see cref="long.MaxValue"/> if the barrier never expires.
+    /// </returns>
     public static long TtlSeconds(GcBarrier barrier, long wall) =>
         barrier.ExpiresAt == 0 ? long.MaxValue : Math.Max(0, barrier.ExpiresAt - wall) / 1000;
 
@@ -53,7 +58,8 @@ internal sealed class SafePointTable
     {
         if (target < Txn)
             return Refuse($"the transactions' safe point cannot decrease from {Txn} to {target}");
-        // Remove the expired barriers in the same event. Otherwise they would become valid again if the clock were set back.
+        // Remove the expired barriers in the same event. Otherwise they would become valid again if the clock were set
+        // back.
         var expired = Expired(wall);
         var blocker = Barriers(wall).FirstOrDefault(b => b.Ts < target);
         var reached = blocker?.Ts ?? target;
@@ -73,7 +79,8 @@ internal sealed class SafePointTable
     }
 
     /// <summary>
-    /// Advances both safe points at once, for clients that know only one. A target below the current safe point changes nothing.
+    /// Advances both safe points at once, for clients that know only one. A target below the current safe point changes
+    /// nothing.
     /// </summary>
     public SafePointDecision AdvanceBoth(ulong target, long wall)
     {
@@ -90,8 +97,8 @@ internal sealed class SafePointTable
     }
 
     /// <summary>
-    /// Sets a barrier, replaces one with the same id, and removes expired barriers. Always persists an event, even if nothing changes: a
-    /// superseded PD can't persist it, and so can't promise a barrier that the new PD doesn't know.
+    /// Sets a barrier, replaces one with the same id, and removes expired barriers. Always persists an event, even if
+    /// nothing changes: a superseded PD can't persist it, and so can't promise a barrier that the new PD doesn't know.
     /// </summary>
     public SafePointDecision SetBarrier(string id, ulong ts, long ttlSeconds, long wall)
     {

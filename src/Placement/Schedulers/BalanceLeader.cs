@@ -4,9 +4,9 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Gives each store the same number of leaders, in proportion to its weight. A leader moves only if its old store still has at least as
-/// many as the new one afterwards, and if the difference exceeds a tolerance. Otherwise leaders would move between old stores while new
-/// ones get their peers.
+/// Gives each store the same number of leaders, in proportion to its weight. A leader moves only if its old store still
+/// has at least as many as the new one afterwards, and if the difference exceeds a tolerance. Otherwise leaders would
+/// move between old stores while new ones get their peers.
 /// </summary>
 internal sealed class BalanceLeader : IScheduler
 {
@@ -32,7 +32,8 @@ internal sealed class BalanceLeader : IScheduler
             return Proposal.Nothing("fewer than two stores can lead regions");
         for (var i = 0; i < Math.Min(stores.Count, MaxStores); i++)
         {
-            // The leaders of the first stores may have to stay there. So in a large cluster, half of the attempts are for random stores.
+            // The leaders of the first stores may have to stay there. So in a large cluster, half of the attempts are
+            // for random stores.
             var place = stores.Count > MaxStores && i >= MaxStores / 2 ? random.Next(i, stores.Count) : i;
             var source = stores[place];
             var target = stores[^(place + 1)];

@@ -4,9 +4,9 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Gives each store the same amount of data, in proportion to its weight and capacity. A peer moves only if its old store still has at
-/// least as much data as the new one afterwards, and if the difference exceeds a tolerance: otherwise growing regions would move back
-/// and forth.
+/// Gives each store the same amount of data, in proportion to its weight and capacity. A peer moves only if its old
+/// store still has at least as much data as the new one afterwards, and if the difference exceeds a tolerance:
+/// otherwise growing regions would move back and forth.
 /// </summary>
 internal sealed class BalanceRegion : IScheduler
 {
@@ -72,7 +72,10 @@ internal sealed class BalanceRegion : IScheduler
         );
     }
 
-    /// <summary>Returns a sentence about a region that should move from one store to the other, but can't; null if none is found.</summary>
+    /// <summary>
+    /// Returns a sentence about a region that should move from one store to the other, but can't; null if none is
+    /// found.
+    /// </summary>
     private static string? FindObstacle(ClusterView view, ulong source, ulong target, double tolerance) =>
         view
             .Regions.On(source)
@@ -110,7 +113,8 @@ internal sealed class BalanceRegion : IScheduler
                 waits |= target.Score < view.MeanRegionScore;
         }
 
-        // While stores that lack data only have to wait, a store above the mean would soon have to pass the peer on to them.
+        // While stores that lack data only have to wait, a store above the mean would soon have to pass the peer on to
+        // them.
         if (waits)
             open.RemoveAll(s => s.Score >= view.MeanRegionScore);
         return open;
@@ -128,8 +132,8 @@ internal sealed class BalanceRegion : IScheduler
         );
 
     /// <summary>
-    /// A small region moves only to a store with fewer peers. Otherwise PD would move dozens of small regions to balance one large region,
-    /// and move them back when they have grown, as during an import.
+    /// A small region moves only to a store with fewer peers. Otherwise PD would move dozens of small regions to
+    /// balance one large region, and move them back when they have grown, as during an import.
     /// </summary>
     private static bool IsSmall(ClusterView view, RegionInfo info) => info.BalancedSize < view.MeanPeerSize / 2;
 

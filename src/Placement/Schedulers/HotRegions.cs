@@ -4,8 +4,8 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Moves busy regions away from the store with the highest load. Reads cost the store that leads, so the leader moves; writes cost every
-/// store with a peer, so a peer moves.
+/// Moves busy regions away from the store with the highest load. Reads cost the store that leads, so the leader moves;
+/// writes cost every store with a peer, so a peer moves.
 /// </summary>
 internal sealed class HotRegions(bool areReads) : IScheduler
 {
@@ -63,8 +63,8 @@ internal sealed class HotRegions(bool areReads) : IScheduler
     }
 
     /// <summary>
-    /// Returns why other schedulers should leave a busy region on its store; empty if they can move it. If the new store became busier than
-    /// the old one, the region would soon return.
+    /// Returns why other schedulers should leave a busy region on its store; empty if they can move it. If the new
+    /// store became busier than the old one, the region would soon return.
     /// </summary>
     /// <param name="areReads">Whether the leader would move, which serves the reads. Otherwise a peer would.</param>
     public static string WhyTooBusy(ClusterView view, RegionInfo info, ulong source, ulong target, bool areReads)

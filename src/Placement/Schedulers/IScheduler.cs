@@ -4,7 +4,8 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Balances the cluster in one respect, one region at a time. The decision depends only on the view and on random numbers.
+/// Balances the cluster in one respect, one region at a time. The decision depends only on the view and on random
+/// numbers.
 /// </summary>
 internal interface IScheduler
 {
@@ -32,7 +33,9 @@ internal static class SchedulerExtensions
         int samples = Samples
     ) => regions.Pick(random, samples).Select(id => view.Regions.Find(id)!).Where(view.IsLeaderMovable);
 
-    /// <summary>Returns a sentence about why one of the store's regions keeps its leader; empty if the store leads none.</summary>
+    /// <summary>
+    /// Returns a sentence about why one of the store's regions keeps its leader; empty if the store leads none.
+    /// </summary>
     /// <param name="otherwise">The obstacle of a store that could lead the region.</param>
     public static string ExplainLeader(this ClusterView view, ulong storeId, string otherwise)
     {
@@ -48,7 +51,9 @@ internal static class SchedulerExtensions
         return $"Region {info.Region.Id}: {(view.WhyLeaderStays(info) is { Length: > 0 } why ? why : string.Join("; ", obstacles))}";
     }
 
-    /// <summary>Returns the store with the fewest leaders that can take over the region; null if there is none.</summary>
+    /// <summary>
+    /// Returns the store with the fewest leaders that can take over the region; null if there is none.
+    /// </summary>
     public static ulong? BestLeader(this ClusterView view, RegionInfo info) =>
         info
             .Region.Peers.Select(p => (ulong?)p.StoreId)

@@ -5,8 +5,8 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Merges random regions into a neighbour. For tests. Unlike <see cref="MergeChecker"/>, it asks only whether a merge is safe, not whether
-/// it is worth it: the regions may be large, busy or just split.
+/// Merges random regions into a neighbour. For tests. Unlike <see cref="MergeChecker"/>, it asks only whether a merge
+/// is safe, not whether it is worth it: the regions may be large, busy or just split.
 /// </summary>
 internal sealed class RandomMerge : IScheduler
 {

@@ -4,8 +4,8 @@ using TiKvActors.Placement.Tables;
 namespace TiKvActors.Placement.Schedulers;
 
 /// <summary>
-/// Spreads regions that were created together, as after the split of a new table, evenly over all stores. Other regions don't count. It
-/// remembers what it has placed until no request came for a while.
+/// Spreads regions that were created together, as after the split of a new table, evenly over all stores. Other regions
+/// don't count. It remembers what it has placed until no request came for a while.
 /// </summary>
 internal sealed class Scatterer
 {

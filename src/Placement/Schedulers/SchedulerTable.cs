@@ -40,7 +40,8 @@ internal sealed class ActiveScheduler(Scheduler description, IScheduler algorith
 }
 
 /// <summary>
-/// The schedulers that run. Those of the configuration file, unless they were removed, and those that were added. Changes are durable.
+/// The schedulers that run. Those of the configuration file, unless they were removed, and those that were added.
+/// Changes are durable.
 /// </summary>
 internal sealed class SchedulerTable
 {

@@ -5,12 +5,15 @@ namespace TiKvActors.Placement.Schedulers;
 /// <summary>Finds the store that is too slow to lead regions.</summary>
 internal static class SlowStores
 {
-    /// <summary>The scores at which a store becomes slow, and at which it no longer is. The score goes from 1 to 100.</summary>
+    /// <summary>
+    /// The scores at which a store becomes slow, and at which it no longer is. The score goes from 1 to 100.
+    /// </summary>
     private const ulong Slow = 80,
         Fast = 10;
 
     /// <summary>
-    /// Returns the only slow store. If several are slow, the reason is not one store's disk or network, and moving leaders wouldn't help.
+    /// Returns the only slow store. If several are slow, the reason is not one store's disk or network, and moving
+    /// leaders wouldn't help.
     /// </summary>
     /// <param name="before">The store that was slow until now; 0 if there was none.</param>
     public static ulong? Find(StoreTable stores, ulong before, TimeSpan now) =>

@@ -5,7 +5,10 @@ using TiKvActors.Placement.Tables;
 
 namespace TiKvActors.Placement.Scheduling;
 
-/// <summary>Creates the <see cref="ClusterView"/> for each decision, and keeps what lasts from one view to the next. Not durable.</summary>
+/// <summary>
+/// Creates the <see cref="ClusterView"/> for each decision, and keeps what lasts from one view to the next. Not
+/// durable.
+/// </summary>
 internal sealed class ClusterViews(
     StoreTable stores,
     RegionTable regions,
@@ -21,7 +24,9 @@ internal sealed class ClusterViews(
     /// <summary>See <see cref="ClusterView.WellPlaced"/>.</summary>
     private readonly HashSet<string> _wellPlaced = [];
 
-    /// <summary>What the running operators will change. It would take too long to compute this for each heartbeat.</summary>
+    /// <summary>
+    /// What the running operators will change. It would take too long to compute this for each heartbeat.
+    /// </summary>
     private ExpectedChanges? _expected;
 
     public LeaderRules LeaderRules { get; set; } = new();
@@ -29,7 +34,9 @@ internal sealed class ClusterViews(
     /// <summary>Returns a view whose scores are computed from the operators that run now.</summary>
     public ClusterView Exact(TimeSpan now) => Create(now, expected: null);
 
-    /// <summary>Returns a cheaper view, whose scores count the operators as of the last <see cref="RefreshExpectedChanges"/>.</summary>
+    /// <summary>
+    /// Returns a cheaper view, whose scores count the operators as of the last <see cref="RefreshExpectedChanges"/>.
+    /// </summary>
     public ClusterView Cached(TimeSpan now) => Create(now, _expected);
 
     public void RefreshExpectedChanges() => _expected = new ExpectedChanges(operators, regions);

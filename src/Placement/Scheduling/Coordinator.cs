@@ -5,7 +5,9 @@ using TiKvActors.Placement.Tables;
 
 namespace TiKvActors.Placement.Scheduling;
 
-/// <summary>Does PD's periodic work: ends operators that take too long, and runs the patrol and the schedulers that are due.</summary>
+/// <summary>
+/// Does PD's periodic work: ends operators that take too long, and runs the patrol and the schedulers that are due.
+/// </summary>
 internal sealed class Coordinator(
     StoreTable stores,
     RegionTable regions,
@@ -31,7 +33,9 @@ internal sealed class Coordinator(
     private TimeSpan? _lastRun;
 
     /// <param name="wall">Milliseconds since 1970 UTC.</param>
-    /// <param name="isRecovering">Whether regions are being recovered. Only repairs and transfers of leaders begin then.</param>
+    /// <param name="isRecovering">
+    /// Whether regions are being recovered. Only repairs and transfers of leaders begin then.
+    /// </param>
     /// <returns>The events to persist before the new steps are sent.</returns>
     public IReadOnlyList<IMessage> Run(TimeSpan now, long wall, bool isRecovering, Random random)
     {
@@ -54,7 +58,8 @@ internal sealed class Coordinator(
     }
 
     /// <summary>
-    /// Detects that PD's process was suspended. This time doesn't count as silence of the stores, because PD could not receive heartbeats.
+    /// Detects that PD's process was suspended. This time doesn't count as silence of the stores, because PD could not
+    /// receive heartbeats.
     /// </summary>
     public void NoteTime(TimeSpan now)
     {
@@ -78,8 +83,8 @@ internal sealed class Coordinator(
     }
 
     /// <summary>
-    /// Returns whether enough leaders have reported since PD started. Before that, a store whose leaders haven't reported would seem to
-    /// have none.
+    /// Returns whether enough leaders have reported since PD started. Before that, a store whose leaders haven't
+    /// reported would seem to have none.
     /// </summary>
     private bool KnowsLeaders(TimeSpan now) =>
         regions.CountWithLeader >= MinReportedRatio * regions.Count || stores.Uptime(now) > _maxWaitForReports;

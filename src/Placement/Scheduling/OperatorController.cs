@@ -11,13 +11,15 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement.Scheduling;
 
-/// <summary>Steps for regions whose leaders are on the same store. They are sent without waiting for a heartbeat.</summary>
+/// <summary>
+/// Steps for regions whose leaders are on the same store. They are sent without waiting for a heartbeat.
+/// </summary>
 /// <param name="Address">The host:port of the store.</param>
 internal sealed record PdPush(string Address, RegionHeartbeatsResponse Steps);
 
 /// <summary>
-/// Leads each region to its goal. A region's next step is decided whenever its leader reports, and the first step of a new operator is
-/// sent at once. The step may also begin a repair, or end an operator.
+/// Leads each region to its goal. A region's next step is decided whenever its leader reports, and the first step of a
+/// new operator is sent at once. The step may also begin a repair, or end an operator.
 /// </summary>
 internal sealed class OperatorController(
     ClusterInfo cluster,
@@ -70,7 +72,9 @@ internal sealed class OperatorController(
         return HasStep(answer) ? answer : null;
     }
 
-    /// <summary>Decides a region's next step without waiting for a heartbeat. <see cref="TakePushes"/> returns it.</summary>
+    /// <summary>
+    /// Decides a region's next step without waiting for a heartbeat. <see cref="TakePushes"/> returns it.
+    /// </summary>
     public void PushNextStep(RegionInfo info, List<IMessage> events, TimeSpan now)
     {
         var running = operators.Find(info.Region.Id);
@@ -83,7 +87,9 @@ internal sealed class OperatorController(
             _unsent.Add((info.Leader!.StoreId, step));
     }
 
-    /// <summary>Returns the steps to send to stores. Called after the events of the last decision are applied.</summary>
+    /// <summary>
+    /// Returns the steps to send to stores. Called after the events of the last decision are applied.
+    /// </summary>
     public IReadOnlyList<PdPush> TakePushes()
     {
         if (_unsent.Count == 0)
@@ -100,7 +106,9 @@ internal sealed class OperatorController(
         return pushes;
     }
 
-    /// <summary>Returns why the next step of the region's repair has to wait; empty if it doesn't, or if there is no repair.</summary>
+    /// <summary>
+    /// Returns why the next step of the region's repair has to wait; empty if it doesn't, or if there is no repair.
+    /// </summary>
     public string WhyRepairWaits(RegionInfo info, TimeSpan now)
     {
         if (!info.Region.IsMajority(p => stores.IsAlive(p.StoreId, now)))
@@ -217,7 +225,8 @@ internal sealed class OperatorController(
         // The repair begins before a scheduler can move the leader again.
         if (step.IsDone && running is not null && goal.Stores.Count == 0 && repair is not null)
             return Advance(info, events, now);
-        // A move of peers can wait for long, and evict-leader can't begin an operator for the region until it has ended.
+        // A move of peers can wait for long, and evict-leader can't begin an operator for the region until it has
+        // ended.
         var isEvicted = view.Rules.Evicted.ContainsKey(leader.StoreId) && goal.Leader != leader.StoreId;
         if (running is not null && step.WaitReason.Length > 0 && isEvicted)
             return PlannerFor(info, view).HandOver(region, leader, info.Pending, goal, now) ?? step;
@@ -243,13 +252,14 @@ internal sealed class OperatorController(
     )
     {
         var goal = running.Goal;
-        // What is left to do may have a goal that doesn't change with each step. It gets an operator and a deadline of its own.
+        // What is left to do may have a goal that doesn't change with each step. It gets an operator and a deadline of
+        // its own.
         if (goal.IsRepair)
             return repair is not { IsRepair: true } ? (OperatorStatus.Success, "") : null;
         if (goal.MergeInto != 0 && WhyMergeMustEnd(running, region, view) is { } why)
             return (OperatorStatus.Cancel, why);
-        // A transfer of the leader takes a moment and touches no peers. A repair that no store can take must not keep administrators from
-        // other moves.
+        // A transfer of the leader takes a moment and touches no peers. A repair that no store can take must not keep
+        // administrators from other moves.
         var movesPeers = goal.Stores.Count > 0 || goal.MergeInto != 0;
         if (movesPeers && repair is { IsUrgent: true, WaitReason: "" })
             return (OperatorStatus.Replace, $"{repair.Kind} comes first");
@@ -283,7 +293,9 @@ internal sealed class OperatorController(
         return "the merge was not possible, and the region serves again";
     }
 
-    /// <summary>Updates the region's operator after a step. A repair becomes an operator when it changes the region's peers.</summary>
+    /// <summary>
+    /// Updates the region's operator after a step. A repair becomes an operator when it changes the region's peers.
+    /// </summary>
     private void UpdateOperator(
         RegionInfo info,
         RegionOperator? running,

@@ -78,7 +78,9 @@ internal sealed class OperatorService(
             call.Fail(ErrorType.EntryNotFound, $"region {request.RegionId} has no running operator");
     }
 
-    /// <summary>Begins to spread the regions over the stores. Clients ask for the operators' states with <see cref="Get"/>.</summary>
+    /// <summary>
+    /// Begins to spread the regions over the stores. Clients ask for the operators' states with <see cref="Get"/>.
+    /// </summary>
     public void Scatter(ScatterRegionRequest request, PdCall<ScatterRegionResponse> call)
     {
 #pragma warning disable CS0612 // Old clients name one region here.

@@ -6,8 +6,8 @@ using TiKvActors.Placement.Rules;
 namespace TiKvActors.Placement.Scheduling;
 
 /// <summary>
-/// Walks through all regions, a slice at a time. Finds those that need a repair without waiting for their heartbeats, and small ones that
-/// can merge. Not durable.
+/// Walks through all regions, a slice at a time. Finds those that need a repair without waiting for their heartbeats,
+/// and small ones that can merge. Not durable.
 /// </summary>
 internal sealed class Patrol(
     ClusterViews views,

@@ -7,7 +7,9 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Scheduling;
 
-/// <summary>Reports whether the regions have the replicas that they should, and warns if the loss of one node would do harm.</summary>
+/// <summary>
+/// Reports whether the regions have the replicas that they should, and warns if the loss of one node would do harm.
+/// </summary>
 internal sealed class ReplicationMonitor(
     ClusterInfo cluster,
     PdMembers members,
@@ -37,7 +39,9 @@ internal sealed class ReplicationMonitor(
         return status;
     }
 
-    /// <summary>Returns a region that lacks a replica; null if none is among the first ones, and the patrol has found none.</summary>
+    /// <summary>
+    /// Returns a region that lacks a replica; null if none is among the first ones, and the patrol has found none.
+    /// </summary>
     private RegionInfo? FindIncomplete() =>
         new[] { regions.Find(patrol.LastIncompleteRegion) }
             .Concat(regions.All.Take(MaxExamined))

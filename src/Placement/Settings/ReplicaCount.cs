@@ -9,12 +9,14 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Settings;
 
 /// <summary>
-/// The setting max-replicas: the number of voters of a region, unless a placement rule has another. Until it is set, regions inherit the
-/// number of the first region when they are split.
+/// The setting max-replicas: the number of voters of a region, unless a placement rule has another. Until it is set,
+/// regions inherit the number of the first region when they are split.
 /// </summary>
 internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
 {
-    /// <summary>The smallest number of replicas with which the loss of one store neither loses data nor stops a region.</summary>
+    /// <summary>
+    /// The smallest number of replicas with which the loss of one store neither loses data nor stops a region.
+    /// </summary>
     public const int Safe = 3;
 
     /// <summary>The number that was set durably; 0 if none was set.</summary>
@@ -26,14 +28,16 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
     public uint Current => Explicit != 0 ? Explicit : (uint)(cluster.FirstRegion?.Peers.Count ?? Initial);
 
     /// <summary>
-    /// The number of voters that PD gives each region; 0 if regions keep theirs. PD never reduces a region to an unsafe number that no
-    /// administrator has set.
+    /// The number of voters that PD gives each region; 0 if regions keep theirs. PD never reduces a region to an unsafe
+    /// number that no administrator has set.
     /// </summary>
     public uint Enforced => Explicit != 0 || Current >= Safe ? Current : 0;
 
     public static string Describe(uint replicas) => replicas == 1 ? "1 replica" : $"{replicas} replicas";
 
-    /// <summary>Adds the event that sets the current number, unless one is set already. PD enforces it from then on.</summary>
+    /// <summary>
+    /// Adds the event that sets the current number, unless one is set already. PD enforces it from then on.
+    /// </summary>
     public void MakeExplicit(List<IMessage> events)
     {
         if (Explicit == 0)

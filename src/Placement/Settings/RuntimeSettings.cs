@@ -6,7 +6,9 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Settings;
 
-/// <summary>The settings of PD and of single stores that an administrator can change at run time. Changes are durable.</summary>
+/// <summary>
+/// The settings of PD and of single stores that an administrator can change at run time. Changes are durable.
+/// </summary>
 /// <param name="initial">The settings of the configuration file.</param>
 internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable stores, ReplicaCount replicas)
 {
@@ -39,7 +41,9 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
             stores.Set(changed.StoreId, PolicyWith(changed.StoreId, "", ""));
     }
 
-    /// <summary>Computes <see cref="Current"/> anew. Must also be called when the number of replicas has changed.</summary>
+    /// <summary>
+    /// Computes <see cref="Current"/> anew. Must also be called when the number of replicas has changed.
+    /// </summary>
     public void Refresh()
     {
         _current = ConfigWith("", "") with { MaxReplicas = replicas.Enforced };
@@ -108,7 +112,9 @@ internal sealed class RuntimeSettings(SchedulingConfig initial, StoreTable store
         }
     }
 
-    /// <summary>Returns the settings with another value for one of them. An empty value means that of the configuration file.</summary>
+    /// <summary>
+    /// Returns the settings with another value for one of them. An empty value means that of the configuration file.
+    /// </summary>
     private SchedulingConfig ConfigWith(string name, string value) =>
         ValuesWith(0, name, value).Aggregate(initial, (c, s) => SchedulingSettings.Change(c, s.Name, s.Value));
 

@@ -6,7 +6,9 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Stores;
 
-/// <summary>Describes the stores for administrators: their condition, their scores, and the progress of removals.</summary>
+/// <summary>
+/// Describes the stores for administrators: their condition, their scores, and the progress of removals.
+/// </summary>
 internal sealed class StoreInspector(
     ClusterViews views,
     StoreRemoval removal,

@@ -7,7 +7,9 @@ internal enum StoreClaim
     /// <summary>The process serves the store.</summary>
     Accepted,
 
-    /// <summary>Another process may still serve the store. PD asks that process, and this one has to register again.</summary>
+    /// <summary>
+    /// Another process may still serve the store. PD asks that process, and this one has to register again.
+    /// </summary>
     Waits,
 
     /// <summary>Another process serves the store: it has given a sign of life since this one first asked.</summary>
@@ -15,9 +17,10 @@ internal enum StoreClaim
 }
 
 /// <summary>
-/// Tells a store that was started at another address from a second process with the same identity, such as one on a copy of its directory.
-/// Only one process can be at an address, so the one at the registered address serves the store; any other process has to wait until that
-/// address has been silent for <paramref name="timeout"/>. Not durable. All times are monotonic.
+/// Tells a store that was started at another address from a second process with the same identity, such as one on a
+/// copy of its directory. Only one process can be at an address, so the one at the registered address serves the store;
+/// any other process has to wait until that address has been silent for <paramref name="timeout"/>. Not durable. All
+/// times are monotonic.
 /// </summary>
 internal sealed class StoreProcesses(TimeSpan timeout)
 {
@@ -31,8 +34,12 @@ internal sealed class StoreProcesses(TimeSpan timeout)
     /// <param name="incarnation">
     /// A different number for each process; 0 if the store runs an earlier version, which is accepted without a check.
     /// </param>
-    /// <param name="lastSeenAt">The last sign of life from the registered process; null if there was none since PD started.</param>
-    /// <param name="isSilent">Whether the registered process has been silent for so long that it counts as gone.</param>
+    /// <param name="lastSeenAt">
+    /// The last sign of life from the registered process; null if there was none since PD started.
+    /// </param>
+    /// <param name="isSilent">
+    /// Whether the registered process has been silent for so long that it counts as gone.
+    /// </param>
     public StoreClaim Claim(
         Store? registered,
         ulong storeId,

@@ -10,7 +10,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement.Stores;
 
-/// <summary>Registers stores, takes their heartbeats, and creates the first region once the initial stores have registered.</summary>
+/// <summary>
+/// Registers stores, takes their heartbeats, and creates the first region once the initial stores have registered.
+/// </summary>
 internal sealed class StoreRegistry(
     ClusterInfo cluster,
     IdAllocator ids,
@@ -19,14 +21,16 @@ internal sealed class StoreRegistry(
     ReplicaReplacement replacement
 )
 {
-    /// <summary>How long a store that was started at a new address has to wait for a sign of life from its old address.</summary>
+    /// <summary>
+    /// How long a store that was started at a new address has to wait for a sign of life from its old address.
+    /// </summary>
     private static readonly TimeSpan _moveTime = TimeSpan.FromSeconds(3);
 
     private readonly StoreProcesses _processes = new(_moveTime);
 
     /// <summary>
-    /// Stores that have left their registered address but can't register at their new one yet. Other stores may take the old address, so
-    /// two stores can exchange their addresses.
+    /// Stores that have left their registered address but can't register at their new one yet. Other stores may take
+    /// the old address, so two stores can exchange their addresses.
     /// </summary>
     private readonly HashSet<ulong> _moving = [];
 
@@ -99,7 +103,9 @@ internal sealed class StoreRegistry(
         }
     }
 
-    /// <summary>Records that a store has answered PD's probe from this address. Ignored unless the store is registered there.</summary>
+    /// <summary>
+    /// Records that a store has answered PD's probe from this address. Ignored unless the store is registered there.
+    /// </summary>
     public void StoreAnswered(ulong storeId, string address, TimeSpan now)
     {
         if (stores.Find(storeId)?.Address == address)

@@ -12,7 +12,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement.Stores;
 
-/// <summary>Begins and cancels the removal of stores, follows its progress, and turns a store into a tombstone once it is empty.</summary>
+/// <summary>
+/// Begins and cancels the removal of stores, follows its progress, and turns a store into a tombstone once it is empty.
+/// </summary>
 internal sealed class StoreRemoval(
     ClusterInfo cluster,
     PdMembers members,
@@ -30,7 +32,9 @@ internal sealed class StoreRemoval(
     /// <summary>When each removal began to be watched, and how many regions the store had then. Not durable.</summary>
     private readonly Dictionary<ulong, (int Regions, TimeSpan At)> _began = [];
 
-    /// <summary>Whether a region has not reported since it was created by a split. It may have a peer on any store.</summary>
+    /// <summary>
+    /// Whether a region has not reported since it was created by a split. It may have a peer on any store.
+    /// </summary>
     private bool AreRegionsMissing => cluster.IsBootstrapped && !regions.CoversAllKeys;
 
     public void Remove(RemoveStoreRequest request, PdCall<RemoveStoreResponse> call)
@@ -80,7 +84,9 @@ internal sealed class StoreRemoval(
             call.Events.Add(new StoreTableChanged { Store = kept });
     }
 
-    /// <summary>Returns events that turn removed stores into tombstones once they have no peers. Their nodes may then stop.</summary>
+    /// <summary>
+    /// Returns events that turn removed stores into tombstones once they have no peers. Their nodes may then stop.
+    /// </summary>
     public IEnumerable<StoreTableChanged> NewTombstones()
     {
         var empty = stores
@@ -115,7 +121,9 @@ internal sealed class StoreRemoval(
             : TimeSpan.Zero;
     }
 
-    /// <summary>Returns why the store's removal has to wait, such as the obstacle of one of its regions; empty if it doesn't.</summary>
+    /// <summary>
+    /// Returns why the store's removal has to wait, such as the obstacle of one of its regions; empty if it doesn't.
+    /// </summary>
     public string WhyWaits(Store store, TimeSpan now)
     {
         foreach (var info in regions.On(store.Id).Peers.All.Take(MaxExamined).Select(id => regions.Find(id)!))
@@ -187,8 +195,8 @@ internal sealed class StoreRemoval(
     }
 
     /// <summary>
-    /// Returns a region that would lose its majority for good if the store were destroyed; null if there is none. Only stores that may
-    /// come back count towards the majority.
+    /// Returns a region that would lose its majority for good if the store were destroyed; null if there is none. Only
+    /// stores that may come back count towards the majority.
     /// </summary>
     private Region? FindRegionLosingMajority(ulong storeId) =>
         regions
@@ -200,9 +208,10 @@ internal sealed class StoreRemoval(
             );
 
     /// <summary>
-    /// Returns the id of the meta group's member on the store's node; null if there is none. Such a store must not become a tombstone: its
-    /// node would stop, and the member's directory would be deleted with the store's. After a few such losses PD would never have a
-    /// majority again. A store that is already destroyed has nothing left to lose.
+    /// Returns the id of the meta group's member on the store's node; null if there is none. Such a store must not
+    /// become a tombstone: its node would stop, and the member's directory would be deleted with the store's. After a
+    /// few such losses PD would never have a majority again. A store that is already destroyed has nothing left to
+    /// lose.
     /// </summary>
     private ulong? MetaMemberOn(Store store) => store.PhysicallyDestroyed ? null : members.IdAt(store.Address);
 }

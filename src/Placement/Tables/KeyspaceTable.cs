@@ -7,11 +7,13 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Tables;
 
 /// <summary>
-/// The keyspaces of the cluster. They are never deleted, so ids and names are never reused. The states are those of TiKV's PD:
+/// The keyspaces of the cluster. They are never deleted, so ids and names are never reused. The states are those of
+/// TiKV's PD:
 /// <code>
 ///   enabled ⇄ disabled ──► archived ──► tombstone
 /// </code>
-/// Clients refuse to open a keyspace that is not enabled. Clients that have it open already go on using it. Does no I/O.
+/// Clients refuse to open a keyspace that is not enabled. Clients that have it open already go on using it. Does no
+/// I/O.
 /// </summary>
 internal sealed class KeyspaceTable
 {
@@ -54,12 +56,14 @@ internal sealed class KeyspaceTable
         _sortedBounds = null;
     }
 
-    /// <summary>Returns whether the raw or the transactional keys of a keyspace begin or end at this region key.</summary>
+    /// <summary>
+    /// Returns whether the raw or the transactional keys of a keyspace begin or end at this region key.
+    /// </summary>
     public bool IsBound(ByteString key) => _bounds.Contains(key);
 
     /// <returns>
-    /// The first <paramref name="max"/> keyspace bounds inside the region, ascending. Empty if the region's keys belong to one keyspace, or
-    /// to none.
+    /// The first <paramref name="max"/> keyspace bounds inside the region, ascending. Empty if the region's keys belong
+    /// to one keyspace, or to none.
     /// </returns>
     public IEnumerable<ByteString> BoundsIn(Region region, int max)
     {
@@ -73,7 +77,8 @@ internal sealed class KeyspaceTable
     }
 
     /// <returns>
-    /// Null if the name is valid for a new keyspace; otherwise the error message. Doesn't check whether the name is taken.
+    /// Null if the name is valid for a new keyspace; otherwise the error message. Doesn't check whether the name is
+    /// taken.
     /// </returns>
     public static string? WhyInvalidName(string name)
     {

@@ -28,7 +28,9 @@ internal sealed class RandomIdSet
         _positions[last] = position;
     }
 
-    /// <summary>Returns up to <paramref name="count"/> neighbours that begin at a random place. They are all different.</summary>
+    /// <summary>
+    /// Returns up to <paramref name="count"/> neighbours that begin at a random place. They are all different.
+    /// </summary>
     public IEnumerable<ulong> Pick(Random random, int count)
     {
         var start = _ids.Count == 0 ? 0 : random.Next(_ids.Count);

@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Placement.Tables;
 
 /// <summary>
-/// A region as its leader last reported it. <see cref="Leader"/> is null until a leader has reported. Only <see cref="RegionTable"/>
-/// changes the properties of the regions in it.
+/// A region as its leader last reported it. <see cref="Leader"/> is null until a leader has reported. Only
+/// <see cref="RegionTable"/> changes the properties of the regions in it.
 /// </summary>
 internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
 {
@@ -19,14 +19,17 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
 
     public ulong Term { get; set; } = Term;
 
-    /// <summary>The leader, unless it has been removed from the region since it reported. Clients require one of the peers.</summary>
+    /// <summary>
+    /// The leader, unless it has been removed from the region since it reported. Clients require one of the peers.
+    /// </summary>
     public Peer? LeaderAmongPeers => Region.Peers.FirstOrDefault(p => p.Id == Leader?.Id);
 
     /// <summary>The size of the region, and its load in the leader's last heartbeat interval.</summary>
     public RegionStatistics Statistics { get; set; } = _none;
 
     /// <summary>
-    /// The version of the region's epoch for which <see cref="Statistics"/> were reported; 0 if none were reported since PD started.
+    /// The version of the region's epoch for which <see cref="Statistics"/> were reported; 0 if none were reported
+    /// since PD started.
     /// </summary>
     public ulong MeasuredVersion { get; set; }
 
@@ -36,21 +39,26 @@ internal sealed record RegionInfo(Region Region, Peer? Leader, ulong Term)
     /// <summary>Peers that the leader cannot append to yet.</summary>
     public IReadOnlyList<Peer> Pending { get; set; } = [];
 
-    /// <summary>The stores of the region's voters, without those that a joint change is demoting. Learners are not balanced.</summary>
+    /// <summary>
+    /// The stores of the region's voters, without those that a joint change is demoting. Learners are not balanced.
+    /// </summary>
     public IEnumerable<ulong> Voters => Region.Peers.Where(RegionTable.Votes).Select(p => p.StoreId);
 
     /// <summary>The stores that have a learner.</summary>
     public IEnumerable<ulong> Learners => Region.Peers.Where(p => p.Role == PeerRole.Learner).Select(p => p.StoreId);
 
     /// <summary>
-    /// The size in bytes that counts when PD balances the stores. Empty regions count, too, because each of them has a cost.
+    /// The size in bytes that counts when PD balances the stores. Empty regions count, too, because each of them has a
+    /// cost.
     /// </summary>
     public ulong BalancedSize => Math.Max(Statistics.ApproximateSize, RegionTable.SmallestSize);
 
     /// <summary>The cost of the reads per second that the leader serves: bytes, and 1 KiB for each request.</summary>
     public double ReadLoad { get; set; }
 
-    /// <summary>The cost of the writes per second that each replica carries out: bytes, and 1 KiB for each request.</summary>
+    /// <summary>
+    /// The cost of the writes per second that each replica carries out: bytes, and 1 KiB for each request.
+    /// </summary>
     public double WriteLoad { get; set; }
 
     /// <summary>Whether the load is high enough for a move of the region to make a difference.</summary>
@@ -78,8 +86,9 @@ internal sealed class StoreLoad
 }
 
 /// <summary>
-/// The regions by start key, without overlaps. The regions' Raft groups decide about ranges and peers; this table only follows their
-/// heartbeats, which may arrive late and in any order. So a report counts only if no overlapping region is known with a newer epoch.
+/// The regions by start key, without overlaps. The regions' Raft groups decide about ranges and peers; this table only
+/// follows their heartbeats, which may arrive late and in any order. So a report counts only if no overlapping region
+/// is known with a newer epoch.
 /// </summary>
 internal sealed class RegionTable
 {
@@ -169,8 +178,9 @@ internal sealed class RegionTable
     }
 
     /// <summary>
-    /// Compares a reported region with the table. <c>Stale</c>: a newer epoch is known and the report must be ignored. <c>Changed</c>:
-    /// range or peers differ from what is known. <c>Replaced</c>: the ids of regions whose range the reported region has taken over.
+    /// Compares a reported region with the table. <c>Stale</c>: a newer epoch is known and the report must be ignored.
+    /// <c>Changed</c>: range or peers differ from what is known. <c>Replaced</c>: the ids of regions whose range the
+    /// reported region has taken over.
     /// </summary>
     public (bool Stale, bool Changed, List<ulong> Replaced) CompareReport(Region reported)
     {
@@ -192,9 +202,9 @@ internal sealed class RegionTable
     }
 
     /// <summary>
-    /// Inserts or updates regions that <see cref="CompareReport"/> did not call stale and that don't overlap one another. Keeps the
-    /// leaders and sizes of known regions. All regions of a split have to be put in one call, because the new regions overlap the old
-    /// range of the split one.
+    /// Inserts or updates regions that <see cref="CompareReport"/> did not call stale and that don't overlap one
+    /// another. Keeps the leaders and sizes of known regions. All regions of a split have to be put in one call,
+    /// because the new regions overlap the old range of the split one.
     /// </summary>
     public void Put(params IReadOnlyList<Region> regions)
     {

@@ -3,7 +3,9 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Tables;
 
-/// <summary>Checks regions that come from outside. <see cref="RegionTable"/> and the schedulers rely on these conditions.</summary>
+/// <summary>
+/// Checks regions that come from outside. <see cref="RegionTable"/> and the schedulers rely on these conditions.
+/// </summary>
 internal static class RegionValidation
 {
     /// <returns>Null if the region has an id, an epoch, and a range with keys.</returns>

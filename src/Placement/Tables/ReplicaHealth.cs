@@ -6,9 +6,10 @@ using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 namespace TiKvActors.Placement.Tables;
 
 /// <summary>
-/// What PD knows about the content of replicas. A region has a <i>finding</i> from the verification that found its replicas different or
-/// unreadable, until another one finds them equal. Findings are durable. A replica is <i>unfit</i> if its store reports it as damaged, or
-/// if an administrator has chosen it to be replaced. PD replaces only unfit replicas: one that differs may be the only right one.
+/// What PD knows about the content of replicas. A region has a <i>finding</i> from the verification that found its
+/// replicas different or unreadable, until another one finds them equal. Findings are durable. A replica is
+/// <i>unfit</i> if its store reports it as damaged, or if an administrator has chosen it to be replaced. PD replaces
+/// only unfit replicas: one that differs may be the only right one.
 /// </summary>
 internal sealed class ReplicaHealth
 {
@@ -20,7 +21,9 @@ internal sealed class ReplicaHealth
     /// <summary>The unfit replicas by peer id.</summary>
     private readonly Dictionary<ulong, Unfit> _unfit = [];
 
-    /// <summary>The last verification of each of the <see cref="Suspects"/>, unless one of its replicas has become unfit since.</summary>
+    /// <summary>
+    /// The last verification of each of the <see cref="Suspects"/>, unless one of its replicas has become unfit since.
+    /// </summary>
     private readonly Dictionary<ulong, (RegionVerification Result, TimeSpan EndedAt)> _last = [];
 
     /// <summary>The id of the first peer that was damaged, for each region and store.</summary>
@@ -99,7 +102,9 @@ internal sealed class ReplicaHealth
 
     public bool IsDamaged(Peer peer) => _unfit.GetValueOrDefault(peer.Id).IsDamaged;
 
-    /// <summary>Returns the region's unfit replicas. This is cheap if there are none, because it runs for each heartbeat.</summary>
+    /// <summary>
+    /// Returns the region's unfit replicas. This is cheap if there are none, because it runs for each heartbeat.
+    /// </summary>
     public IReadOnlyList<Peer> UnfitOf(Region region) => _unfit.Count == 0 ? [] : [.. region.Peers.Where(IsUnfit)];
 
     /// <summary>Returns whether the store has had another damaged replica of the region before this one.</summary>
@@ -147,11 +152,15 @@ internal sealed class ReplicaHealth
 
     public void NoteVerified(RegionVerification result, TimeSpan now) => _last[result.Region.Id] = (result, now);
 
-    /// <summary>Returns whether all rows of a replica were read since PD has learned of the region's unfit replicas.</summary>
+    /// <summary>
+    /// Returns whether all rows of a replica were read since PD has learned of the region's unfit replicas.
+    /// </summary>
     public bool WasRead(ulong regionId, Peer peer) =>
         LastOf(regionId)?.Result.Replicas.Any(r => r.Peer.Id == peer.Id && r.Problem.Length == 0) == true;
 
-    /// <summary>Forgets replicas that were removed, and the verifications of regions that are no longer suspect.</summary>
+    /// <summary>
+    /// Forgets replicas that were removed, and the verifications of regions that are no longer suspect.
+    /// </summary>
     public void Prune(RegionTable regions)
     {
         RemoveUnfit((peerId, unfit) => regions.Find(unfit.RegionId)?.Region.Peers.Any(p => p.Id == peerId) != true);

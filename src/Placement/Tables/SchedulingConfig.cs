@@ -1,11 +1,14 @@
 namespace TiKvActors.Placement.Tables;
 
 /// <summary>
-/// The limits and rules by which PD moves peers and leaders. docs/operating/scheduling.md and docs/operating/replicas.md explain them.
+/// The limits and rules by which PD moves peers and leaders. docs/operating/scheduling.md and
+/// docs/operating/replicas.md explain them.
 /// </summary>
 internal sealed record SchedulingConfig
 {
-    /// <summary>The number of voters that each region should have. 0: each region keeps the number that it has.</summary>
+    /// <summary>
+    /// The number of voters that each region should have. 0: each region keeps the number that it has.
+    /// </summary>
     public uint MaxReplicas { get; init; }
 
     /// <summary>The maximum number of operators that only transfer leaders.</summary>
@@ -14,7 +17,9 @@ internal sealed record SchedulingConfig
     /// <summary>The maximum number of operators that move peers to balance the stores.</summary>
     public int RegionScheduleLimit { get; init; } = 2048;
 
-    /// <summary>The maximum number of operators that replace missing peers, or peers on stores that are down or being removed.</summary>
+    /// <summary>
+    /// The maximum number of operators that replace missing peers, or peers on stores that are down or being removed.
+    /// </summary>
     public int ReplicaScheduleLimit { get; init; } = 64;
 
     /// <summary>The maximum number of operators that move busy regions.</summary>
@@ -24,37 +29,48 @@ internal sealed record SchedulingConfig
     public int MergeScheduleLimit { get; init; } = 8;
 
     /// <summary>
-    /// A region with at most this size in bytes, and at most <see cref="MaxMergeRegionKeys"/> keys, merges into a neighbour.
+    /// A region with at most this size in bytes, and at most <see cref="MaxMergeRegionKeys"/> keys, merges into a
+    /// neighbour.
     /// </summary>
     public long MaxMergeRegionSize { get; init; } = 20L << 20;
 
     public int MaxMergeRegionKeys { get; init; } = 200_000;
 
     /// <summary>
-    /// How long regions stay apart after a split. PD doesn't remember splits when it restarts, so no region merges for this long then.
+    /// How long regions stay apart after a split. PD doesn't remember splits when it restarts, so no region merges for
+    /// this long then.
     /// </summary>
     public TimeSpan SplitMergeInterval { get; init; } = TimeSpan.FromHours(1);
 
-    /// <summary>How many new peers a store gets in a minute. Empty regions don't count, and small ones count less.</summary>
+    /// <summary>
+    /// How many new peers a store gets in a minute. Empty regions don't count, and small ones count less.
+    /// </summary>
     public double StoreLimit { get; init; } = 15;
 
     /// <summary>Regions get new peers in place of those on a store without a heartbeat for this long.</summary>
     public TimeSpan MaxStoreDownTime { get; init; } = TimeSpan.FromMinutes(30);
 
-    /// <summary>The labels of stores that tell where they are, the largest unit first, for example zone and host.</summary>
+    /// <summary>
+    /// The labels of stores that tell where they are, the largest unit first, for example zone and host.
+    /// </summary>
     public IReadOnlyList<string> LocationLabels { get; init; } = [];
 
     /// <summary>
-    /// The location label in which the replicas of a region must differ. Empty: they may share a location if there is no other.
+    /// The location label in which the replicas of a region must differ. Empty: they may share a location if there is
+    /// no other.
     /// </summary>
     public string IsolationLevel { get; init; } = "";
 
-    /// <summary>The used fraction of a store's disk above which PD moves no peers to the store in order to balance the cluster.</summary>
+    /// <summary>
+    /// The used fraction of a store's disk above which PD moves no peers to the store in order to balance the cluster.
+    /// </summary>
     public double LowSpaceRatio { get; init; } = 0.8;
 
     /// <summary>Whether PD removes learners and voters that a region doesn't need.</summary>
     public bool RemoveExtraReplica { get; init; } = true;
 
-    /// <summary>The pause between two regions whose replicas PD compares by itself. Zero: it compares only suspect regions.</summary>
+    /// <summary>
+    /// The pause between two regions whose replicas PD compares by itself. Zero: it compares only suspect regions.
+    /// </summary>
     public TimeSpan VerifyInterval { get; init; } = TimeSpan.FromMinutes(1);
 }

@@ -12,7 +12,9 @@ internal sealed record SchedulingSetting<T>(
     Func<T, string, T> Change
 );
 
-/// <summary>The settings that can be changed at run time. Names and values are those of the configuration file.</summary>
+/// <summary>
+/// The settings that can be changed at run time. Names and values are those of the configuration file.
+/// </summary>
 internal static partial class SchedulingSettings
 {
     public const string MaxReplicas = "max-replicas";
@@ -171,7 +173,9 @@ internal static partial class SchedulingSettings
             );
     }
 
-    /// <returns>The same configuration if this version doesn't know the setting: the journal may contain those of a newer one.</returns>
+    /// <returns>
+    /// The same configuration if this version doesn't know the setting: the journal may contain those of a newer one.
+    /// </returns>
     /// <exception cref="ArgumentException">The value is invalid.</exception>
     public static SchedulingConfig Change(SchedulingConfig config, string name, string value) =>
         OfPd.FirstOrDefault(s => s.Name == name)?.Change(config, value) ?? config;

@@ -4,7 +4,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Placement.Tables;
 
 /// <summary>
-/// Regions in the order of their start keys. They are kept in chunks, so that an insertion moves few of them even if there are millions.
+/// Regions in the order of their start keys. They are kept in chunks, so that an insertion moves few of them even if
+/// there are millions.
 /// </summary>
 internal sealed class SortedRegions
 {
@@ -36,7 +37,9 @@ internal sealed class SortedRegions
         return index == 0 ? null : _chunks[chunk][index - 1];
     }
 
-    /// <summary>Returns the regions that start at the key or after it, preceded by the last one that starts before it.</summary>
+    /// <summary>
+    /// Returns the regions that start at the key or after it, preceded by the last one that starts before it.
+    /// </summary>
     public IEnumerable<RegionInfo> From(ByteString key)
     {
         var (chunk, index) = EndOf(key, isInclusive: true);
@@ -91,7 +94,8 @@ internal sealed class SortedRegions
     }
 
     /// <summary>
-    /// Returns the position after the last region that starts before the key. The index is 0 only if there is no such region.
+    /// Returns the position after the last region that starts before the key. The index is 0 only if there is no such
+    /// region.
     /// </summary>
     /// <param name="isInclusive">Whether a region that starts at the key counts, too.</param>
     private (int Chunk, int Index) EndOf(ByteString key, bool isInclusive)

@@ -15,7 +15,9 @@ internal sealed record StorePolicy
     /// <summary>The store's share of the data.</summary>
     public double RegionWeight { get; init; } = 1;
 
-    /// <summary>How many new peers the store gets in a minute. Null: <see cref="SchedulingConfig.StoreLimit"/>.</summary>
+    /// <summary>
+    /// How many new peers the store gets in a minute. Null: <see cref="SchedulingConfig.StoreLimit"/>.
+    /// </summary>
     public double? Limit { get; init; }
 
     /// <summary>Labels that replace those of the store's own configuration.</summary>
@@ -64,14 +66,16 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     public void Put(Store store) => _stores[store.Id] = store;
 
     /// <summary>
-    /// Records when this PD started to serve; later calls change nothing. The silence of a store that has sent no heartbeat since is
-    /// measured from here.
+    /// Records when this PD started to serve; later calls change nothing. The silence of a store that has sent no
+    /// heartbeat since is measured from here.
     /// </summary>
     public void NoteStart(TimeSpan now) => _startedAt ??= now;
 
     public TimeSpan Uptime(TimeSpan now) => now - (_startedAt ?? now);
 
-    /// <summary>Ignores a time in which PD itself was not running, so that no store counts as silent because of it.</summary>
+    /// <summary>
+    /// Ignores a time in which PD itself was not running, so that no store counts as silent because of it.
+    /// </summary>
     public void SkipSuspension(TimeSpan time)
     {
         _startedAt += time;
@@ -92,8 +96,8 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     }
 
     /// <summary>
-    /// Returns the latest time that the clocks of more than half of the stores had reached at their last heartbeats, in seconds since 1970
-    /// UTC; 0 if too few of them have sent one.
+    /// Returns the latest time that the clocks of more than half of the stores had reached at their last heartbeats, in
+    /// seconds since 1970 UTC; 0 if too few of them have sent one.
     /// </summary>
     public ulong MajoritySeconds()
     {
@@ -107,7 +111,9 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
     /// <summary>Records a sign of life from a store without new statistics, such as its registration.</summary>
     public void NoteAlive(ulong id, TimeSpan now) => _lastSeenAt[id] = _returnedAt[id] = now;
 
-    /// <summary>Returns whether the store has started, or has been heard again after a silence, only moments ago.</summary>
+    /// <summary>
+    /// Returns whether the store has started, or has been heard again after a silence, only moments ago.
+    /// </summary>
     public bool HasJustReturned(ulong id, TimeSpan now) =>
         _returnedAt.TryGetValue(id, out var at) && now - at < _settlingTime;
 
@@ -184,7 +190,9 @@ internal sealed class StoreTable(TimeSpan disconnectTime)
             _ => true,
         };
 
-    /// <summary>Returns the store with the labels that count: those that an administrator has set replace its own.</summary>
+    /// <summary>
+    /// Returns the store with the labels that count: those that an administrator has set replace its own.
+    /// </summary>
     public Store WithLabels(Store store)
     {
         var labels = PolicyOf(store.Id).Labels;

@@ -10,8 +10,9 @@ using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 namespace TiKvActors.Placement.Verification;
 
 /// <summary>
-/// Compares the replicas of regions: asks a leader for an entry at which all of them hash their rows, collects the hashes, and records the
-/// verdict. A running verification is lost when PD restarts. See "Verifying replicas" in docs/internals/architecture.md.
+/// Compares the replicas of regions: asks a leader for an entry at which all of them hash their rows, collects the
+/// hashes, and records the verdict. A running verification is lost when PD restarts. See "Verifying replicas" in
+/// docs/internals/architecture.md.
 /// </summary>
 internal sealed class RegionVerifier(
     ClusterInfo cluster,
@@ -28,10 +29,14 @@ internal sealed class RegionVerifier(
     /// <summary>How long PD waits for the hashes of replicas whose stores are alive.</summary>
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
 
-    /// <summary>The first pause before the leader is asked again, as long as no replica has reported. It doubles each time.</summary>
+    /// <summary>
+    /// The first pause before the leader is asked again, as long as no replica has reported. It doubles each time.
+    /// </summary>
     private static readonly TimeSpan _firstPause = TimeSpan.FromSeconds(2);
 
-    /// <summary>Values that expire this soon are not compared. So a replica may apply the entry late, and clocks may differ.</summary>
+    /// <summary>
+    /// Values that expire this soon are not compared. So a replica may apply the entry late, and clocks may differ.
+    /// </summary>
     private static readonly TimeSpan _expiryMargin = TimeSpan.FromMinutes(5);
 
     private sealed class Running(RegionVerification result, ulong expiredAt, TimeSpan began)
@@ -223,7 +228,9 @@ internal sealed class RegionVerifier(
             controller.PushNextStep(info, events, now);
     }
 
-    /// <summary>Returns whether a result changes the region's finding. Only equal hashes of all replicas disprove a difference.</summary>
+    /// <summary>
+    /// Returns whether a result changes the region's finding. Only equal hashes of all replicas disprove a difference.
+    /// </summary>
     private static bool Replaces(RegionVerification result, RegionVerification? finding, RegionInfo info) =>
         result.Verdict switch
         {

@@ -8,7 +8,9 @@ using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 
 namespace TiKvActors.Placement.Verification;
 
-/// <summary>Learns from stores and administrators which replicas are unfit, begins their repair, and warns of all that is wrong.</summary>
+/// <summary>
+/// Learns from stores and administrators which replicas are unfit, begins their repair, and warns of all that is wrong.
+/// </summary>
 internal sealed class ReplicaReplacement(
     StoreTable stores,
     RegionTable regions,

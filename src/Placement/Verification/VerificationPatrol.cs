@@ -7,15 +7,17 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Placement.Verification;
 
 /// <summary>
-/// Begins verifications without being asked, one at a time. Regions with a finding or an unfit replica come first, then those with a
-/// replica on a damaged store. All other regions take turns, one in each verify-interval. Not durable.
+/// Begins verifications without being asked, one at a time. Regions with a finding or an unfit replica come first, then
+/// those with a replica on a damaged store. All other regions take turns, one in each verify-interval. Not durable.
 /// </summary>
 internal sealed class VerificationPatrol(ClusterViews views, RegionVerifier verifier)
 {
     /// <summary>The pause before a suspect region is verified again if a replica had no hash.</summary>
     private static readonly TimeSpan _retryPause = TimeSpan.FromMinutes(1);
 
-    /// <summary>The start time of each damaged store when its regions were queued. A restart forgets the damaged replicas.</summary>
+    /// <summary>
+    /// The start time of each damaged store when its regions were queued. A restart forgets the damaged replicas.
+    /// </summary>
     private readonly Dictionary<ulong, uint> _queuedStores = [];
     private readonly Queue<ulong> _onDamagedStores = [];
 
@@ -87,7 +89,8 @@ internal sealed class VerificationPatrol(ClusterViews views, RegionVerifier veri
         if (interval == TimeSpan.Zero || view.Now - _lastTurn < interval || regions.Count == 0)
             return null;
         _lastTurn = view.Now;
-        // The first turn depends on the time, so that a PD which restarts often doesn't verify the same few regions each time.
+        // The first turn depends on the time, so that a PD which restarts often doesn't verify the same few regions
+        // each time.
         var info = _nextKey is null
             ? regions.All.ElementAt((int)(wall / Math.Max(1, (long)interval.TotalMilliseconds) % regions.Count))
             : regions.From(_nextKey).FirstOrDefault();

@@ -7,8 +7,9 @@ namespace TiKvActors.Placement.Versions;
 
 /// <summary>
 /// Keeps the cluster version, and raises it once all nodes of the cluster support a newer one
-/// (docs/internals/adr/0015-cluster-version.md). The nodes' reports are not persisted: a report counts only while the actor system that
-/// sent it is a reachable member. So a node that is down always holds the version back, because it may return with any program.
+/// (docs/internals/adr/0015-cluster-version.md). The nodes' reports are not persisted: a report counts only while the
+/// actor system that sent it is a reachable member. So a node that is down always holds the version back, because it
+/// may return with any program.
 /// </summary>
 /// <param name="metaMembers">Returns the current members of the meta group.</param>
 /// <param name="clusterMembers">Returns the current members of the Akka cluster.</param>
@@ -31,7 +32,9 @@ internal sealed class ClusterVersionTable(
 
     public void Apply(ClusterVersionChanged? changed) => Last = changed;
 
-    /// <summary>Goes on with the version that the surviving node has recorded, if what is left of PD's state is older.</summary>
+    /// <summary>
+    /// Goes on with the version that the surviving node has recorded, if what is left of PD's state is older.
+    /// </summary>
     public void Apply(PdStateReset reset)
     {
         if (reset.ClusterVersion > Version)
@@ -91,7 +94,9 @@ internal sealed class ClusterVersionTable(
         return [.. addresses.Order(StringComparer.Ordinal).Select(address => Describe(address, [.. systems[address]]))];
     }
 
-    /// <param name="systems">The members at the address. While a restarted node replaces its former actor system, there can be two.</param>
+    /// <param name="systems">
+    /// The members at the address. While a restarted node replaces its former actor system, there can be two.
+    /// </param>
     private NodeVersion Describe(string address, List<ClusterMember> systems) =>
         _reports.TryGetValue(address, out var report)
             ? new NodeVersion

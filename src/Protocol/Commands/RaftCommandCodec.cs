@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Serialization;
 namespace TiKvActors.Protocol.Commands;
 
 /// <summary>
-/// Encodes and decodes the commands in Raft entries: a version byte, then a <see cref="RaftCmdRequest"/>. An entry without data, such as
-/// the first one of a new leader, has no command.
+/// Encodes and decodes the commands in Raft entries: a version byte, then a <see cref="RaftCmdRequest"/>. An entry
+/// without data, such as the first one of a new leader, has no command.
 /// </summary>
 public static class RaftCommandCodec
 {
@@ -21,7 +21,8 @@ public static class RaftCommandCodec
     }
 
     /// <summary>
-    /// Returns whether a command puts or deletes rows, without decoding it. Returns false if the header has 128 bytes or more.
+    /// Returns whether a command puts or deletes rows, without decoding it. Returns false if the header has 128 bytes
+    /// or more.
     /// </summary>
     public static bool ChangesRows(ReadOnlySpan<byte> data)
     {
@@ -32,7 +33,9 @@ public static class RaftCommandCodec
             && rest[length] == requestTag;
     }
 
-    /// <exception cref="UnknownRaftCommandVersionException">A newer program wrote the command. The peer must stop, not skip it.</exception>
+    /// <exception cref="UnknownRaftCommandVersionException">
+    /// A newer program wrote the command. The peer must stop, not skip it.
+    /// </exception>
     /// <exception cref="InvalidDataException">The data is corrupt.</exception>
     public static RaftCmdRequest Decode(ReadOnlySpan<byte> data)
     {

@@ -29,8 +29,8 @@ public static partial class DurableFile
     private const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite | UnixFileMode.UserExecute;
 
     /// <summary>
-    /// Creates a directory, and missing ones above it, that other users of the machine can't enter. Makes the names of these directories
-    /// durable, even if an earlier process created them and crashed before that.
+    /// Creates a directory, and missing ones above it, that other users of the machine can't enter. Makes the names of
+    /// these directories durable, even if an earlier process created them and crashed before that.
     /// </summary>
     public static void CreateDirectory(string path)
     {
@@ -45,7 +45,9 @@ public static partial class DurableFile
             SyncDirectory(parent);
     }
 
-    /// <summary>Like <see cref="CreateDirectory"/>, but also keeps other users out of a directory that already exists.</summary>
+    /// <summary>
+    /// Like <see cref="CreateDirectory"/>, but also keeps other users out of a directory that already exists.
+    /// </summary>
     public static void CreatePrivateDirectory(string path)
     {
         CreateDirectory(path);
@@ -67,7 +69,9 @@ public static partial class DurableFile
             throw new IOException($"cannot sync directory {path}: {Marshal.GetLastPInvokeErrorMessage()}");
     }
 
-    /// <summary>Syncs a file. Calls fsync directly, because FileStream.Flush(flushToDisk: true) doesn't report disk errors.</summary>
+    /// <summary>
+    /// Syncs a file. Calls fsync directly, because FileStream.Flush(flushToDisk: true) doesn't report disk errors.
+    /// </summary>
     public static void Sync(FileStream file)
     {
         file.Flush(flushToDisk: OperatingSystem.IsWindows());

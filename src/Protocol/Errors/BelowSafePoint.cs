@@ -3,8 +3,8 @@ using System.Globalization;
 namespace TiKvActors.Protocol.Errors;
 
 /// <summary>
-/// The error for a transaction that begins or reads before the GC safe point. TiKV has no field for this error. The text is that of TiKV's
-/// clients, which users know.
+/// The error for a transaction that begins or reads before the GC safe point. TiKV has no field for this error. The
+/// text is that of TiKV's clients, which users know.
 /// </summary>
 public static class BelowSafePoint
 {

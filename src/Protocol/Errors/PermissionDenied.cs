@@ -1,6 +1,8 @@
 namespace TiKvActors.Protocol.Errors;
 
-/// <summary>The error for a call that access control refuses. TiKV has no field for it, so clients know it by its text.</summary>
+/// <summary>
+/// The error for a call that access control refuses. TiKV has no field for it, so clients know it by its text.
+/// </summary>
 public static class PermissionDenied
 {
     private const string Prefix = "permission denied: ";

@@ -8,8 +8,9 @@ using static TiKvActors.Protocol.RegionNames;
 namespace TiKvActors.Protocol.Errors;
 
 /// <summary>
-/// Creates all region errors. Stores must check requests in this order: store, region, peer, leader, term, epoch, key range. The order
-/// matters, because clients take key_not_in_region for a bug, and forget a whole store on store_not_match.
+/// Creates all region errors. Stores must check requests in this order: store, region, peer, leader, term, epoch, key
+/// range. The order matters, because clients take key_not_in_region for a bug, and forget a whole store on
+/// store_not_match.
 /// </summary>
 public static class RegionErrors
 {
@@ -62,8 +63,8 @@ public static class RegionErrors
         };
 
     /// <summary>
-    /// The error for a write during a leader transfer. It names no leader, because the leader is known only after the transfer has
-    /// succeeded or was abandoned.
+    /// The error for a write during a leader transfer. It names no leader, because the leader is known only after the
+    /// transfer has succeeded or was abandoned.
     /// </summary>
     public static Error LeaderTransferring(ulong regionId) =>
         new()
@@ -73,7 +74,8 @@ public static class RegionErrors
         };
 
     /// <summary>
-    /// The error for a request whose data this store cannot read. It is <c>not_leader</c>, because that makes clients try another replica.
+    /// The error for a request whose data this store cannot read. It is <c>not_leader</c>, because that makes clients
+    /// try another replica.
     /// </summary>
     public static Error Unreadable(ulong regionId, string reason) =>
         new()
@@ -86,7 +88,9 @@ public static class RegionErrors
         new() { Message = $"stale command: {reason}", StaleCommand = new StaleCommand() };
 
     /// <param name="requested">The epoch in the request; null if it had none.</param>
-    /// <param name="current">The regions that now cover the old range, as far as the store knows them; may be empty.</param>
+    /// <param name="current">
+    /// The regions that now cover the old range, as far as the store knows them; may be empty.
+    /// </param>
     public static Error EpochNotMatch(RegionEpoch? requested, IEnumerable<Region> current)
     {
         var details = new EpochNotMatch { CurrentRegions = { current } };
@@ -164,7 +168,9 @@ public static class RegionErrors
             FlashbackInProgress = new FlashbackInProgress { RegionId = regionId, FlashbackStartTs = startTs },
         };
 
-    /// <summary>Returns the error of a flashback, after which TiKV's clients don't try again, with a message about the import.</summary>
+    /// <summary>
+    /// Returns the error of a flashback, after which TiKV's clients don't try again, with a message about the import.
+    /// </summary>
     public static Error ImportInProgress(ulong regionId, ulong importId) =>
         new()
         {
@@ -210,7 +216,8 @@ public static class RegionErrors
     }
 
     /// <summary>
-    /// The error for a request whose caller has given up. The request was dropped before any work began. Clients compare the text.
+    /// The error for a request whose caller has given up. The request was dropped before any work began. Clients
+    /// compare the text.
     /// </summary>
     public static Error DeadlineExceeded() =>
         new()

@@ -5,7 +5,9 @@ namespace TiKvActors.Protocol.Errors;
 /// <summary>Puts errors into the responses of regions.</summary>
 public static class ResponseErrors
 {
-    /// <summary>Puts the reason why a request has failed into the field that this kind of response has for it.</summary>
+    /// <summary>
+    /// Puts the reason why a request has failed into the field that this kind of response has for it.
+    /// </summary>
     public static IRegionResponse WithError(this IRegionResponse response, string why)
     {
         switch (response)

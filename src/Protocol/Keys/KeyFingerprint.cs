@@ -4,8 +4,8 @@ using System.Numerics;
 namespace TiKvActors.Protocol.Keys;
 
 /// <summary>
-/// Computes FarmHash's 64-bit fingerprint. TiKV's clients use it to recognize which of their keys closes a deadlock. All arithmetic is
-/// modulo 2^64.
+/// Computes FarmHash's 64-bit fingerprint. TiKV's clients use it to recognize which of their keys closes a deadlock.
+/// All arithmetic is modulo 2^64.
 /// </summary>
 public static class KeyFingerprint
 {

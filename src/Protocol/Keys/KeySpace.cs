@@ -34,10 +34,14 @@ public abstract class KeySpace
 
     public KeyspaceId Keyspace { get; }
 
-    /// <summary>Returns the region key of a request key. An empty key stays empty, because an empty boundary means no bound.</summary>
+    /// <summary>
+    /// Returns the region key of a request key. An empty key stays empty, because an empty boundary means no bound.
+    /// </summary>
     public abstract ByteString ToRegionKey(ByteString requestKey);
 
-    /// <summary>Returns the request key of a region key or a region's boundary. The inverse of <see cref="ToRegionKey"/>.</summary>
+    /// <summary>
+    /// Returns the request key of a region key or a region's boundary. The inverse of <see cref="ToRegionKey"/>.
+    /// </summary>
     /// <exception cref="FormatException">The key should be memcomparable, but isn't.</exception>
     public abstract ByteString FromRegionKey(ByteString regionKey);
 
@@ -55,13 +59,17 @@ public abstract class KeySpace
     public ByteString ToRequestStart(ReadOnlySpan<byte> userStart) =>
         userStart.IsEmpty ? _first : ToRequestKey(userStart);
 
-    /// <summary>Returns the exclusive end of a range as a request key. An empty key means the end of the keyspace.</summary>
+    /// <summary>
+    /// Returns the exclusive end of a range as a request key. An empty key means the end of the keyspace.
+    /// </summary>
     public ByteString ToRequestEnd(ReadOnlySpan<byte> userEnd) => userEnd.IsEmpty ? _end : ToRequestKey(userEnd);
 
     /// <summary>Returns whether a request key belongs to this keyspace.</summary>
     public bool Contains(ByteString requestKey) => requestKey.Span.StartsWith(_prefix);
 
-    /// <exception cref="FormatException">The key belongs to another keyspace, or is of the other kind (raw or transactional).</exception>
+    /// <exception cref="FormatException">
+    /// The key belongs to another keyspace, or is of the other kind (raw or transactional).
+    /// </exception>
     public ReadOnlyMemory<byte> ToUserKey(ByteString requestKey)
     {
         if (!Contains(requestKey))

@@ -5,8 +5,9 @@ using System.Text;
 namespace TiKvActors.Protocol.Keys;
 
 /// <summary>
-/// Converts keys and values to readable text and back. Printable UTF-8 stays as it is. Everything that a terminal or a tab-separated line
-/// would not preserve becomes <c>\xNN</c>, and a backslash becomes <c>\\</c>. <see cref="Parse"/> is the inverse of <see cref="Escape"/>.
+/// Converts keys and values to readable text and back. Printable UTF-8 stays as it is. Everything that a terminal or a
+/// tab-separated line would not preserve becomes <c>\xNN</c>, and a backslash becomes <c>\\</c>. <see cref="Parse"/> is
+/// the inverse of <see cref="Escape"/>.
 /// </summary>
 public static class KeyText
 {
@@ -30,7 +31,9 @@ public static class KeyText
         return text.ToString();
     }
 
-    /// <summary>Returns a short form for messages: at most the first 64 bytes, and the total number of bytes if there are more.</summary>
+    /// <summary>
+    /// Returns a short form for messages: at most the first 64 bytes, and the total number of bytes if there are more.
+    /// </summary>
     public static string Brief(ReadOnlySpan<byte> bytes) =>
         bytes.Length <= BriefBytes
             ? $"\"{Escape(bytes)}\""

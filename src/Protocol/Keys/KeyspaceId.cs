@@ -17,7 +17,9 @@ public readonly record struct KeyspaceId
 
     public uint Value { get; }
 
-    /// <summary>Returns the keyspace of a raw or transactional request key of API V2; null if the key has no such prefix.</summary>
+    /// <summary>
+    /// Returns the keyspace of a raw or transactional request key of API V2; null if the key has no such prefix.
+    /// </summary>
     public static KeyspaceId? Of(ReadOnlySpan<byte> key) =>
         key is [RawKeySpace.RawPrefix or TxnKeySpace.TxnPrefix, var high, var middle, var low, ..]
             ? new KeyspaceId((uint)(high << 16 | middle << 8 | low))

@@ -1,9 +1,9 @@
 namespace TiKvActors.Protocol.Keys;
 
 /// <summary>
-/// TiKV's order-preserving encoding of byte strings. It consists of groups of eight bytes, padded with zeros; after each group comes 0xFF
-/// minus the number of padding bytes. The last group always has padding, so no encoded key is a prefix of another. A suffix such as a
-/// timestamp may therefore follow without changing the order of the keys.
+/// TiKV's order-preserving encoding of byte strings. It consists of groups of eight bytes, padded with zeros; after
+/// each group comes 0xFF minus the number of padding bytes. The last group always has padding, so no encoded key is a
+/// prefix of another. A suffix such as a timestamp may therefore follow without changing the order of the keys.
 /// </summary>
 public static class Memcomparable
 {

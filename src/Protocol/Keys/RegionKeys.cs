@@ -3,17 +3,22 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Protocol.Keys;
 
-/// <summary>Converts between request keys and region keys (see <see cref="KeySpace"/>), and compares keys with a region's range.</summary>
+/// <summary>
+/// Converts between request keys and region keys (see <see cref="KeySpace"/>), and compares keys with a region's range.
+/// </summary>
 public static class RegionKeys
 {
-    /// <summary>Returns the region key of a raw request key. An empty key stays empty, because an empty boundary means no bound.</summary>
+    /// <summary>
+    /// Returns the region key of a raw request key. An empty key stays empty, because an empty boundary means no bound.
+    /// </summary>
     public static ByteString FromRawRequestKey(APIVersion apiVersion, ByteString requestKey) =>
         apiVersion != APIVersion.V2 || requestKey.IsEmpty
             ? requestKey
             : UnsafeByteOperations.UnsafeWrap(Memcomparable.Encode(requestKey.Span));
 
     /// <summary>
-    /// Returns the raw request key of a region key or a region's boundary. The inverse of <see cref="FromRawRequestKey"/>.
+    /// Returns the raw request key of a region key or a region's boundary. The inverse of
+    /// <see cref="FromRawRequestKey"/>.
     /// </summary>
     /// <exception cref="FormatException">The API mode is V2, but the key is not memcomparable.</exception>
     public static ByteString ToRawRequestKey(APIVersion apiVersion, ByteString regionKey) =>
@@ -22,13 +27,15 @@ public static class RegionKeys
             : UnsafeByteOperations.UnsafeWrap(Memcomparable.Decode(regionKey.Span));
 
     /// <summary>
-    /// Returns the region key of a transactional request key, which is the same in every API mode. An empty key stays empty.
+    /// Returns the region key of a transactional request key, which is the same in every API mode. An empty key stays
+    /// empty.
     /// </summary>
     public static ByteString FromTxnKey(ByteString requestKey) =>
         requestKey.IsEmpty ? requestKey : UnsafeByteOperations.UnsafeWrap(Memcomparable.Encode(requestKey.Span));
 
     /// <summary>
-    /// Returns the transactional request key of a region key or a region's boundary. The inverse of <see cref="FromTxnKey"/>.
+    /// Returns the transactional request key of a region key or a region's boundary. The inverse of
+    /// <see cref="FromTxnKey"/>.
     /// </summary>
     /// <exception cref="FormatException">The key is not memcomparable.</exception>
     public static ByteString ToTxnKey(ByteString regionKey) =>

@@ -14,7 +14,8 @@ public interface IRegionRequest : IMessage
 public interface IRegionResponse : IMessage
 {
     /// <summary>
-    /// Set if the request's context did not match the region. The rest of the response has no meaning then. Otherwise null.
+    /// Set if the request's context did not match the region. The rest of the response has no meaning then. Otherwise
+    /// null.
     /// </summary>
     Error RegionError { get; set; }
 }
@@ -39,13 +40,17 @@ public interface IKeyErrorsResponse : IRegionResponse
     Google.Protobuf.Collections.RepeatedField<KeyError> Errors { get; }
 }
 
-/// <summary>A response with key-value pairs. A pair with an error and without a key reports a failure of the request itself.</summary>
+/// <summary>
+/// A response with key-value pairs. A pair with an error and without a key reports a failure of the request itself.
+/// </summary>
 public interface IPairsResponse : IRegionResponse
 {
     Google.Protobuf.Collections.RepeatedField<KvPair> Rows { get; }
 }
 
-/// <summary>A raw or transactional scan of [start, end). A reverse scan goes from start (exclusive) down to end (inclusive).</summary>
+/// <summary>
+/// A raw or transactional scan of [start, end). A reverse scan goes from start (exclusive) down to end (inclusive).
+/// </summary>
 public interface IScanRequest : IRegionRequest
 {
     ByteString StartKey { get; set; }
@@ -60,7 +65,9 @@ public interface IScanRequest : IRegionRequest
 /// <summary>One page of a scan.</summary>
 public interface IScanResponse : IPairsResponse
 {
-    /// <summary>If the response was cut short, the start key with which to continue the scan; otherwise empty.</summary>
+    /// <summary>
+    /// If the response was cut short, the start key with which to continue the scan; otherwise empty.
+    /// </summary>
     ByteString ResumeKey { get; set; }
 }
 

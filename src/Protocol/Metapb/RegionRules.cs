@@ -3,7 +3,8 @@ namespace TiKvActors.Protocol.Metapb;
 public sealed partial class Region
 {
     /// <summary>
-    /// Returns whether the peers that agree are a quorum: a majority of the voters, in a joint configuration a majority of both its halves.
+    /// Returns whether the peers that agree are a quorum: a majority of the voters, in a joint configuration a majority
+    /// of both its halves.
     /// </summary>
     public bool IsMajority(Func<Peer, bool> agrees)
     {
@@ -19,6 +20,8 @@ public sealed partial class Region
 
 public sealed partial class RegionEpoch
 {
-    /// <summary>Returns whether this epoch lacks a change of the range or of the members that the other one has.</summary>
+    /// <summary>
+    /// Returns whether this epoch lacks a change of the range or of the members that the other one has.
+    /// </summary>
     public bool IsOlderThan(RegionEpoch other) => Version < other.Version || ConfVer < other.ConfVer;
 }

@@ -26,14 +26,16 @@ internal enum BackoffKind
 }
 
 /// <summary>
-/// Computes the pauses between the attempts of one call. Each kind of failure has its own exponential backoff. Half of each pause is
-/// random, so that callers that failed together do not return together.
+/// Computes the pauses between the attempts of one call. Each kind of failure has its own exponential backoff. Half of
+/// each pause is random, so that callers that failed together do not return together.
 /// </summary>
 internal sealed class Backoff(Func<double> random)
 {
     private readonly int[] _steps = new int[Enum.GetValues<BackoffKind>().Length];
 
-    /// <param name="kind">The reason for the pause. Each pause is up to twice as long as the previous one of the same kind.</param>
+    /// <param name="kind">
+    /// The reason for the pause. Each pause is up to twice as long as the previous one of the same kind.
+    /// </param>
     /// <param name="atLeast">The minimum pause, for which the server has asked.</param>
     public TimeSpan Next(BackoffKind kind, TimeSpan atLeast = default)
     {
@@ -43,12 +45,15 @@ internal sealed class Backoff(Func<double> random)
         return pause > atLeast ? pause : atLeast;
     }
 
-    /// <summary>Returns the first pause, the factor by which pauses grow, and the longest pause. Pauses are in milliseconds.</summary>
+    /// <summary>
+    /// Returns the first pause, the factor by which pauses grow, and the longest pause. Pauses are in milliseconds.
+    /// </summary>
     private static (double First, double Growth, double Cap) Curve(BackoffKind kind) =>
         kind switch
         {
             BackoffKind.RegionMiss => (2, 2, 500),
-            // After a split or a transfer, a region serves again within tens of milliseconds. Pauses that double would wait as long again.
+            // After a split or a transfer, a region serves again within tens of milliseconds. Pauses that double would
+            // wait as long again.
             BackoffKind.NoLeader or BackoffKind.NotReady => (4, 1.5, 500),
             BackoffKind.ServerIsBusy => (50, 2, 2000),
             BackoffKind.Unreachable => (20, 2, 1000),

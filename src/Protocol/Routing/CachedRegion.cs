@@ -9,7 +9,9 @@ internal sealed class CachedRegion
 {
     private volatile Peer _target;
 
-    /// <summary>The peers that were asked in vain in this round. Each voter gets its turn before any is asked again.</summary>
+    /// <summary>
+    /// The peers that were asked in vain in this round. Each voter gets its turn before any is asked again.
+    /// </summary>
     private volatile ulong[] _tried = [];
 
     private int _failures;
@@ -32,7 +34,9 @@ internal sealed class CachedRegion
     /// <summary>The peer to which requests are sent: the leader, as far as the client knows.</summary>
     public Peer Target => _target;
 
-    /// <param name="leader">The leader. If it is null or not a peer of the region, requests go to the first voter.</param>
+    /// <param name="leader">
+    /// The leader. If it is null or not a peer of the region, requests go to the first voter.
+    /// </param>
     /// <returns>Null for a region without voters.</returns>
     /// <exception cref="FormatException">The boundaries of the region are not keys of this kind.</exception>
     public static CachedRegion? Create(KeySpace keys, Region region, Peer? leader)
@@ -47,7 +51,8 @@ internal sealed class CachedRegion
     public bool Contains(ByteString requestKey) => RegionKeys.Contains(Start.Span, End.Span, requestKey.Span);
 
     /// <summary>
-    /// Returns whether the region contains the keys just below <paramref name="end"/>. An empty end is the end of all keys.
+    /// Returns whether the region contains the keys just below <paramref name="end"/>. An empty end is the end of all
+    /// keys.
     /// </summary>
     public bool ContainsBelow(ByteString end) =>
         (end.IsEmpty || Start.Span.SequenceCompareTo(end.Span) < 0) && RegionKeys.CompareEnds(end.Span, End.Span) <= 0;
@@ -64,11 +69,12 @@ internal sealed class CachedRegion
     }
 
     /// <summary>
-    /// Sends further requests to the next voter, because the asked peer could not answer. Does nothing if requests already go to
-    /// another peer.
+    /// Sends further requests to the next voter, because the asked peer could not answer. Does nothing if requests
+    /// already go to another peer.
     /// </summary>
     /// <param name="siteOf">
-    /// If given, the peer has not answered at all. Its whole site may have failed, so voters in other sites are asked first.
+    /// If given, the peer has not answered at all. Its whole site may have failed, so voters in other sites are asked
+    /// first.
     /// </param>
     public void SwitchToNextVoter(Peer asked, Func<ulong, string>? siteOf = null)
     {
@@ -85,7 +91,9 @@ internal sealed class CachedRegion
     }
 
     /// <summary>Counts a failed attempt.</summary>
-    /// <returns>True for the one caller that should ask PD about the region, and then call <see cref="ForgetFailures"/>.</returns>
+    /// <returns>
+    /// True for the one caller that should ask PD about the region, and then call <see cref="ForgetFailures"/>.
+    /// </returns>
     public bool CountFailure() => Interlocked.Increment(ref _failures) == Region.Peers.Count + 1;
 
     public void ForgetFailures() => Volatile.Write(ref _failures, 0);

@@ -3,8 +3,8 @@ using Google.Protobuf;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// One call of an application with all its attempts and pauses: its deadline, its cancellation, and its failures so far. The parts of a
-/// batch call share this state (<see cref="ForPart"/>), but each part pauses on its own.
+/// One call of an application with all its attempts and pauses: its deadline, its cancellation, and its failures so
+/// far. The parts of a batch call share this state (<see cref="ForPart"/>), but each part pauses on its own.
 /// </summary>
 internal sealed class Call
 {
@@ -41,7 +41,9 @@ internal sealed class Call
         }
     }
 
-    /// <summary>True if the client has sent a write of this call and got no answer, or one that does not tell the outcome.</summary>
+    /// <summary>
+    /// True if the client has sent a write of this call and got no answer, or one that does not tell the outcome.
+    /// </summary>
     public bool MayHaveHappened => _shared.MayHaveHappened;
 
     private bool IsWrite => _kind is CallKind.IdempotentWrite or CallKind.ConditionalWrite;
@@ -49,21 +51,27 @@ internal sealed class Call
     public Call ForPart() => new(_shared, _kind);
 
     /// <summary>
-    /// Returns a call with the same deadline for auxiliary requests, which change nothing that the call itself writes or reads.
+    /// Returns a call with the same deadline for auxiliary requests, which change nothing that the call itself writes
+    /// or reads.
     /// </summary>
     public Call ForAuxiliaryRequests() => new(_shared, CallKind.Read);
 
     /// <summary>
-    /// Starts an attempt. Its token is cancelled with the call, or when the timeout is over. The caller must dispose of it.
+    /// Starts an attempt. Its token is cancelled with the call, or when the timeout is over. The caller must dispose of
+    /// it.
     /// </summary>
     public CallAttempt StartAttempt(TimeSpan timeout) =>
         new(TimeSpan.FromTicks(Math.Min(timeout.Ticks, Remaining.Ticks)), _shared.Environment.Time, Cancellation);
 
-    /// <summary>Starts an attempt at a store. That of a <see cref="CallKind.Lock"/> ends only by its own timeout.</summary>
+    /// <summary>
+    /// Starts an attempt at a store. That of a <see cref="CallKind.Lock"/> ends only by its own timeout.
+    /// </summary>
     public CallAttempt StartStoreAttempt(TimeSpan timeout) =>
         _kind == CallKind.Lock ? new(timeout, _shared.Environment.Time, CancellationToken.None) : StartAttempt(timeout);
 
-    /// <summary>Waits until a task has succeeded or failed. If the call ends first, the task goes on, and its error is ignored.</summary>
+    /// <summary>
+    /// Waits until a task has succeeded or failed. If the call ends first, the task goes on, and its error is ignored.
+    /// </summary>
     /// <inheritdoc cref="ThrowIfEnded"/>
     public async ValueTask WaitAsync(Task task)
     {
@@ -95,7 +103,9 @@ internal sealed class Call
             throw TimeoutFailure();
     }
 
-    /// <summary>Returns true once per call: the first retry after a correction of the region cache needs no pause.</summary>
+    /// <summary>
+    /// Returns true once per call: the first retry after a correction of the region cache needs no pause.
+    /// </summary>
     public bool TakeFreeRetry()
     {
         if (_hadFreeRetry)
@@ -119,11 +129,14 @@ internal sealed class Call
     public bool FailedOnTls => _shared.Last.Problem == Problem.Tls;
 
     /// <summary>
-    /// True if the last attempt failed because a store refused more work, or because its answer would have been too large.
+    /// True if the last attempt failed because a store refused more work, or because its answer would have been too
+    /// large.
     /// </summary>
     public bool FailedOnBusyStore => _shared.Last.Problem == Problem.ServerIsBusy;
 
-    /// <summary>The import or flashback that had closed the region of the last attempt; null if it failed for another reason.</summary>
+    /// <summary>
+    /// The import or flashback that had closed the region of the last attempt; null if it failed for another reason.
+    /// </summary>
     public ulong? ClosedBy => _shared.Last.Error?.FlashbackInProgress?.FlashbackStartTs;
 
     public ReplicaAnswers ReplicaAnswers => LazyInitializer.EnsureInitialized(ref _shared.ReplicaAnswers);
@@ -148,7 +161,9 @@ internal sealed class Call
     }
 
     /// <exception cref="OperationCanceledException">The caller cancelled the call during the pause.</exception>
-    /// <exception cref="Exception">The pause would last until the deadline, so there is no time for another attempt.</exception>
+    /// <exception cref="Exception">
+    /// The pause would last until the deadline, so there is no time for another attempt.
+    /// </exception>
     public async Task PauseAsync(BackoffKind kind, TimeSpan atLeast = default)
     {
         _backoff ??= new Backoff(_shared.Environment.NextRandom);
@@ -157,7 +172,8 @@ internal sealed class Call
         // A last attempt without the time for an answer would turn a refused write into one with an unknown outcome.
         if (IsWrite && (remaining - pause).TotalMilliseconds < Math.Min(pause.TotalMilliseconds / 2, 250))
             pause = remaining;
-        // Not Task.Delay, whose cancellation resumes on another thread: a call in virtual time would no longer be repeatable.
+        // Not Task.Delay, whose cancellation resumes on another thread: a call in virtual time would no longer be
+        // repeatable.
         var over = new TaskCompletionSource();
         using (var timer = StartAttempt(pause))
         {
@@ -168,8 +184,8 @@ internal sealed class Call
         if (Cancellation.IsCancellationRequested)
             throw Cancelled();
 
-        // Give up even if the timer fired slightly early: an attempt of a millisecond would fail and hide the reason of the earlier
-        // failures. If no failure was recorded, the caller reports the timeout itself.
+        // Give up even if the timer fired slightly early: an attempt of a millisecond would fail and hide the reason of
+        // the earlier failures. If no failure was recorded, the caller reports the timeout itself.
         if (pause >= remaining && Volatile.Read(ref _shared.FailedAttempts) > 0)
             throw TimeoutFailure();
     }
@@ -181,7 +197,9 @@ internal sealed class Call
     public Exception Invalid(string text) =>
         _shared.MayHaveHappened ? Undetermined(text) : _shared.Environment.Invalid(_shared.Operation, text);
 
-    /// <summary>Returns the error of a cancelled call. Callers take an <see cref="OperationCanceledException"/> for no effect.</summary>
+    /// <summary>
+    /// Returns the error of a cancelled call. Callers take an <see cref="OperationCanceledException"/> for no effect.
+    /// </summary>
     public Exception Cancelled() =>
         _shared.MayHaveHappened
             ? Undetermined("it was cancelled after it was sent")

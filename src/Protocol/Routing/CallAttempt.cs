@@ -1,6 +1,8 @@
 namespace TiKvActors.Protocol.Routing;
 
-/// <summary>The cancellation token of one attempt. It is cancelled by the caller's token or by the attempt's timeout.</summary>
+/// <summary>
+/// The cancellation token of one attempt. It is cancelled by the caller's token or by the attempt's timeout.
+/// </summary>
 internal sealed class CallAttempt : CancellationTokenSource
 {
     private readonly CancellationTokenRegistration _callerGaveUp;

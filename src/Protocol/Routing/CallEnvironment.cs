@@ -5,7 +5,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// What all calls of one client or node have in common: time, randomness, limits, and the exceptions with which calls fail. Thread-safe.
+/// What all calls of one client or node have in common: time, randomness, limits, and the exceptions with which calls
+/// fail. Thread-safe.
 /// </summary>
 internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
 {
@@ -39,8 +40,8 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     public virtual void OnAnswerLost() { }
 
     /// <summary>
-    /// Returns why a store refused the request itself, so that the call fails; null if it did not. Each response has its own field
-    /// for that.
+    /// Returns why a store refused the request itself, so that the call fails; null if it did not. Each response has
+    /// its own field for that.
     /// </summary>
     public virtual string? RefusalIn(IRegionResponse response) => null;
 
@@ -64,7 +65,9 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
 /// <param name="SlowAttemptTimeout">The time limit of one attempt if the work grows with the data, as in scans.</param>
 /// <param name="PdAttemptTimeout">The time limit of one request to PD.</param>
 /// <param name="RegionsPerLoad">The number of regions that one request to PD loads into the cache.</param>
-/// <param name="MaxParallelShares">The maximum number of requests that one batch call has in progress at the same time.</param>
+/// <param name="MaxParallelShares">
+/// The maximum number of requests that one batch call has in progress at the same time.
+/// </param>
 /// <param name="MaxBatchRequests">The maximum number of items in one request of a batch call.</param>
 /// <param name="MaxBatchBytes">The size from which a batch call begins another request.</param>
 internal sealed record RoutingLimits(

@@ -6,7 +6,9 @@ namespace TiKvActors.Protocol.Routing;
 /// <summary>Chooses the peers that answer the reads of one call. Thread-safe.</summary>
 internal interface IReplicaChoice
 {
-    /// <param name="context">The request's context. Its flags are set to the kind of read that the peer has to perform.</param>
+    /// <param name="context">
+    /// The request's context. Its flags are set to the kind of read that the peer has to perform.
+    /// </param>
     Peer Choose(CachedRegion region, Context context, StoreTable stores);
 
     /// <summary>Called when an attempt has failed.</summary>

@@ -9,9 +9,12 @@ internal interface IStoreTransport
     /// <param name="address">HOST:PORT of the store, as returned by PD.</param>
     /// <param name="delivery">Shows, after an exception, whether the store may have received the request.</param>
     /// <param name="attempt">
-    /// The attempt, for this request only: callbacks that are registered with its token are not removed, but end with the token.
+    /// The attempt, for this request only: callbacks that are registered with its token are not removed, but end with
+    /// the token.
     /// </param>
-    /// <exception cref="StoreUnreachableException">The connection failed or broke, or too much waits for it.</exception>
+    /// <exception cref="StoreUnreachableException">
+    /// The connection failed or broke, or too much waits for it.
+    /// </exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
     Task<IRegionResponse> SendAsync(string address, IRegionRequest request, Delivery delivery, CallAttempt attempt);
 }
@@ -33,8 +36,8 @@ internal interface IPdCalls
 }
 
 /// <summary>
-/// Records whether a request was sent. A sender and a caller that gives up may both use it at the same time; the first of them decides.
-/// Thread-safe.
+/// Records whether a request was sent. A sender and a caller that gives up may both use it at the same time; the first
+/// of them decides. Thread-safe.
 /// </summary>
 internal sealed class Delivery
 {
@@ -45,14 +48,17 @@ internal sealed class Delivery
     private int _state;
 
     /// <summary>
-    /// Called before the request is handed to the network, possibly more than once. Returns false if the caller has given up.
+    /// Called before the request is handed to the network, possibly more than once. Returns false if the caller has
+    /// given up.
     /// </summary>
     public bool TryMarkSent() => Interlocked.CompareExchange(ref _state, Sent, Waiting) != NeverSent;
 
     /// <summary>Records that the request was not sent after all.</summary>
     public void MarkNotSent() => Interlocked.Exchange(ref _state, NeverSent);
 
-    /// <summary>Called by a caller that gives up. Returns whether the node may have received the request. If not, it never will.</summary>
+    /// <summary>
+    /// Called by a caller that gives up. Returns whether the node may have received the request. If not, it never will.
+    /// </summary>
     public bool MayHaveArrived() => Interlocked.CompareExchange(ref _state, NeverSent, Waiting) == Sent;
 }
 
@@ -60,7 +66,9 @@ internal sealed class Delivery
 internal class StoreUnreachableException(string address, string reason, bool isBusy = false)
     : Exception($"{address}: {reason}")
 {
-    /// <summary>True if too many requests are already waiting for the store. This says nothing about the network.</summary>
+    /// <summary>
+    /// True if too many requests are already waiting for the store. This says nothing about the network.
+    /// </summary>
     public bool IsBusy { get; } = isBusy;
 
     /// <summary>True if one side does not accept the other's certificate. The store may well be running.</summary>

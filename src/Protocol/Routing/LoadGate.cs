@@ -1,8 +1,8 @@
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// Lets one call at a time load something from PD. The calls that wait meanwhile usually find that it has loaded what they need, too.
-/// Thread-safe.
+/// Lets one call at a time load something from PD. The calls that wait meanwhile usually find that it has loaded what
+/// they need, too. Thread-safe.
 /// </summary>
 [System.Diagnostics.CodeAnalysis.SuppressMessage(
     "Design",
@@ -14,7 +14,8 @@ internal sealed class LoadGate(CallEnvironment environment)
     private readonly SemaphoreSlim _turn = new(1);
 
     /// <summary>
-    /// Waits for the call's turn. Then returns what <paramref name="find"/> finds in the cache, or else what <paramref name="ask"/> loads.
+    /// Waits for the call's turn. Then returns what <paramref name="find"/> finds in the cache, or else what
+    /// <paramref name="ask"/> loads.
     /// </summary>
     /// <remarks>Throws the call's own error if it is cancelled or reaches its deadline while it waits.</remarks>
     public async Task<T?> FindOrAskAsync<T>(Call call, Func<T?> find, Func<Task<T?>> ask)

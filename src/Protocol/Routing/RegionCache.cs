@@ -3,8 +3,9 @@ using Google.Protobuf;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// The regions that the client knows, sorted and without overlaps. It also keeps doubted regions, which are known to be outdated, for
-/// ranges about which nothing better is known. They are used while PD is unavailable. Thread-safe; each read sees a consistent state.
+/// The regions that the client knows, sorted and without overlaps. It also keeps doubted regions, which are known to be
+/// outdated, for ranges about which nothing better is known. They are used while PD is unavailable. Thread-safe; each
+/// read sees a consistent state.
 /// </summary>
 internal sealed class RegionCache
 {
@@ -27,7 +28,8 @@ internal sealed class RegionCache
     }
 
     /// <summary>
-    /// Returns the region of the keys just below <paramref name="end"/>; null if none is known. An empty end is the end of all keys.
+    /// Returns the region of the keys just below <paramref name="end"/>; null if none is known. An empty end is the end
+    /// of all keys.
     /// </summary>
     public CachedRegion? FindBelow(ByteString end) => FindBelow(_byStart, end);
 
@@ -80,7 +82,9 @@ internal sealed class RegionCache
         }
     }
 
-    /// <summary>Returns the position and the number of the regions that overlap the given one. They are neighbours.</summary>
+    /// <summary>
+    /// Returns the position and the number of the regions that overlap the given one. They are neighbours.
+    /// </summary>
     private static (int First, int Count) Overlapping(CachedRegion[] regions, CachedRegion region)
     {
         var first = LastStartingAtOrBefore(regions, region.Start.Span);
@@ -106,8 +110,8 @@ internal sealed class RegionCache
         end.IsEmpty || start.Span.SequenceCompareTo(end.Span) < 0;
 
     /// <summary>
-    /// Compares two overlapping regions. Their versions are comparable, because a split gives all resulting regions a higher version than
-    /// the original region had.
+    /// Compares two overlapping regions. Their versions are comparable, because a split gives all resulting regions a
+    /// higher version than the original region had.
     /// </summary>
     private static bool IsNewer(CachedRegion known, CachedRegion other)
     {

@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// Sends requests to the leaders of their regions, or to other replicas if the caller wants that. Tries again where it is safe.
-/// Thread-safe.
+/// Sends requests to the leaders of their regions, or to other replicas if the caller wants that. Tries again where it
+/// is safe. Thread-safe.
 /// </summary>
 internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport transport, CallEnvironment environment)
 {
@@ -21,7 +21,9 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
 
     public RegionCache Cache { get; } = new();
 
-    /// <summary>Creates a context for requests about keys of this keyspace. The router adds the region and the peer.</summary>
+    /// <summary>
+    /// Creates a context for requests about keys of this keyspace. The router adds the region and the peer.
+    /// </summary>
     public Context NewContext() => new() { ApiVersion = keys.ApiVersion, KeyspaceId = keys.Keyspace.Value };
 
     /// <summary>Returns the region that contains a request key.</summary>
@@ -30,7 +32,9 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             ? new(known)
             : LoadAsync(call, () => Cache.Find(requestKey), () => AskForAsync(call, requestKey));
 
-    /// <summary>Returns the region of the keys just below an exclusive end. An empty end is the end of all keys.</summary>
+    /// <summary>
+    /// Returns the region of the keys just below an exclusive end. An empty end is the end of all keys.
+    /// </summary>
     public ValueTask<CachedRegion> LocateBelowAsync(Call call, ByteString end) =>
         Cache.FindBelow(end) is { } known
             ? new(known)
@@ -87,14 +91,17 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     }
 
     /// <summary>
-    /// Sends a request to one region, once. If that fails, corrects the cache and makes the necessary pause before it returns.
+    /// Sends a request to one region, once. If that fails, corrects the cache and makes the necessary pause before it
+    /// returns.
     /// </summary>
     /// <param name="build">
-    /// Creates the request. If it has no context, it gets a <see cref="NewContext"/>. Every attempt gets a new request, because an
-    /// abandoned one may still be in use.
+    /// Creates the request. If it has no context, it gets a <see cref="NewContext"/>. Every attempt gets a new request,
+    /// because an abandoned one may still be in use.
     /// </param>
     /// <param name="replicas">The replicas that may answer. Null: only the leader.</param>
-    /// <returns>The response. Null: the caller must locate the region again, which may have been split or merged, and try again.</returns>
+    /// <returns>
+    /// The response. Null: the caller must locate the region again, which may have been split or merged, and try again.
+    /// </returns>
     public async Task<TResponse?> TryAsync<TResponse>(
         Call call,
         CachedRegion region,
@@ -208,8 +215,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
                 throw call.Cancelled();
 
             case OperationCanceledException when !delivery.MayHaveArrived():
-                // The request was still in this client's queue. That says nothing about the store; requests that were sent show whether
-                // it answers.
+                // The request was still in this client's queue. That says nothing about the store; requests that were
+                // sent show whether it answers.
                 text =
                     $"the request could not be sent to store {peer.StoreId} at {address} within {timeout.TotalSeconds:0.###} s";
                 if (!isCutShort || !call.FailedOnTls)
@@ -237,7 +244,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             call.ReplicaAnswers.RecordUnfinishedAttempt(region.Region, peer.StoreId, text);
         else
             call.ReplicaAnswers.Record(region.Region, peer.StoreId, answered: isTlsFailure, text);
-        // A store does not answer while a request waits for a lock there. In that case, keep the lock as the reason of the failure.
+        // A store does not answer while a request waits for a lock there. In that case, keep the lock as the reason of
+        // the failure.
         if (!isCutShort || !(call.FailedOnLock || call.FailedOnTls))
             call.Failed(isTlsFailure ? Problem.Tls : Problem.NoLeader, text);
         _stores.MarkSilent(peer.StoreId);
@@ -290,8 +298,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     }
 
     /// <summary>
-    /// Asks PD about a region that keeps failing, because none of the known peers may be left to name the new ones. Calls don't wait for
-    /// that: an election is the more likely cause, and PD may be unavailable, too.
+    /// Asks PD about a region that keeps failing, because none of the known peers may be left to name the new ones.
+    /// Calls don't wait for that: an election is the more likely cause, and PD may be unavailable, too.
     /// </summary>
     private async Task RefreshAsync(CachedRegion region)
     {
@@ -389,8 +397,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     }
 
     /// <summary>
-    /// Asks PD about a region. While PD is unavailable, stores continue to work, and the client uses the regions that it knew last. Errors
-    /// from the stores correct these as far as possible.
+    /// Asks PD about a region. While PD is unavailable, stores continue to work, and the client uses the regions that
+    /// it knew last. Errors from the stores correct these as far as possible.
     /// </summary>
     /// <returns>Null if PD is unavailable and <paramref name="doubted"/> can be used instead.</returns>
     private async Task<TResponse?> AskAsync<TResponse>(Call call, CachedRegion? doubted, Func<IPdRequest> build)
@@ -406,7 +414,8 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     }
 
     /// <returns>
-    /// The region, even if the cache knows a newer one that overlaps it: the store then answers with the current regions.
+    /// The region, even if the cache knows a newer one that overlaps it: the store then answers with the current
+    /// regions.
     /// </returns>
     private CachedRegion? AddToCache(Call call, Protocol.Metapb.Region? region, Protocol.Metapb.Peer? leader)
     {

@@ -15,7 +15,9 @@ internal readonly record struct ShareItem(int Index, ByteString RequestKey, int 
         return items;
     }
 
-    /// <summary>Copies the values that a store returned to the places of their items. Items without a value keep what they have.</summary>
+    /// <summary>
+    /// Copies the values that a store returned to the places of their items. Items without a value keep what they have.
+    /// </summary>
     public static void TakeValues(IReadOnlyList<ShareItem> share, IEnumerable<KvPair> pairs, byte[]?[] values)
     {
         var found = new Dictionary<ByteString, ByteString>();
@@ -30,21 +32,22 @@ internal readonly record struct ShareItem(int Index, ByteString RequestKey, int 
 }
 
 /// <summary>
-/// Splits a batch call into requests to regions. The items of a region are sent in requests of limited size, several at a time. If regions
-/// change, the remaining items are grouped again.
+/// Splits a batch call into requests to regions. The items of a region are sent in requests of limited size, several at
+/// a time. If regions change, the remaining items are grouped again.
 /// </summary>
 internal sealed class RegionShares(RegionRouter router, CallEnvironment environment)
 {
     /// <summary>
-    /// The number of requests into which a request is split after a busy store refused it, because its answer may have been too large.
+    /// The number of requests into which a request is split after a busy store refused it, because its answer may have
+    /// been too large.
     /// </summary>
     private const int Pieces = 8;
 
     private const int MaxSplits = 256;
 
     /// <summary>
-    /// Groups the keys at which regions shall be split. The caller sends one group after the other, because a store that gets thousands of
-    /// regions at once doesn't answer in time.
+    /// Groups the keys at which regions shall be split. The caller sends one group after the other, because a store
+    /// that gets thousands of regions at once doesn't answer in time.
     /// </summary>
     public static IEnumerable<IReadOnlyList<ByteString>> GroupSplitKeys(IEnumerable<ByteString> requestKeys) =>
         requestKeys.Distinct().Order(ByteStringOrder.Instance).Chunk(MaxSplits);
@@ -111,7 +114,8 @@ internal sealed class RegionShares(RegionRouter router, CallEnvironment environm
     }
 
     /// <summary>
-    /// Returns the exception for the whole call. If the outcome of one request is unknown, so is the outcome of the call.
+    /// Returns the exception for the whole call. If the outcome of one request is unknown, so is the outcome of the
+    /// call.
     /// </summary>
     private Exception CombineFailures(Call call, Task[] sends)
     {
@@ -159,7 +163,9 @@ internal sealed class RegionShares(RegionRouter router, CallEnvironment environm
         return shares;
     }
 
-    /// <summary>Returns the items in key order. Often they are sorted already, for example the writes of a transaction.</summary>
+    /// <summary>
+    /// Returns the items in key order. Often they are sorted already, for example the writes of a transaction.
+    /// </summary>
     private static IEnumerable<ShareItem> InKeyOrder(IReadOnlyList<ShareItem> items)
     {
         for (var i = 1; i < items.Count; i++)

@@ -3,8 +3,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// Collects the last answers of a region's replicas during a call, for error messages. The parts of a batch call share one object; it
-/// describes the region that was asked last. Thread-safe.
+/// Collects the last answers of a region's replicas during a call, for error messages. The parts of a batch call share
+/// one object; it describes the region that was asked last. Thread-safe.
 /// </summary>
 internal sealed class ReplicaAnswers
 {
@@ -26,8 +26,8 @@ internal sealed class ReplicaAnswers
     }
 
     /// <summary>
-    /// Records an attempt that ended early because the call's time was over. An earlier answer of the same store is kept, because this
-    /// attempt says nothing about it.
+    /// Records an attempt that ended early because the call's time was over. An earlier answer of the same store is
+    /// kept, because this attempt says nothing about it.
     /// </summary>
     public void RecordUnfinishedAttempt(Region region, ulong storeId, string what)
     {

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Protocol.Routing;
 
 /// <summary>
-/// The position of a scan over several regions. The scan moves forward from the start of its range, or in reverse from the end. Both are
-/// request keys.
+/// The position of a scan over several regions. The scan moves forward from the start of its range, or in reverse from
+/// the end. Both are request keys.
 /// </summary>
 internal sealed class ScanCursor
 {
@@ -25,15 +25,17 @@ internal sealed class ScanCursor
 
     public bool IsDone { get; private set; }
 
-    /// <summary>Where the scan continues: the first key of the remaining range, or its exclusive end in a reverse scan.</summary>
+    /// <summary>
+    /// Where the scan continues: the first key of the remaining range, or its exclusive end in a reverse scan.
+    /// </summary>
     public ByteString Position => _reverse ? _end : _start;
 
     public ValueTask<CachedRegion> LocateAsync(RegionRouter router, Call call) =>
         _reverse ? router.LocateBelowAsync(call, _end) : router.LocateAsync(call, _start);
 
     /// <summary>
-    /// Limits a request to the remaining range within one region. In a reverse scan, start_key is the exclusive upper bound and end_key the
-    /// inclusive lower one.
+    /// Limits a request to the remaining range within one region. In a reverse scan, start_key is the exclusive upper
+    /// bound and end_key the inclusive lower one.
     /// </summary>
     public TRequest NextPage<TRequest>(CachedRegion region, TRequest request)
         where TRequest : IScanRequest
@@ -44,7 +46,9 @@ internal sealed class ScanCursor
         return request;
     }
 
-    /// <summary>Moves the position behind a page. If the page has fewer pairs than requested, the region is exhausted.</summary>
+    /// <summary>
+    /// Moves the position behind a page. If the page has fewer pairs than requested, the region is exhausted.
+    /// </summary>
     public void Advance(CachedRegion region, IScanResponse response, uint limit)
     {
         if (response.Rows.Count >= limit)

@@ -6,7 +6,9 @@ namespace TiKvActors.Protocol.Routing;
 /// <summary>The addresses and sites of the stores, as PD returns them. Thread-safe.</summary>
 internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
 {
-    /// <summary>How long replica reads avoid a store that did not answer. The leaders can answer these reads, too.</summary>
+    /// <summary>
+    /// How long replica reads avoid a store that did not answer. The leaders can answer these reads, too.
+    /// </summary>
     private static readonly TimeSpan AvoidSilentStoreFor = TimeSpan.FromSeconds(10);
 
     private readonly ConcurrentDictionary<ulong, string> _addresses = new();
@@ -25,13 +27,14 @@ internal sealed class StoreTable(IPdCalls pd, CallEnvironment environment)
         _addresses.TryGetValue(storeId, out var known) ? new(known) : new(LoadInTurnAsync(call, storeId));
 
     /// <summary>
-    /// Forgets a store's address, because another store answers there. The client asks PD before it sends anything to the store again.
+    /// Forgets a store's address, because another store answers there. The client asks PD before it sends anything to
+    /// the store again.
     /// </summary>
     public void Drop(ulong storeId) => _addresses.TryRemove(storeId, out _);
 
     /// <summary>
-    /// Updates the addresses in the background after a store could not be reached. Callers do not wait for it: the store is more likely
-    /// down than moved, and PD may be unavailable, too.
+    /// Updates the addresses in the background after a store could not be reached. Callers do not wait for it: the
+    /// store is more likely down than moved, and PD may be unavailable, too.
     /// </summary>
     public void RefreshInBackground()
     {

@@ -27,25 +27,27 @@ internal interface ILockRequests
 }
 
 /// <summary>
-/// Finds out what became of the transactions that have left locks, and removes these locks. Each lock names the primary key of its
-/// transaction, and the lock or record of that key decides about all its locks. If the primary lock has expired, the transaction is rolled
-/// back. Thread-safe.
+/// Finds out what became of the transactions that have left locks, and removes these locks. Each lock names the primary
+/// key of its transaction, and the lock or record of that key decides about all its locks. If the primary lock has
+/// expired, the transaction is rolled back. Thread-safe.
 /// </summary>
 /// <param name="resolveLater">
-/// Called with all locks of an async commit when its secondary locks have decided it. Null: only the pessimistic locks that were found are
-/// removed, and no other ones of their transactions. A transaction that is alive may have left them behind.
+/// Called with all locks of an async commit when its secondary locks have decided it. Null: only the pessimistic locks
+/// that were found are removed, and no other ones of their transactions. A transaction that is alive may have left them
+/// behind.
 /// </param>
 internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnStatus>? resolveLater = null)
 {
     /// <summary>
-    /// The number of keys from which a transaction is large. In a region with a lock of such a transaction, all of its locks are resolved,
-    /// and not only those that were found. That takes a scan of the region's locks, which passes all that were recently removed.
+    /// The number of keys from which a transaction is large. In a region with a lock of such a transaction, all of its
+    /// locks are resolved, and not only those that were found. That takes a scan of the region's locks, which passes
+    /// all that were recently removed.
     /// </summary>
     private const ulong LargeTransaction = 512;
 
     /// <summary>
-    /// The number of transactions that are checked at the same time. Each check costs a write to the log, and stores combine the writes of
-    /// many checks.
+    /// The number of transactions that are checked at the same time. Each check costs a write to the log, and stores
+    /// combine the writes of many checks.
     /// </summary>
     private const int TransactionsAtATime = 32;
 
@@ -60,7 +62,9 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
             await Task.WhenAll(some.Select(resolve)).ConfigureAwait(false);
     }
 
-    /// <summary>Remembers a commit of this client, whose next transaction may meet its locks before they are gone.</summary>
+    /// <summary>
+    /// Remembers a commit of this client, whose next transaction may meet its locks before they are gone.
+    /// </summary>
     public void NoteOwnCommit(ulong startTs, ByteString primary, ulong commitTs) =>
         _decided.Add(startTs, primary, TxnStatus.Committed(commitTs) with { IsOwn = true });
 
@@ -74,8 +78,8 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     )
     {
         var alive = new ConcurrentQueue<LockInfo>();
-        // Check pessimistic and prewritten locks of a transaction separately: that a pessimistic lock can be removed says nothing about the
-        // prewritten ones.
+        // Check pessimistic and prewritten locks of a transaction separately: that a pessimistic lock can be removed
+        // says nothing about the prewritten ones.
         await ForEachAsync(
                 locks.GroupBy(l => (l.LockVersion, l.PrimaryLock, l.LockType == Op.PessimisticLock)),
                 async ofOne =>
@@ -98,7 +102,8 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     {
         if (_decided.Find(met.LockVersion, met.PrimaryLock) is { } known)
             return known;
-        // A write must wait for a valid primary lock. A read asks the store nevertheless, because the lock may not concern it.
+        // A write must wait for a valid primary lock. A read asks the store nevertheless, because the lock may not
+        // concern it.
         if (callerStartTs == 0 && met.Key == met.PrimaryLock && !HasExpired(met, now))
             return new TxnStatus(TxnState.Open);
         return await CheckAsync(requests, met, callerStartTs, now, rollBackIfMissing: false).ConfigureAwait(false);
@@ -141,10 +146,12 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
                     rollBackIfMissing = true;
                     continue;
                 case { PrimaryMismatch: not null } when isPessimistic:
-                    // The transaction has chosen another primary key since it took this lock. It will notice that the lock is gone.
+                    // The transaction has chosen another primary key since it took this lock. It will notice that the
+                    // lock is gone.
                     return TxnStatus.RolledBack with { IsForStaleLock = true };
                 case { PrimaryMismatch: not null } when !met.Key.IsEmpty:
-                    // No correct client prewrites locks that name different primary keys. Nothing else would ever remove this one.
+                    // No correct client prewrites locks that name different primary keys. Nothing else would ever
+                    // remove this one.
                     return HasExpired(met, now)
                         ? TxnStatus.RolledBack with
                         {
@@ -196,8 +203,9 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
                 response.Action == Protocol.Kvrpcpb.Action.MinCommitTspushed ? TxnState.CommitsAfterRead : TxnState.Open
             );
         var status = response.CommitVersion > 0 ? TxnStatus.Committed(response.CommitVersion) : TxnStatus.RolledBack;
-        // Remember only what applies to all locks of the transaction. The rollback of a pessimistic lock leaves no record and says nothing
-        // about the others. The same is true if a caller has named the primary key, and not a lock: it may be the wrong key.
+        // Remember only what applies to all locks of the transaction. The rollback of a pessimistic lock leaves no
+        // record and says nothing about the others. The same is true if a caller has named the primary key, and not a
+        // lock: it may be the wrong key.
         if (
             status.State == TxnState.Committed
             || (
@@ -214,7 +222,9 @@ internal sealed class TransactionResolver(Action<IReadOnlyList<LockInfo>, TxnSta
     }
 
     /// <summary>Finds out whether an async commit is committed: it is, once all of its locks exist.</summary>
-    /// <returns>The outcome. Null if the transaction fell back to two phases, so that only its primary lock decides.</returns>
+    /// <returns>
+    /// The outcome. Null if the transaction fell back to two phases, so that only its primary lock decides.
+    /// </returns>
     private async Task<TxnStatus?> CheckSecondariesAsync(ILockRequests requests, LockInfo primary)
     {
         var gate = new Lock();

@@ -8,7 +8,8 @@ internal enum TxnState
     Open,
 
     /// <summary>
-    /// The transaction is not decided. If it commits, its commit timestamp will be greater than the timestamp of the read that asked.
+    /// The transaction is not decided. If it commits, its commit timestamp will be greater than the timestamp of the
+    /// read that asked.
     /// </summary>
     CommitsAfterRead,
 
@@ -18,8 +19,8 @@ internal enum TxnState
 }
 
 /// <summary>
-/// The state of a transaction, according to its primary lock or to the record that has replaced that lock. It applies to all locks of the
-/// transaction.
+/// The state of a transaction, according to its primary lock or to the record that has replaced that lock. It applies
+/// to all locks of the transaction.
 /// </summary>
 /// <param name="CommitTs">The commit timestamp; 0 unless the transaction is committed.</param>
 /// <param name="IsForStaleLock">
@@ -41,8 +42,9 @@ internal readonly record struct TxnStatus(
 }
 
 /// <summary>
-/// Caches the outcomes of the transactions that were decided last. An outcome never changes. The start timestamp alone is no proof of
-/// identity: a client can use that of a transaction in another keyspace, to have its own outcome applied there. Thread-safe.
+/// Caches the outcomes of the transactions that were decided last. An outcome never changes. The start timestamp alone
+/// is no proof of identity: a client can use that of a transaction in another keyspace, to have its own outcome applied
+/// there. Thread-safe.
 /// </summary>
 internal sealed class DecidedTransactions
 {

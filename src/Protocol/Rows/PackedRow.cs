@@ -3,7 +3,8 @@ using System.Buffers;
 namespace TiKvActors.Protocol.Rows;
 
 /// <summary>
-/// A row in the form in which backups store it, and in which it travels between stores and clients. Rows follow each other without a gap.
+/// A row in the form in which backups store it, and in which it travels between stores and clients. Rows follow each
+/// other without a gap.
 /// <code>
 /// length of key (varint)   length of value (varint)   expiry (varint)   key   value
 /// </code>

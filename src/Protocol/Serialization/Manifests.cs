@@ -8,8 +8,9 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Protocol.Serialization;
 
 /// <summary>
-/// The manifests of all messages that are sent or persisted on their own. They never change, because journals contain them and nodes of
-/// different versions exchange them. Add a new message with a manifest that was never used, also to the table in docs/internals/wire.md.
+/// The manifests of all messages that are sent or persisted on their own. They never change, because journals contain
+/// them and nodes of different versions exchange them. Add a new message with a manifest that was never used, also to
+/// the table in docs/internals/wire.md.
 /// </summary>
 public static class Manifests
 {

@@ -8,7 +8,8 @@ namespace TiKvActors.Protocol.Serialization;
 public static class ProtobufParsing
 {
     /// <summary>
-    /// Parses a message like <see cref="MessageParser{T}.ParseFrom(ReadOnlySpan{byte})"/>, but throws the same exception for every error.
+    /// Parses a message like <see cref="MessageParser{T}.ParseFrom(ReadOnlySpan{byte})"/>, but throws the same
+    /// exception for every error.
     /// </summary>
     /// <exception cref="InvalidDataException">The bytes are not such a message.</exception>
     public static T Parse<T>(this MessageParser<T> parser, ReadOnlySpan<byte> bytes)
@@ -64,9 +65,9 @@ public static class ProtobufParsing
 }
 
 /// <summary>
-/// Checks the lengths of fields before the Protobuf library parses a message. The library adds a field's length to its position in 32 bits.
-/// A length near 2^31 in a nested message makes that overflow. The parser then no longer knows where the message ends, allocates as much
-/// memory as later bytes ask for, and reads beyond its buffer.
+/// Checks the lengths of fields before the Protobuf library parses a message. The library adds a field's length to its
+/// position in 32 bits. A length near 2^31 in a nested message makes that overflow. The parser then no longer knows
+/// where the message ends, allocates as much memory as later bytes ask for, and reads beyond its buffer.
 /// </summary>
 internal static class ProtobufLengths
 {
@@ -76,8 +77,9 @@ internal static class ProtobufLengths
     private const int LargestForQuickLook = 1 << 25;
 
     /// <summary>
-    /// Returns whether the bytes may contain a length that exceeds 2^31 when a position in them is added. The search is for the fourth byte
-    /// of its varint, which is 0xFF or little below. Text never contains such a varint, and random data seldom does.
+    /// Returns whether the bytes may contain a length that exceeds 2^31 when a position in them is added. The search is
+    /// for the fourth byte of its varint, which is 0xFF or little below. Text never contains such a varint, and random
+    /// data seldom does.
     /// </summary>
     public static bool MayOverflow(ReadOnlySpan<byte> bytes)
     {
@@ -107,7 +109,9 @@ internal static class ProtobufLengths
         | (varint[3] & 0x7F) << 21
         | (varint[4] & 7) << 28;
 
-    /// <exception cref="InvalidDataException">A field ends after the message that contains it, or the bytes are not a field.</exception>
+    /// <exception cref="InvalidDataException">
+    /// A field ends after the message that contains it, or the bytes are not a field.
+    /// </exception>
     public static void Check(ReadOnlySpan<byte> bytes, MessageDescriptor message, int depth = 0)
     {
         if (depth == MaximumDepth)

@@ -15,7 +15,8 @@ public static class BatchCommandsCases
     private static readonly IFieldAccessor?[] ResponsesByNumber = FieldsByNumber(ResponseCases);
 
     /// <summary>
-    /// Returns whether a request can be part of a <see cref="BatchCommandsRequest"/>. Other requests are sent on their own.
+    /// Returns whether a request can be part of a <see cref="BatchCommandsRequest"/>. Other requests are sent on their
+    /// own.
     /// </summary>
     public static bool HasCase(IMessage request) => RequestFields.ContainsKey(request.GetType());
 

@@ -7,7 +7,9 @@ namespace TiKvActors.Regions.Access;
 /// <summary>The level of access that a call needs, and whether the audit log records the call as a change.</summary>
 internal readonly record struct CallRule(Level Level, bool IsAudited = false);
 
-/// <summary>The rules for gRPC methods. Requests to regions are not listed here, but in <see cref="StoreRequest"/>.</summary>
+/// <summary>
+/// The rules for gRPC methods. Requests to regions are not listed here, but in <see cref="StoreRequest"/>.
+/// </summary>
 internal static class CallRules
 {
     private const string Pd = "pdpb.PD";
@@ -28,7 +30,8 @@ internal static class CallRules
                 // Each request in these streams is checked by itself.
                 .. Rules(new(Level.Anyone), "tikvpb.Tikv", "BatchCommands"),
                 .. Rules(new(Level.Anyone), "cdcpb.ChangeData", "EventFeed", "EventFeedV2"),
-                // What every client needs: timestamps, routing, its keyspace and the safe point. UserBarriers confines the calls for barriers.
+                // What every client needs: timestamps, routing, its keyspace and the safe point. UserBarriers confines
+                // the calls for barriers.
                 .. Rules(
                     _user,
                     Pd,

@@ -8,7 +8,9 @@ internal enum CallerKind
     /// <summary>A certificate for clients only. Its grants decide.</summary>
     User,
 
-    /// <summary>A certificate that the actor protocol accepts. That port has no access control, so the caller is trusted on all.</summary>
+    /// <summary>
+    /// A certificate that the actor protocol accepts. That port has no access control, so the caller is trusted on all.
+    /// </summary>
     Node,
 
     /// <summary>The node has no TLS, so the caller could use the actor protocol, too.</summary>

@@ -13,8 +13,8 @@ internal interface IGuardedStore
     Region? FindRegion(ulong regionId);
 
     /// <summary>
-    /// Asks the store to resolve the locks of some transactions in a range of region keys, as their primary keys decide. It does so in the
-    /// background, unless it is busy.
+    /// Asks the store to resolve the locks of some transactions in a range of region keys, as their primary keys
+    /// decide. It does so in the background, unless it is busy.
     /// </summary>
     void ResolveLocks(ByteString start, ByteString end, IReadOnlySet<ulong> startTimestamps);
 }

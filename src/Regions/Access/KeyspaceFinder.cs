@@ -61,7 +61,9 @@ internal sealed class KeyspaceFinder(bool hasKeyspaces)
         return this;
     }
 
-    /// <summary>Adds the range [start, end). The end has the prefix of the start, or is where the next keyspace begins.</summary>
+    /// <summary>
+    /// Adds the range [start, end). The end has the prefix of the start, or is where the next keyspace begins.
+    /// </summary>
     public KeyspaceFinder Range(ByteString start, ByteString end)
     {
         const int PrefixBytes = 4;

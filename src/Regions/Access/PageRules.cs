@@ -3,7 +3,9 @@ namespace TiKvActors.Regions.Access;
 /// <summary>The rules for the HTTP pages of all ports.</summary>
 internal static class PageRules
 {
-    /// <summary>Returns who may make a request. A page that is not named here needs the grant monitor, and a change needs admin.</summary>
+    /// <summary>
+    /// Returns who may make a request. A page that is not named here needs the grant monitor, and a change needs admin.
+    /// </summary>
     public static Level LevelOf(string method, string path) =>
         path switch
         {

@@ -8,16 +8,18 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Regions.Access;
 
 /// <summary>
-/// Lets users who may only read get past locks. TiKV's requests for that trust their sender: with them, a reader could commit half of a
-/// transaction, or roll back half of one that is committed. So the store finds the outcome itself, and the reader's claims are ignored.
-/// Thread-safe.
+/// Lets users who may only read get past locks. TiKV's requests for that trust their sender: with them, a reader could
+/// commit half of a transaction, or roll back half of one that is committed. So the store finds the outcome itself, and
+/// the reader's claims are ignored. Thread-safe.
 /// </summary>
 internal sealed class ReaderLocks(IGuardedStore store)
 {
     /// <summary>How far a timestamp may be ahead of the time that the store knows.</summary>
     private const long MaxMillisecondsAhead = 10_000;
 
-    /// <summary>How often the readers of a keyspace may make the store search for locks, or write a rollback record.</summary>
+    /// <summary>
+    /// How often the readers of a keyspace may make the store search for locks, or write a rollback record.
+    /// </summary>
     private const int MaxResolutionsPerSecond = 100;
 
     private readonly ConcurrentDictionary<uint, TokenBucket> _resolutions = new();
@@ -67,7 +69,8 @@ internal sealed class ReaderLocks(IGuardedStore store)
         var newest = Math.Max(request.LockTs, request.CallerStartTs == ulong.MaxValue ? 0 : request.CallerStartTs);
         if (CheckTime(request, newest) is { Answer: not null } refusal)
             return refusal;
-        // The flag claims that an async commit has fallen back to two phases. If that is false, the transaction may be committed.
+        // The flag claims that an async commit has fallen back to two phases. If that is false, the transaction may be
+        // committed.
         if (request.ForceSyncCommit)
             ResolveKeys(request, request.PrimaryKey, request.PrimaryKey, [request.LockTs]);
         request.ForceSyncCommit = false;

@@ -6,7 +6,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Regions.Access;
 
-/// <summary>Checks the requests to one store against the caller's grants, and against the limits of their keyspace. Thread-safe.</summary>
+/// <summary>
+/// Checks the requests to one store against the caller's grants, and against the limits of their keyspace. Thread-safe.
+/// </summary>
 internal sealed class StoreGuard(IGuardedStore store)
 {
     private readonly ConcurrentDictionary<uint, TokenBucket> _buckets = new();
@@ -39,7 +41,8 @@ internal sealed class StoreGuard(IGuardedStore store)
     /// <summary>Checks a request without keys, which may act on its whole region.</summary>
     private Verdict CheckByRegion(AccessRules rules, Caller caller, IRegionRequest request, Level level, TimeSpan now)
     {
-        // A region's range changes only with its version, and the replica refuses a request for another version than its own.
+        // A region's range changes only with its version, and the replica refuses a request for another version than
+        // its own.
         var context = request.Context ?? new Context();
         if (
             store.FindRegion(context.RegionId) is not { } region

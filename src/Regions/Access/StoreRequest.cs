@@ -3,7 +3,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Regions.Access;
 
-/// <summary>What a request to a region needs. The keyspace comes from its keys, never from its context, which may be forged.</summary>
+/// <summary>
+/// What a request to a region needs. The keyspace comes from its keys, never from its context, which may be forged.
+/// </summary>
 /// <param name="Keys">Null unless the level is <see cref="Level.Read"/> or <see cref="Level.Write"/>.</param>
 internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys = null)
 {
@@ -26,7 +28,8 @@ internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys =
             ScanLockRequest { AllKeyspaces: false } m => Read(keys.Range(m.StartKey, m.EndKey)),
             MvccGetByKeyRequest m => Read(keys.Key(m.Key)),
             MvccGetByStartTsRequest => Read(keys),
-            // A request with a timestamp delays commits in the whole region, not only in its ranges, so it needs a grant.
+            // A request with a timestamp delays commits in the whole region, not only in its ranges, so it needs a
+            // grant.
             ReadIndexRequest m => m.StartTs == 0 ? new(Level.User) : Read(keys),
 
             // Readers need these to get past locks: see ReaderLocks.
@@ -66,7 +69,9 @@ internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys =
         static StoreRequest Write(KeyspaceFinder keys) => new(Level.Write, keys);
     }
 
-    /// <summary>Returns whether a request erases or rewinds a range of transactional keys, which the audit log records.</summary>
+    /// <summary>
+    /// Returns whether a request erases or rewinds a range of transactional keys, which the audit log records.
+    /// </summary>
     public static bool IsAudited(IRegionRequest request) =>
         request is DeleteRangeRequest or UnsafeDestroyRangeRequest or PrepareFlashbackToVersionRequest;
 
@@ -79,7 +84,9 @@ internal readonly record struct StoreRequest(Level Level, KeyspaceFinder? Keys =
             _ => false,
         };
 
-    /// <summary>Returns whether the request removes locks or keeps them alive. Delaying it would waste work that was admitted.</summary>
+    /// <summary>
+    /// Returns whether the request removes locks or keeps them alive. Delaying it would waste work that was admitted.
+    /// </summary>
     public static bool FinishesTransaction(IRegionRequest request) =>
         request is CommitRequest or BatchRollbackRequest or PessimisticRollbackRequest or TxnHeartBeatRequest;
 }

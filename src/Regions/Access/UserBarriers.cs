@@ -6,8 +6,9 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Regions.Access;
 
 /// <summary>
-/// Confines the GC barriers of users who are not administrators. Long transactions need barriers, but all keyspaces share the safe points.
-/// So a user's barriers get a prefix, which keeps the user away from those of others, and hold garbage collection back for a day at most.
+/// Confines the GC barriers of users who are not administrators. Long transactions need barriers, but all keyspaces
+/// share the safe points. So a user's barriers get a prefix, which keeps the user away from those of others, and hold
+/// garbage collection back for a day at most.
 /// </summary>
 internal static class UserBarriers
 {

@@ -15,7 +15,8 @@ internal readonly record struct Verdict(IRegionResponse? Answer, string? Denial 
     public static Verdict Deny(IRegionRequest request, string denial)
     {
         var response = TikvResponses.ResponseTo(request).WithError(denial);
-        // Raw scans and batch gets have no field for an error, and client-go takes a pair with an error for an absent key.
+        // Raw scans and batch gets have no field for an error, and client-go takes a pair with an error for an absent
+        // key.
         if (response is IPairsResponse and not IKeyErrorResponse)
             response.RegionError = RegionErrors.Other(denial);
         return new(response, denial);

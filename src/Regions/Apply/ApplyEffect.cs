@@ -13,7 +13,9 @@ internal abstract record ApplyEffect(ulong Index)
     /// <summary>The command was refused by every replica alike; nothing was written.</summary>
     internal sealed record Refused(ulong Index, Error Error) : ApplyEffect(Index);
 
-    /// <param name="RemovedSelf">This peer is no longer a member: its tombstone is in the batch, nothing more is applied.</param>
+    /// <param name="RemovedSelf">
+    /// This peer is no longer a member: its tombstone is in the batch, nothing more is applied.
+    /// </param>
     internal sealed record PeersChanged(ulong Index, ConfChangeV2 Change, Region Region, bool RemovedSelf)
         : ApplyEffect(Index);
 
@@ -21,7 +23,9 @@ internal abstract record ApplyEffect(ulong Index)
     internal sealed record Collected(ulong Index, Region Region) : ApplyEffect(Index);
 
     /// <param name="Regions">All regions that resulted from the split, in key order.</param>
-    /// <param name="Created">The new regions whose initial state was written to this store. Their peers start now.</param>
+    /// <param name="Created">
+    /// The new regions whose initial state was written to this store. Their peers start now.
+    /// </param>
     internal sealed record Split(
         ulong Index,
         Region Derived,
@@ -47,7 +51,8 @@ internal abstract record ApplyEffect(ulong Index)
     internal sealed record Merged(ulong Index, Region Region, Region Source, ulong PreparedAt) : ApplyEffect(Index);
 
     /// <summary>
-    /// The region's own merge was rolled back, a merge into the region was cancelled, or the last merge into it is stored by all replicas.
+    /// The region's own merge was rolled back, a merge into the region was cancelled, or the last merge into it is
+    /// stored by all replicas.
     /// </summary>
     /// <param name="IsRolledBack">True if the region's own merge was rolled back: it serves requests again.</param>
     internal sealed record MergeEnded(ulong Index, Region Region, bool IsRolledBack = false) : ApplyEffect(Index);

@@ -9,6 +9,8 @@ internal interface IChangeSink
     /// <summary>Called after a batch is written, and before the region's next one. Must not wait.</summary>
     /// <param name="region">The region after the batch.</param>
     /// <param name="after">The applied index before the batch.</param>
-    /// <param name="commands">The commands whose writes were not refused. The list is valid only during the call.</param>
+    /// <param name="commands">
+    /// The commands whose writes were not refused. The list is valid only during the call.
+    /// </param>
     void Publish(Region region, ulong after, ulong appliedIndex, IReadOnlyList<RaftCmdRequest> commands);
 }

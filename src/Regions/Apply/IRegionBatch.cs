@@ -23,7 +23,9 @@ internal interface IRegionBatch
 
     void PutApplyState(ulong regionId, RaftApplyState state);
 
-    /// <returns>The region's state, including what this batch has put; null if this store has never known the region.</returns>
+    /// <returns>
+    /// The region's state, including what this batch has put; null if this store has never known the region.
+    /// </returns>
     RegionLocalState? ReadRegionState(ulong regionId);
 
     /// <summary>Rows of the meta group.</summary>

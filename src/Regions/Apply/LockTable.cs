@@ -10,8 +10,8 @@ namespace TiKvActors.Regions.Apply;
 internal sealed class LockTable
 {
     /// <summary>
-    /// The start timestamp of each lock, by key. It is 0 for a lock that will commit nothing itself: a lock that writes nothing, or a
-    /// pessimistic lock, which is replaced before its transaction commits.
+    /// The start timestamp of each lock, by key. It is 0 for a lock that will commit nothing itself: a lock that writes
+    /// nothing, or a pessimistic lock, which is replaced before its transaction commits.
     /// </summary>
     private readonly Dictionary<ByteString, ulong> _startTs = [];
 
@@ -19,14 +19,16 @@ internal sealed class LockTable
     private readonly SortedDictionary<ulong, int> _keys = [];
 
     /// <summary>
-    /// True if the lock column family holds a row that is not a lock. That happens in API mode v1, where raw keys may be written there. The
-    /// table is then incomplete.
+    /// True if the lock column family holds a row that is not a lock. That happens in API mode v1, where raw keys may
+    /// be written there. The table is then incomplete.
     /// </summary>
     public bool HasForeignRows { get; private set; }
 
     public int Count => _startTs.Count;
 
-    /// <summary>The start timestamp of the oldest transaction that will commit something; 2^64-1 if there is none.</summary>
+    /// <summary>
+    /// The start timestamp of the oldest transaction that will commit something; 2^64-1 if there is none.
+    /// </summary>
     public ulong Oldest
     {
         get

@@ -3,8 +3,9 @@ using Google.Protobuf;
 namespace TiKvActors.Regions.Apply;
 
 /// <summary>
-/// Applied locks that are not in a batch yet, on keys that had no lock before. Most of them are deleted again before the batch is written,
-/// and so are never written at all. That saves two of the three writes that a transaction makes to a key.
+/// Applied locks that are not in a batch yet, on keys that had no lock before. Most of them are deleted again before
+/// the batch is written, and so are never written at all. That saves two of the three writes that a transaction makes
+/// to a key.
 /// </summary>
 internal sealed class NewLocks
 {

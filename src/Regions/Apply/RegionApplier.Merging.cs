@@ -7,7 +7,9 @@ using TiKvActors.Raft;
 
 namespace TiKvActors.Regions.Apply;
 
-/// <summary>Applies the commands of merges. For the rules see "Merging regions" in docs/internals/architecture.md.</summary>
+/// <summary>
+/// Applies the commands of merges. For the rules see "Merging regions" in docs/internals/architecture.md.
+/// </summary>
 internal sealed partial class RegionApplier
 {
     /// <summary>The merge that the region has prepared; null if there is none.</summary>
@@ -95,7 +97,9 @@ internal sealed partial class RegionApplier
         effects.Add(new ApplyEffect.MergeEnded(index, Region));
     }
 
-    /// <summary>Ends the region's own merge, or raises the epoch of a region into which another one wants to merge.</summary>
+    /// <summary>
+    /// Ends the region's own merge, or raises the epoch of a region into which another one wants to merge.
+    /// </summary>
     private void RollBackMerge(ulong index, RaftCmdRequest command, IRegionBatch batch, List<ApplyEffect> effects)
     {
         if (

@@ -16,8 +16,9 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Apply;
 
 /// <summary>
-/// The replicated state machine of one region: applies entries in the order of their index. Pure and deterministic: the result depends only
-/// on the entries and the region, never on a clock or a random number, so that all replicas compute the same.
+/// The replicated state machine of one region: applies entries in the order of their index. Pure and deterministic: the
+/// result depends only on the entries and the region, never on a clock or a random number, so that all replicas compute
+/// the same.
 /// </summary>
 /// <param name="merge">The merge that the region has prepared; null if there is none.</param>
 internal sealed partial class RegionApplier(
@@ -47,15 +48,17 @@ internal sealed partial class RegionApplier(
     public bool IsRemoved { get; private set; }
 
     /// <summary>
-    /// The region's locks as of the applied index. Null until the caller sets it to the locks in the data engine; from then on the applier
-    /// keeps it up to date.
+    /// The region's locks as of the applied index. Null until the caller sets it to the locks in the data engine; from
+    /// then on the applier keeps it up to date.
     /// </summary>
     public LockTable? Locks { get; set; }
 
     /// <summary>The ranges without values. They are updated with every write before readers can see it.</summary>
     public ClearedRanges Cleared { get; } = new();
 
-    /// <summary>True if the region has written locks while <see cref="Locks"/> is null. Setting it would save writes.</summary>
+    /// <summary>
+    /// True if the region has written locks while <see cref="Locks"/> is null. Setting it would save writes.
+    /// </summary>
     public bool NeedsLocks => _hasPutLocks && Locks is null;
 
     /// <summary>The number of locks; null if it is not known.</summary>
@@ -63,13 +66,16 @@ internal sealed partial class RegionApplier(
 
     public WrittenTotals Written { get; private set; }
 
-    /// <summary>If not null, gets the commands whose writes were applied. The caller empties it when it has written the batch.</summary>
+    /// <summary>
+    /// If not null, gets the commands whose writes were applied. The caller empties it when it has written the batch.
+    /// </summary>
     public List<RaftCmdRequest>? Unpublished { get; set; }
 
     /// <summary>
-    /// Applies the entries; the caller then calls <see cref="WriteApplied"/> into the same batch. Stops after an entry with the effect
-    /// <see cref="ApplyEffect.HashWanted"/>, so that the caller can write the rows as they are at that entry. Stops before an entry
-    /// that erases versions while there are <see cref="Unpublished"/> commands, whose watchers need these versions.
+    /// Applies the entries; the caller then calls <see cref="WriteApplied"/> into the same batch. Stops after an entry
+    /// with the effect <see cref="ApplyEffect.HashWanted"/>, so that the caller can write the rows as they are at that
+    /// entry. Stops before an entry that erases versions while there are <see cref="Unpublished"/> commands, whose
+    /// watchers need these versions.
     /// </summary>
     /// <param name="effects">Effects are added here, in order.</param>
     public void Apply(IReadOnlyList<Entry> entries, IRegionBatch batch, List<ApplyEffect> effects)
@@ -99,8 +105,8 @@ internal sealed partial class RegionApplier(
     }
 
     /// <summary>
-    /// Goes back to the state before the last entries were applied, after that has failed and their batch was rolled back. What remains to
-    /// be done is <see cref="WriteApplied"/> for the entries that were applied before.
+    /// Goes back to the state before the last entries were applied, after that has failed and their batch was rolled
+    /// back. What remains to be done is <see cref="WriteApplied"/> for the entries that were applied before.
     /// </summary>
     public void RollBack()
     {
@@ -108,7 +114,9 @@ internal sealed partial class RegionApplier(
         _newLocks.RollBack();
     }
 
-    /// <summary>Writes the applied index to the batch that holds the applied entries: both must become durable together.</summary>
+    /// <summary>
+    /// Writes the applied index to the batch that holds the applied entries: both must become durable together.
+    /// </summary>
     public void WriteApplied(IRegionBatch batch)
     {
         _newLocks.MoveTo(batch, _lockFamily);
@@ -137,8 +145,8 @@ internal sealed partial class RegionApplier(
         );
         if (entry.Context.IsEmpty)
         {
-            // Raft writes such an entry when it leaves a joint configuration automatically. This program always leaves explicitly, so that
-            // it never occurs.
+            // Raft writes such an entry when it leaves a joint configuration automatically. This program always leaves
+            // explicitly, so that it never occurs.
             effects.Add(
                 new ApplyEffect.Refused(
                     entry.Index,
@@ -183,8 +191,8 @@ internal sealed partial class RegionApplier(
             return;
         }
 
-        // A flashback may have begun, too. Writes that were proposed before it must not be applied after it has begun, because it would
-        // miss them.
+        // A flashback may have begun, too. Writes that were proposed before it must not be applied after it has begun,
+        // because it would miss them.
         if (RegionState.CheckFlashback(Region, command.Header.Flags) is { } barred)
         {
             effects.Add(new ApplyEffect.Refused(index, barred));
@@ -229,7 +237,8 @@ internal sealed partial class RegionApplier(
                     break;
                 case CmdType.DeleteRange:
                     _newLocks.MoveTo(batch, _lockFamily);
-                    // An empty end key stands for the region's own end, which is the one that the epoch check above has confirmed.
+                    // An empty end key stands for the region's own end, which is the one that the epoch check above has
+                    // confirmed.
                     batch.DeleteRange(request.DeleteRange.Cf, request.DeleteRange.StartKey, request.DeleteRange.EndKey);
                     if (request.DeleteRange.CommitTs != 0 || request.DeleteRange.ErasedAt > Region.ErasedAt)
                         NoteRemovedVersions(index, WithErasure(request.DeleteRange), batch, effects);
@@ -417,8 +426,8 @@ internal sealed partial class RegionApplier(
         var created = new List<Region>();
         foreach (var part in regions.Where((_, i) => i != derivedAt))
         {
-            // The store may already have had a peer of the new region, by a snapshot, and removed it. A late snapshot of the parent may
-            // then have brought the new region's rows back, and nothing else would ever delete them.
+            // The store may already have had a peer of the new region, by a snapshot, and removed it. A late snapshot
+            // of the parent may then have brought the new region's rows back, and nothing else would ever delete them.
             var earlier = batch.ReadRegionState(part.Id);
             if (earlier is { State: PeerState.Tombstone })
                 batch.DeleteData(part);

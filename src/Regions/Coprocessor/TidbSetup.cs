@@ -15,8 +15,8 @@ public static class TidbSetup
     private const string Aggregates = "count sum avg min max firstrow bit_and bit_or bit_xor";
 
     /// <summary>
-    /// All functions that TiDB pushes down. After a colon follows a pattern for the function's signatures. Without one, they begin with
-    /// its name.
+    /// All functions that TiDB pushes down. After a colon follows a pattern for the function's signatures. Without one,
+    /// they begin with its name.
     /// </summary>
     private const string Pushed = $"""
         lt:LT{AnyKind} le:LE{AnyKind} eq ne ge:GE{AnyKind} gt nulleq in:In{AnyKind} isnull:.*IsNull like strcmp field
@@ -36,8 +36,12 @@ public static class TidbSetup
         vec_dims vec_l1_distance vec_l2_distance vec_negative_inner_product vec_cosine_distance vec_l2_norm vec_as_text
         """;
 
-    /// <summary>Returns a script that can be run any number of times. Each run replaces the effect of the last one. Thread-safe.</summary>
-    /// <param name="scansOnly">If true, the stores only scan, and TiDB evaluates everything. That works with all collations.</param>
+    /// <summary>
+    /// Returns a script that can be run any number of times. Each run replaces the effect of the last one. Thread-safe.
+    /// </summary>
+    /// <param name="scansOnly">
+    /// If true, the stores only scan, and TiDB evaluates everything. That works with all collations.
+    /// </param>
     public static string Script(bool scansOnly = false)
     {
         var names = Pushed

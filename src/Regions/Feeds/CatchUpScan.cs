@@ -8,7 +8,8 @@ using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
 namespace TiKvActors.Regions.Feeds;
 
 /// <summary>
-/// Reads, in slices, the changes since a subscription's checkpoint, or the current values of its raw keys. Owns its snapshot.
+/// Reads, in slices, the changes since a subscription's checkpoint, or the current values of its raw keys. Owns its
+/// snapshot.
 /// </summary>
 /// <param name="region">The region in the snapshot.</param>
 internal sealed class CatchUpScan(

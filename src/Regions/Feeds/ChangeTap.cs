@@ -10,7 +10,9 @@ namespace TiKvActors.Regions.Feeds;
 /// <summary>The writes of one region in one batch of its applier, without those to locks.</summary>
 /// <param name="After">The applied index before the batch.</param>
 /// <param name="Writes">Null if there was no memory for them. The region is then no longer watched.</param>
-/// <param name="Snapshot">The data right after the batch, if the batch has write records. The receiver disposes of it.</param>
+/// <param name="Snapshot">
+/// The data right after the batch, if the batch has write records. The receiver disposes of it.
+/// </param>
 internal sealed record AppliedBatch(
     Region Region,
     ulong After,
@@ -20,8 +22,8 @@ internal sealed record AppliedBatch(
 );
 
 /// <summary>
-/// Queues the writes of watched regions for the <see cref="FeedHub"/>. A batch that is missing from a snapshot taken after
-/// <see cref="Watch"/> is always queued, because appliers publish after they have written. Thread-safe.
+/// Queues the writes of watched regions for the <see cref="FeedHub"/>. A batch that is missing from a snapshot taken
+/// after <see cref="Watch"/> is always queued, because appliers publish after they have written. Thread-safe.
 /// </summary>
 internal sealed class ChangeTap(IDataEngine engine, long maxBytes) : IChangeSink, IDisposable
 {

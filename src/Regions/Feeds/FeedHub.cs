@@ -9,8 +9,8 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Regions.Feeds;
 
 /// <summary>
-/// Serves the change feeds of one store (docs/internals/feeds.md). After other calls, the caller runs <see cref="Work"/> until that has
-/// nothing left to do. Deterministic; not thread-safe; may wait for the disk.
+/// Serves the change feeds of one store (docs/internals/feeds.md). After other calls, the caller runs
+/// <see cref="Work"/> until that has nothing left to do. Deterministic; not thread-safe; may wait for the disk.
 /// </summary>
 internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals, FeedSettings settings) : IDisposable
 {
@@ -73,7 +73,9 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
             subscription.NameBlocker(blocker);
     }
 
-    /// <summary>Passes on what the appliers have written, reads one slice of a scan, and sends what clients have room for.</summary>
+    /// <summary>
+    /// Passes on what the appliers have written, reads one slice of a scan, and sends what clients have room for.
+    /// </summary>
     /// <returns>True if there may be more to do at once.</returns>
     public bool Work()
     {
@@ -351,7 +353,9 @@ internal sealed class FeedHub(IFeedHost host, ChangeTap tap, StreamTotals totals
             ? (state.Region, applied.AppliedIndex)
             : null;
 
-    /// <summary>Runs a step that reads data. If the data can't be read, the client gets an error and tries again.</summary>
+    /// <summary>
+    /// Runs a step that reads data. If the data can't be read, the client gets an error and tries again.
+    /// </summary>
     private static Error? Reading(Func<Error?> step)
     {
         try

@@ -1,10 +1,14 @@
 namespace TiKvActors.Regions.Feeds;
 
 /// <summary>The limits of a store's feeds.</summary>
-/// <param name="MemoryBytes">The size of all events that wait for clients. Writes that wait for the hub may take as much again.</param>
+/// <param name="MemoryBytes">
+/// The size of all events that wait for clients. Writes that wait for the hub may take as much again.
+/// </param>
 internal sealed record FeedSettings(long MemoryBytes)
 {
-    /// <summary>The size of the events that may wait for one window. Beyond it, subscriptions end, and catch up later.</summary>
+    /// <summary>
+    /// The size of the events that may wait for one window. Beyond it, subscriptions end, and catch up later.
+    /// </summary>
     public long MaxBacklogBytes { get; init; } = Math.Min(MemoryBytes / 4, 16 << 20);
 
     /// <summary>The size of the events that a window's client may have received and not processed.</summary>
@@ -18,7 +22,9 @@ internal sealed record FeedSettings(long MemoryBytes)
 
     public int MaxSubscriptions { get; init; } = 100_000;
 
-    /// <summary>How often subscriptions that are not prompt get resolved timestamps, and stalled regions are examined.</summary>
+    /// <summary>
+    /// How often subscriptions that are not prompt get resolved timestamps, and stalled regions are examined.
+    /// </summary>
     public TimeSpan ProgressInterval { get; init; } = TimeSpan.FromSeconds(1);
 
     /// <summary>How long a scan keeps its snapshot while the client takes no events.</summary>

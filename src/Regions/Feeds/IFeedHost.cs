@@ -24,6 +24,8 @@ internal interface IFeedHost
     /// <summary>Runs a round that advances the safe timestamps of these regions.</summary>
     void Advance(IReadOnlyList<ulong> regionIds);
 
-    /// <summary>Resolves the expired locks in these regions, and passes their oldest ones to <see cref="FeedHub.NameBlocker"/>.</summary>
+    /// <summary>
+    /// Resolves the expired locks in these regions, and passes their oldest ones to <see cref="FeedHub.NameBlocker"/>.
+    /// </summary>
     void Unblock(IReadOnlyList<Region> regions);
 }

@@ -12,8 +12,8 @@ internal interface IKeyRange
 }
 
 /// <summary>
-/// Finds the ranges that contain a key. It is an interval tree over a sorted list: the middle of each part of the list is the part's root,
-/// and knows the greatest end in the part.
+/// Finds the ranges that contain a key. It is an interval tree over a sorted list: the middle of each part of the list
+/// is the part's root, and knows the greatest end in the part.
 /// </summary>
 internal sealed class RangeIndex<T>
     where T : class, IKeyRange

@@ -9,9 +9,12 @@ using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
 namespace TiKvActors.Regions.Feeds;
 
 /// <summary>
-/// Passes the changes of a region to its subscriptions, for as long as this store leads it and its version stays the same.
+/// Passes the changes of a region to its subscriptions, for as long as this store leads it and its version stays the
+/// same.
 /// </summary>
-/// <param name="appliedIndex">An applied index from after the <see cref="ChangeTap"/> began to watch the region.</param>
+/// <param name="appliedIndex">
+/// An applied index from after the <see cref="ChangeTap"/> began to watch the region.
+/// </param>
 internal sealed class RegionFeed(Region region, ulong appliedIndex, ReadProgress progress)
 {
     private readonly RangeIndex<Subscription> _raw = new();

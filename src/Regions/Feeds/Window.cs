@@ -4,8 +4,8 @@ using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
 namespace TiKvActors.Regions.Feeds;
 
 /// <summary>
-/// The subscriptions of one watcher on a stream, and their queued events. A watcher that is slow fills only its own window, so it doesn't
-/// delay other watchers on the stream. A window's subscriptions catch up one at a time.
+/// The subscriptions of one watcher on a stream, and their queued events. A watcher that is slow fills only its own
+/// window, so it doesn't delay other watchers on the stream. A window's subscriptions catch up one at a time.
 /// </summary>
 /// <param name="id">0 for a client that doesn't say what it has processed.</param>
 internal sealed class Window(ulong id, FeedStream stream, FeedSettings settings)
@@ -27,7 +27,9 @@ internal sealed class Window(ulong id, FeedStream stream, FeedSettings settings)
 
     public bool IsDrained => _queuedBytes < settings.BatchBytes;
 
-    /// <summary>Whether the next slice of a scan would soon be sent. Otherwise many scans together would fill the memory.</summary>
+    /// <summary>
+    /// Whether the next slice of a scan would soon be sent. Otherwise many scans together would fill the memory.
+    /// </summary>
     public bool HasRoomForScan => IsDrained && HasCredit && !stream.IsCrowded;
 
     public bool CanSend => _events.Count > 0 && HasCredit;

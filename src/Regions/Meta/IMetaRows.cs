@@ -1,8 +1,8 @@
 namespace TiKvActors.Regions.Meta;
 
 /// <summary>
-/// The rows that the meta group's state machine reads and changes. The keys are those of <see cref="Storage.MetaRegion"/>. Reads see all
-/// earlier changes, even those that are not written yet.
+/// The rows that the meta group's state machine reads and changes. The keys are those of
+/// <see cref="Storage.MetaRegion"/>. Reads see all earlier changes, even those that are not written yet.
 /// </summary>
 internal interface IMetaRows
 {
@@ -23,6 +23,8 @@ internal interface IMetaView
     /// <returns>Null if there is no such key.</returns>
     byte[]? Get(byte[] key);
 
-    /// <summary>Returns the values of the keys in [start, end), ascending by key. They are read while they are enumerated.</summary>
+    /// <summary>
+    /// Returns the values of the keys in [start, end), ascending by key. They are read while they are enumerated.
+    /// </summary>
     IEnumerable<byte[]> Values(byte[] start, byte[] end);
 }

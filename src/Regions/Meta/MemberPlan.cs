@@ -23,7 +23,9 @@ internal sealed record MemberView(
 {
     public bool IsJoint => Region.Peers.Any(p => p.Role is PeerRole.IncomingVoter or PeerRole.DemotingVoter);
 
-    /// <summary>The ids of the voters. In a joint configuration these are the voters of the new configuration.</summary>
+    /// <summary>
+    /// The ids of the voters. In a joint configuration these are the voters of the new configuration.
+    /// </summary>
     public IEnumerable<ulong> Voters =>
         Region.Peers.Where(p => p.Role is PeerRole.Voter or PeerRole.IncomingVoter).Select(p => p.Id);
 
@@ -51,12 +53,16 @@ internal abstract record MemberStep
 }
 
 /// <summary>
-/// Plans how the group's configuration follows the table of members. The leader asks for the next step until there is none. Each step
-/// depends only on the table and the state of the group, so a new leader can continue where the last one stopped. Does no I/O.
+/// Plans how the group's configuration follows the table of members. The leader asks for the next step until there is
+/// none. Each step depends only on the table and the state of the group, so a new leader can continue where the last
+/// one stopped. Does no I/O.
 /// </summary>
 internal static class MemberPlan
 {
-    /// <summary>How many log entries a learner may lack when it becomes a voter. So few are replicated before its vote is needed.</summary>
+    /// <summary>
+    /// How many log entries a learner may lack when it becomes a voter. So few are replicated before its vote is
+    /// needed.
+    /// </summary>
     public const ulong MaxLag = 100;
 
     /// <returns>The next step; null if there is nothing to do, or a member has to respond or catch up first.</returns>
@@ -88,7 +94,9 @@ internal static class MemberPlan
         };
     }
 
-    /// <summary>Returns whether the member's replacement is already a voter, but the table doesn't say so yet.</summary>
+    /// <summary>
+    /// Returns whether the member's replacement is already a voter, but the table doesn't say so yet.
+    /// </summary>
     private static bool IsBeingReplaced(Entry member, MetaMemberTable table, MemberView view) =>
         table.Members.Any(m => !m.Removed && m.Replaces == member.Id && view.IsVoter(m.Id));
 

@@ -12,14 +12,15 @@ internal sealed record MemberDecision(Verdict Verdict, string Why, MetaMemberTab
 /// <param name="Refused">Why the member is refused; null if it isn't.</param>
 /// <param name="Waits">Why the member has to wait; null if it needn't.</param>
 /// <param name="Table">
-/// The table with the member's token, which is valid once the table is recorded. The same instance if it already contained the token.
+/// The table with the member's token, which is valid once the table is recorded. The same instance if it already
+/// contained the token.
 /// </param>
 internal sealed record MemberAdmission(string? Refused, string? Waits, MetaMemberTable Table);
 
 /// <summary>
-/// Decides which members the meta group should have. The table is stored as the record <see cref="Record"/>, and the leader adjusts the
-/// group's configuration to it (<see cref="MemberPlan"/>). A changed table must replace the revision from which it was decided, so of two
-/// concurrent changes one is decided again. Does no I/O; tables are immutable.
+/// Decides which members the meta group should have. The table is stored as the record <see cref="Record"/>, and the
+/// leader adjusts the group's configuration to it (<see cref="MemberPlan"/>). A changed table must replace the revision
+/// from which it was decided, so of two concurrent changes one is decided again. Does no I/O; tables are immutable.
 /// </summary>
 internal static class MemberTable
 {
@@ -54,7 +55,9 @@ internal static class MemberTable
                 .Select(m => new MetaMember { Id = m.Id, Address = m.Address }),
         ];
 
-    /// <summary>Returns whether the member may be in the configuration: it is a founder, or its directory's token is recorded.</summary>
+    /// <summary>
+    /// Returns whether the member may be in the configuration: it is a founder, or its directory's token is recorded.
+    /// </summary>
     public static bool IsKnown(Entry member) => member.First || !member.Token.IsEmpty;
 
     /// <param name="view">Tells which members are voters, and which of them are alive.</param>
@@ -183,14 +186,18 @@ internal static class MemberTable
         + $"only [{string.Join(", ", left.Where(view.Living.Contains))}] answer. "
         + "Start the other voters, or remove or replace one of them first";
 
-    /// <summary>Records a member's new address. Only the member itself may report it, because only it has the member's directory.</summary>
+    /// <summary>
+    /// Records a member's new address. Only the member itself may report it, because only it has the member's
+    /// directory.
+    /// </summary>
     public static MetaMemberTable Moved(MetaMemberTable table, ulong id, string address) =>
         Find(table, id) is { Removed: false } member && member.Address != address
             ? With(table, new Entry(member) { Address = address }).Table
             : table;
 
     /// <summary>
-    /// Decides about a member that asks for admission and isn't a founder, or whose first configuration differs from this member's.
+    /// Decides about a member that asks for admission and isn't a founder, or whose first configuration differs from
+    /// this member's.
     /// </summary>
     /// <param name="token">The token of the member's directory.</param>
     public static MemberAdmission Admit(ulong id, ByteString token, string address, MetaMemberTable table)
@@ -253,7 +260,9 @@ internal static class MemberTable
         return next;
     }
 
-    /// <summary>Returns the table in which only the survivor is not removed. The survivor needn't be in the table yet.</summary>
+    /// <summary>
+    /// Returns the table in which only the survivor is not removed. The survivor needn't be in the table yet.
+    /// </summary>
     public static MetaMemberTable WithOnly(MetaMember survivor, MetaMemberTable table)
     {
         var kept = Find(table, survivor.Id) ?? new Entry { Id = survivor.Id, First = true };

@@ -8,9 +8,10 @@ using TiKvActors.Storage;
 namespace TiKvActors.Regions.Meta;
 
 /// <summary>
-/// Decides whether this node may take part in the meta group. A founder may do so once all other members of the first configuration have
-/// durably recorded its directory's token; any other member, once the group has recorded it. A member that lost its directory no longer
-/// knows its votes and acknowledged entries. It comes with a new token, and is refused. Does no I/O.
+/// Decides whether this node may take part in the meta group. A founder may do so once all other members of the first
+/// configuration have durably recorded its directory's token; any other member, once the group has recorded it. A
+/// member that lost its directory no longer knows its votes and acknowledged entries. It comes with a new token, and is
+/// refused. Does no I/O.
 /// </summary>
 internal sealed class MetaAdmission
 {
@@ -18,7 +19,9 @@ internal sealed class MetaAdmission
     private readonly ulong _self;
     private readonly HashSet<ulong> _met = [];
 
-    /// <param name="members">The first configuration: the one stored in this directory, or else the configured list.</param>
+    /// <param name="members">
+    /// The first configuration: the one stored in this directory, or else the configured list.
+    /// </param>
     /// <param name="membership">The membership as stored in this directory.</param>
     public MetaAdmission(IReadOnlyList<MetaMember> members, MetaMembership membership)
     {
@@ -27,19 +30,24 @@ internal sealed class MetaAdmission
         Membership = membership;
     }
 
-    /// <summary>The membership with all accepted tokens. Must be durable before the hello with a new token is answered.</summary>
+    /// <summary>
+    /// The membership with all accepted tokens. Must be durable before the hello with a new token is answered.
+    /// </summary>
     public MetaMembership Membership { get; private set; }
 
-    /// <summary>Whether the group can be founded: this member and the other founders have recorded each other's tokens.</summary>
+    /// <summary>
+    /// Whether the group can be founded: this member and the other founders have recorded each other's tokens.
+    /// </summary>
     public bool IsComplete =>
         _members.Any(m => m.Id == _self) && Others.All(m => _met.Contains(m.Id) && TokenOf(m.Id) is not null);
 
     /// <summary>
-    /// Returns an id that distinguishes the meta group from all others, even from one whose members have the same ids and addresses. All
-    /// members compute the same id.
+    /// Returns an id that distinguishes the meta group from all others, even from one whose members have the same ids
+    /// and addresses. All members compute the same id.
     /// </summary>
     /// <returns>
-    /// The id; 0 if the directory belongs to no member, or to one added by an earlier version, which didn't store the id.
+    /// The id; 0 if the directory belongs to no member, or to one added by an earlier version, which didn't store the
+    /// id.
     /// </returns>
     public static ulong GroupIdOf(MetaMembership membership)
     {
@@ -67,8 +75,8 @@ internal sealed class MetaAdmission
     public static ByteString NewToken() => ByteString.CopyFrom(RandomNumberGenerator.GetBytes(16));
 
     /// <summary>
-    /// Returns whether a notice says that this member's group was replaced. A group that was itself replaced later can't say that of its
-    /// successor, because the successor's members have higher ids.
+    /// Returns whether a notice says that this member's group was replaced. A group that was itself replaced later
+    /// can't say that of its successor, because the successor's members have higher ids.
     /// </summary>
     public bool IsSupersededBy(MetaGroupSuperseded notice, ulong clusterId) =>
         clusterId != 0
@@ -77,7 +85,8 @@ internal sealed class MetaAdmission
         && _self < notice.FounderId;
 
     /// <summary>
-    /// Returns whether this member and the sender of a notice were each made the only member. The one with the lower id gives way.
+    /// Returns whether this member and the sender of a notice were each made the only member. The one with the lower id
+    /// gives way.
     /// </summary>
     public bool GivesWayTo(MetaGroupSuperseded notice) =>
         notice.GroupId == GroupIdOf(Membership)
@@ -86,7 +95,10 @@ internal sealed class MetaAdmission
 
     private IEnumerable<MetaMember> Others => _members.Where(m => m.Id != _self);
 
-    /// <summary>Returns the hellos for all members that haven't recorded this directory's token. They have to be sent repeatedly.</summary>
+    /// <summary>
+    /// Returns the hellos for all members that haven't recorded this directory's token. They have to be sent
+    /// repeatedly.
+    /// </summary>
     /// <param name="address">
     /// This node's address. A member that this one replaces may still be listed at the same address; it gets no hello.
     /// </param>
@@ -110,8 +122,8 @@ internal sealed class MetaAdmission
             );
 
     /// <summary>
-    /// Returns whether a hello comes from a member with the same first configuration. Founders admit each other. Always false if this
-    /// member was added later.
+    /// Returns whether a hello comes from a member with the same first configuration. Founders admit each other. Always
+    /// false if this member was added later.
     /// </summary>
     public bool IsOfFounder(MetaHello hello) =>
         Membership.First.Count > 0
@@ -143,7 +155,8 @@ internal sealed class MetaAdmission
     }
 
     /// <summary>
-    /// Handles the answer to a hello. If it says that this member was added, <see cref="Membership"/> changes and has to be made durable.
+    /// Handles the answer to a hello. If it says that this member was added, <see cref="Membership"/> changes and has
+    /// to be made durable.
     /// </summary>
     /// <returns>Why this member is refused, or has to wait; null if it is neither.</returns>
     public string? Receive(MetaHelloResponse response)
@@ -166,7 +179,8 @@ internal sealed class MetaAdmission
             : null;
 
     /// <returns>
-    /// <see cref="Membership"/> with the first configuration. It must be durable before the group's region state is written.
+    /// <see cref="Membership"/> with the first configuration. It must be durable before the group's region state is
+    /// written.
     /// </returns>
     public MetaMembership Found()
     {
@@ -189,7 +203,9 @@ internal sealed class MetaAdmission
     /// <summary>The group's first epoch. Its version never changes, because the group never splits.</summary>
     public static RegionEpoch Epoch => new() { ConfVer = 1, Version = 1 };
 
-    /// <returns>Null if the hello is for this member and has the same protocol version; otherwise the reason to refuse it.</returns>
+    /// <returns>
+    /// Null if the hello is for this member and has the same protocol version; otherwise the reason to refuse it.
+    /// </returns>
     public string? WhyStray(MetaHello hello)
     {
         if (hello.Header is not { ProtocolVersion: StoreProtocol.Version } header)

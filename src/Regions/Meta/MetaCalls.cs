@@ -3,16 +3,19 @@ using TiKvActors.Protocol.Errorpb;
 
 namespace TiKvActors.Regions.Meta;
 
-/// <param name="Deadline">The time limit of a call, including the time that it waits for earlier calls with the same key.</param>
+/// <param name="Deadline">
+/// The time limit of a call, including the time that it waits for earlier calls with the same key.
+/// </param>
 /// <param name="AttemptTimeout">How long a call waits for one member before it tries another.</param>
 /// <param name="RetryBackoff">The delay between attempts if no leader is found.</param>
 internal sealed record MetaCallSettings(TimeSpan Deadline, TimeSpan AttemptTimeout, TimeSpan RetryBackoff);
 
 /// <summary>
-/// Manages calls to the meta group. Each call is attempted until a member answers or the call's deadline passes. If an answer is lost, the
-/// request may still have been executed, so all requests must be safe to execute twice. The group's commands are. Calls with the same key
-/// run one after the other, because a write that is repeated after a later write of the same writer would be fenced. The caller passes in
-/// the time. Messages to send are collected in <see cref="Attempts"/>, results for callers in <see cref="Outcomes"/>.
+/// Manages calls to the meta group. Each call is attempted until a member answers or the call's deadline passes. If an
+/// answer is lost, the request may still have been executed, so all requests must be safe to execute twice. The group's
+/// commands are. Calls with the same key run one after the other, because a write that is repeated after a later write
+/// of the same writer would be fenced. The caller passes in the time. Messages to send are collected in
+/// <see cref="Attempts"/>, results for callers in <see cref="Outcomes"/>.
 /// </summary>
 internal sealed class MetaCalls<TCaller>
 {
@@ -48,7 +51,9 @@ internal sealed class MetaCalls<TCaller>
     private readonly MetaCallSettings _settings;
     private IReadOnlyList<MetaMember> _members;
 
-    /// <summary>The waiting calls by key. No queue is empty, and only the first call of each queue is attempted.</summary>
+    /// <summary>
+    /// The waiting calls by key. No queue is empty, and only the first call of each queue is attempted.
+    /// </summary>
     private readonly Dictionary<string, List<Call>> _queues = [];
 
     private readonly Dictionary<ulong, (string Key, Call Call)> _attempts = [];
@@ -113,7 +118,8 @@ internal sealed class MetaCalls<TCaller>
     {
         foreach (var (key, queue) in _queues.ToList())
         {
-            // Remove expired calls starting at the end of the queue. Otherwise an expired call could become the first one and be attempted.
+            // Remove expired calls starting at the end of the queue. Otherwise an expired call could become the first
+            // one and be attempted.
             foreach (var late in queue.Where(c => c.Deadline <= now).Reverse().ToList())
                 Finish(key, late, null, Unanswered(late), now);
             if (queue.Count == 0 || queue[0] is not { } first || first.Next > now)
@@ -129,8 +135,8 @@ internal sealed class MetaCalls<TCaller>
     }
 
     /// <summary>
-    /// Reports that an address can't be reached. The current attempts to this address are given up, and for the duration of one attempt
-    /// other members are asked instead.
+    /// Reports that an address can't be reached. The current attempts to this address are given up, and for the
+    /// duration of one attempt other members are asked instead.
     /// </summary>
     public void Lost(string address, TimeSpan now)
     {
@@ -145,7 +151,8 @@ internal sealed class MetaCalls<TCaller>
     public void Found(string address) => _lost.Remove(address);
 
     /// <summary>
-    /// Reports that the member at an address accepts requests from now on. Requests sent there earlier get no answer, so they are given up.
+    /// Reports that the member at an address accepts requests from now on. Requests sent there earlier get no answer,
+    /// so they are given up.
     /// </summary>
     public void Opened(string address, TimeSpan now) => GiveUp(address, "was still starting", now);
 
@@ -212,7 +219,9 @@ internal sealed class MetaCalls<TCaller>
         return false;
     }
 
-    /// <summary>Selects the next member for further attempts, unless another call has already selected a different one.</summary>
+    /// <summary>
+    /// Selects the next member for further attempts, unless another call has already selected a different one.
+    /// </summary>
     private void MoveOnFrom(MetaMember member)
     {
         if (_members[_target].Id == member.Id)

@@ -8,12 +8,12 @@ using Result = TiKvActors.Protocol.MetaResult.Types;
 namespace TiKvActors.Regions.Meta;
 
 /// <summary>
-/// Executes the committed commands of the meta group, which stores journals, snapshots and a few named records. Does no I/O. Deterministic:
-/// the result depends only on the command and the rows, so all members compute the same one.
+/// Executes the committed commands of the meta group, which stores journals, snapshots and a few named records. Does no
+/// I/O. Deterministic: the result depends only on the command and the rows, so all members compute the same one.
 /// <para>
-/// Fencing: events are accepted only if the first one's number is the highest stored number plus one. If the same writer sends the same
-/// events again, because it doesn't know whether they were stored, they are a duplicate and the command succeeds. All other events are
-/// fenced, because another incarnation of the actor has written first.
+/// Fencing: events are accepted only if the first one's number is the highest stored number plus one. If the same
+/// writer sends the same events again, because it doesn't know whether they were stored, they are a duplicate and the
+/// command succeeds. All other events are fenced, because another incarnation of the actor has written first.
 /// </para>
 /// </summary>
 internal static class MetaStateMachine
@@ -172,8 +172,8 @@ internal static class MetaStateMachine
     // ---- named records
 
     /// <summary>
-    /// Stores a record if it has the expected revision. Repeating the same command succeeds as a duplicate. If two writers could store
-    /// equal values, each value has to contain something that identifies its writer.
+    /// Stores a record if it has the expected revision. Repeating the same command succeeds as a duplicate. If two
+    /// writers could store equal values, each value has to contain something that identifies its writer.
     /// </summary>
     private static MetaResult Put(Command.PutRecord put, IMetaRows rows)
     {

@@ -14,9 +14,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Does the work that a peer's shell asks for: an actor with messages to actors, the simulation in virtual time. No method blocks or
-/// calls back into the shell. A result comes later, as the call or as the message to <see cref="PeerShell.Receive"/> that the method's
-/// comment names after "Then".
+/// Does the work that a peer's shell asks for: an actor with messages to actors, the simulation in virtual time. No
+/// method blocks or calls back into the shell. A result comes later, as the call or as the message to
+/// <see cref="PeerShell.Receive"/> that the method's comment names after "Then".
 /// </summary>
 internal interface IPeerHost
 {
@@ -49,7 +49,8 @@ internal interface IPeerHost
     long LastSequenceNr { get; }
 
     /// <summary>
-    /// Writes an event to the journal. Then <see cref="PeerShell.Persisted"/>. If the write fails, the peer stops without another call.
+    /// Writes an event to the journal. Then <see cref="PeerShell.Persisted"/>. If the write fails, the peer stops
+    /// without another call.
     /// </summary>
     void Persist(RaftAdvanced advanced);
 
@@ -60,8 +61,8 @@ internal interface IPeerHost
     void DeleteEvents(long toSequenceNr);
 
     /// <summary>
-    /// Deletes old snapshots of the journal. There is no answer: recovery ignores them anyway, because it uses the snapshot with the
-    /// highest number.
+    /// Deletes old snapshots of the journal. There is no answer: recovery ignores them anyway, because it uses the
+    /// snapshot with the highest number.
     /// </summary>
     void DeleteSnapshots(long toSequenceNr);
 
@@ -71,7 +72,9 @@ internal interface IPeerHost
     /// </summary>
     void PurgeJournal();
 
-    /// <summary>Reads old entries from the journal. Then <see cref="PeerShell.LogEntriesRead"/> or <see cref="JobFailed"/>.</summary>
+    /// <summary>
+    /// Reads old entries from the journal. Then <see cref="PeerShell.LogEntriesRead"/> or <see cref="JobFailed"/>.
+    /// </summary>
     void ReadLog(LogReadTask task);
 
     // ---- appliers and readers
@@ -79,23 +82,26 @@ internal interface IPeerHost
     void RegisterApplier(RegionApplier applier);
 
     /// <summary>
-    /// Takes the region from its applier. Then <see cref="PeerMessage.ApplierReleased"/>, after all other messages of the applier.
+    /// Takes the region from its applier. Then <see cref="PeerMessage.ApplierReleased"/>, after all other messages of
+    /// the applier.
     /// </summary>
     void UnregisterApplier();
 
-    /// <summary>Applies committed entries. Then <see cref="PeerMessage.Applied"/> or <see cref="PeerMessage.ApplyFailed"/>.</summary>
+    /// <summary>
+    /// Applies committed entries. Then <see cref="PeerMessage.Applied"/> or <see cref="PeerMessage.ApplyFailed"/>.
+    /// </summary>
     /// <param name="isAwaited">True if a request waits for these entries or for earlier ones.</param>
     void Apply(IReadOnlyList<Entry> entries, bool isAwaited);
 
     /// <summary>
-    /// Asks the applier which locks stand, in order to advance the region's safe timestamp. The answer goes to the store:
-    /// <see cref="SafeTimestamps.Resolved"/>.
+    /// Asks the applier which locks stand, in order to advance the region's safe timestamp. The answer goes to the
+    /// store: <see cref="SafeTimestamps.Resolved"/>.
     /// </summary>
     void Resolve(SafeTsQuestion question);
 
     /// <summary>
-    /// Takes a snapshot of the data engine now. Answers the reads from it, and lets the latched requests decide on it. Then
-    /// <see cref="PeerMessage.Decided"/>.
+    /// Takes a snapshot of the data engine now. Answers the reads from it, and lets the latched requests decide on it.
+    /// Then <see cref="PeerMessage.Decided"/>.
     /// </summary>
     void Read(IReadOnlyList<ReadTask> reads, IReadOnlyList<DecisionTask> decisions);
 
@@ -106,7 +112,8 @@ internal interface IPeerHost
     void RunSlow(string what, Func<object> work);
 
     /// <summary>
-    /// Runs a sync of the data engine, without waiting for slow jobs. Then the result of the work, or <see cref="JobFailed"/>.
+    /// Runs a sync of the data engine, without waiting for slow jobs. Then the result of the work, or
+    /// <see cref="JobFailed"/>.
     /// </summary>
     void RunSync(string what, Func<object> work);
 
@@ -114,25 +121,29 @@ internal interface IPeerHost
     /// Measures the region's data, without making slow jobs wait. Then <see cref="RegionMeasured"/>,
     /// <see cref="PeerMessage.DamageFound"/> or <see cref="JobFailed"/>.
     /// </summary>
-    /// <param name="isSearch">Whether to read all rows and find the keys at which a large region should be split.</param>
+    /// <param name="isSearch">
+    /// Whether to read all rows and find the keys at which a large region should be split.
+    /// </param>
     void Measure(Region region, bool isSearch);
 
     // ---- others
 
-    /// <summary>Sends messages to peers of other stores. A message about a merge may also be for another region on this store.</summary>
+    /// <summary>
+    /// Sends messages to peers of other stores. A message about a merge may also be for another region on this store.
+    /// </summary>
     void Send(IReadOnlyList<RaftMessage> messages);
 
     void TellPd(IMessage message);
 
     /// <summary>
-    /// Sends a heartbeat to PD, in one message with those of the store's other regions. Then <see cref="RegionHeartbeatResponse"/> or
-    /// <see cref="PeerMessage.ReportToPd"/>, if PD wants anything.
+    /// Sends a heartbeat to PD, in one message with those of the store's other regions. Then
+    /// <see cref="RegionHeartbeatResponse"/> or <see cref="PeerMessage.ReportToPd"/>, if PD wants anything.
     /// </summary>
     void SendHeartbeat(RegionHeartbeat heartbeat);
 
     /// <summary>
-    /// Tells the store that the peer hibernates and needs no ticks until <see cref="Woke"/>. Then <see cref="PeerMessage.WakeUp"/>, when
-    /// the peer may have missed something.
+    /// Tells the store that the peer hibernates and needs no ticks until <see cref="Woke"/>. Then
+    /// <see cref="PeerMessage.WakeUp"/>, when the peer may have missed something.
     /// </summary>
     void Slept(Hibernation hibernation);
 
@@ -145,8 +156,8 @@ internal interface IPeerHost
     void MakeSnapshot(SnapshotRequest request);
 
     /// <summary>
-    /// Pulls the rows of an announced snapshot from the sender's store. Then <see cref="PeerMessage.SnapshotStaged"/> or
-    /// <see cref="PeerMessage.SnapshotPullFailed"/>.
+    /// Pulls the rows of an announced snapshot from the sender's store. Then <see cref="PeerMessage.SnapshotStaged"/>
+    /// or <see cref="PeerMessage.SnapshotPullFailed"/>.
     /// </summary>
     void PullSnapshot(RaftMessage announcement);
 
@@ -167,7 +178,9 @@ internal interface IPeerHost
     /// <param name="preparedAt">The index of PrepareMerge in the region's log.</param>
     void RegionMerged(Region source, ulong preparedAt);
 
-    /// <summary>Tells the store that this peer no longer leads, in answer to <see cref="PeerMessage.HandOver"/>.</summary>
+    /// <summary>
+    /// Tells the store that this peer no longer leads, in answer to <see cref="PeerMessage.HandOver"/>.
+    /// </summary>
     void HandedOver();
 
     /// <summary>Makes the peer reachable for requests, and for the ticks that it asks for.</summary>

@@ -5,8 +5,9 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// What every component of a <see cref="Peer"/> sees of it. A component declares what else it needs in an interface that extends this
-/// one. It never calls another component except through such an interface. See "Components of a peer" in src/Regions/README.md.
+/// What every component of a <see cref="Peer"/> sees of it. A component declares what else it needs in an interface
+/// that extends this one. It never calls another component except through such an interface. See "Components of a peer"
+/// in src/Regions/README.md.
 /// </summary>
 internal interface IPeerView
 {

@@ -25,7 +25,9 @@ internal sealed class PdChangePeersRequest(Context context, ChangePeerV2 changes
         events.PdStepFailed(Context.RegionId, $"change the peers ({Changes})", error.Message);
 }
 
-/// <summary>A transfer of leadership that PD wants. PD sees from the next heartbeat's sender whether it succeeded.</summary>
+/// <summary>
+/// A transfer of leadership that PD wants. PD sees from the next heartbeat's sender whether it succeeded.
+/// </summary>
 internal sealed class PdTransferLeaderRequest(Context context, MetaPeer to, IRegionEvents events)
     : TransferLeaderRequest(context, TimeSpan.MaxValue)
 {
@@ -41,7 +43,9 @@ internal sealed class PdTransferLeaderRequest(Context context, MetaPeer to, IReg
         );
 }
 
-/// <summary>A merge into another region that PD wants. PD sees the result from the heartbeats of both regions.</summary>
+/// <summary>
+/// A merge into another region that PD wants. PD sees the result from the heartbeats of both regions.
+/// </summary>
 internal sealed class PdMergeRequest(Context context, Region target, IRegionEvents events)
     : MergeRequest(context, TimeSpan.MaxValue)
 {

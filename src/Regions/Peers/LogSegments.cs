@@ -4,8 +4,8 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Locates log entries in an append-only journal: which event holds which indices, and how many bytes. An event whose first entry overlaps
-/// earlier events has overwritten the log from that entry on.
+/// Locates log entries in an append-only journal: which event holds which indices, and how many bytes. An event whose
+/// first entry overlaps earlier events has overwritten the log from that entry on.
 /// </summary>
 internal sealed class LogSegments
 {
@@ -40,8 +40,8 @@ internal sealed class LogSegments
     public static long SizeOf(Entry entry) => entry.Data.Length + entry.Context.Length + 32;
 
     /// <summary>
-    /// Returns the highest event that may be deleted when the log is truncated up to <paramref name="index"/>. That is the event before the
-    /// one that holds the first entry kept, or <paramref name="lastDurable"/> if no entry is kept.
+    /// Returns the highest event that may be deleted when the log is truncated up to <paramref name="index"/>. That is
+    /// the event before the one that holds the first entry kept, or <paramref name="lastDurable"/> if no entry is kept.
     /// </summary>
     public long DeletableTo(ulong index, long lastDurable)
     {

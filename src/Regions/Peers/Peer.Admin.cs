@@ -9,13 +9,16 @@ using TiKvActors.Raft;
 
 namespace TiKvActors.Regions.Peers;
 
-// What PD and the store ask of a region: splits, membership changes, leadership transfers, and the recovery of a lost majority.
+// What PD and the store ask of a region: splits, membership changes, leadership transfers, and the recovery of a lost
+// majority.
 internal sealed partial class Peer
 {
     /// <summary>The number of splits that wait for ids from PD.</summary>
     private int _splitsWithoutIds;
 
-    /// <summary>The number of splits, and of merges into another region, that are proposed and not applied yet.</summary>
+    /// <summary>
+    /// The number of splits, and of merges into another region, that are proposed and not applied yet.
+    /// </summary>
     private int _rangeChangesInLog;
 
     /// <summary>Whether the store is about to shut down, so that this peer gives up its leadership.</summary>
@@ -34,7 +37,9 @@ internal sealed partial class Peer
 
     // ---- splits
 
-    /// <summary>Proposes a split with the ids that PD has assigned. Called in answer to <see cref="PeerOutput.SplitIdsWanted"/>.</summary>
+    /// <summary>
+    /// Proposes a split with the ids that PD has assigned. Called in answer to <see cref="PeerOutput.SplitIdsWanted"/>.
+    /// </summary>
     /// <param name="ids">Null if PD did not give any, for the reason <paramref name="refusal"/>.</param>
     public void ProposeSplit(SplitRequest request, IReadOnlyList<SplitID>? ids, string refusal = "")
     {
@@ -118,8 +123,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Leaves a joint configuration. Every leader does so, also one that was elected after the region had entered it. If all incoming
-    /// voters are on lost stores, the outgoing voters stay. Otherwise no voter would be left.
+    /// Leaves a joint configuration. Every leader does so, also one that was elected after the region had entered it.
+    /// If all incoming voters are on lost stores, the outgoing voters stay. Otherwise no voter would be left.
     /// </summary>
     private void LeaveJointConfiguration()
     {
@@ -142,9 +147,9 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Gives up the leadership, now and whenever this peer is elected again. The new leader is the nearest, most up-to-date voter of those
-    /// that have responded lately and need no snapshot. A transfer that fails is tried again with each tick, until
-    /// <see cref="HasHandedOver"/> or until the store stops waiting.
+    /// Gives up the leadership, now and whenever this peer is elected again. The new leader is the nearest, most
+    /// up-to-date voter of those that have responded lately and need no snapshot. A transfer that fails is tried again
+    /// with each tick, until <see cref="HasHandedOver"/> or until the store stops waiting.
     /// </summary>
     public void HandOver(TimeSpan now)
     {
@@ -156,8 +161,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// True if the store may stop this peer without an interruption for clients: the peer knows the new leader, and everything that it had
-    /// proposed is answered. A peer that knows no leader may still be elected.
+    /// True if the store may stop this peer without an interruption for clients: the peer knows the new leader, and
+    /// everything that it had proposed is answered. A peer that knows no leader may still be elected.
     /// </summary>
     public bool HasHandedOver =>
         !_handsOver
@@ -186,7 +191,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Keeps the leadership in its site, or else near it. If it has come here during the hand-over, the whole site may be stopping.
+    /// Keeps the leadership in its site, or else near it. If it has come here during the hand-over, the whole site may
+    /// be stopping.
     /// </summary>
     private TimeSpan HandOverRank(ulong peerId)
     {
@@ -198,8 +204,9 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Tries once to transfer the leadership, because this replica cannot read some rows. Without another voter that responds it goes on
-    /// leading, and serves what it can. The voters take turns in the order of their ids, so two damaged replicas can't keep a good one out.
+    /// Tries once to transfer the leadership, because this replica cannot read some rows. Without another voter that
+    /// responds it goes on leading, and serves what it can. The voters take turns in the order of their ids, so two
+    /// damaged replicas can't keep a good one out.
     /// </summary>
     public void StepAside(TimeSpan now)
     {
@@ -219,9 +226,9 @@ internal sealed partial class Peer
 
     // ---- recovery from the loss of a majority
 
-    // If a region has lost the majority of its voters for good, PD tells the remaining peers to ignore the lost ones. They elect a leader,
-    // which removes the learners and the lost peers one by one; PD then adds new ones as usual. Nothing of this is stored: after a restart
-    // PD has to tell the peer again.
+    // If a region has lost the majority of its voters for good, PD tells the remaining peers to ignore the lost ones.
+    // They elect a leader, which removes the learners and the lost peers one by one; PD then adds new ones as usual.
+    // Nothing of this is stored: after a restart PD has to tell the peer again.
 
     /// <summary>
     /// Lets the region go on without the peers on lost stores. Does nothing if the other peers are a majority,
@@ -251,7 +258,8 @@ internal sealed partial class Peer
         Hibernation.Wake(now, wakeLeader: false);
         _lostStores = storeIds;
         _minVersion = minVersion;
-        // A remaining learner may have entries that were committed by the lost voters alone, and so contradict the next leader's log.
+        // A remaining learner may have entries that were committed by the lost voters alone, and so contradict the next
+        // leader's log.
         var ignored = Region.Peers.Where(p =>
             p.Id != Self.Id && (isHeir || storeIds.Contains(p.StoreId) || p.Role == PeerRole.Learner)
         );
@@ -259,8 +267,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Destroys the peer if it still has this epoch. PD has found that other regions have its keys, or will get them. The peers that would
-    /// have told this one are lost.
+    /// Destroys the peer if it still has this epoch. PD has found that other regions have its keys, or will get them.
+    /// The peers that would have told this one are lost.
     /// </summary>
     public void GiveUp(RegionEpoch epoch)
     {
@@ -268,7 +276,9 @@ internal sealed partial class Peer
             BecomeTombstone();
     }
 
-    /// <summary>Takes the leader's next step: raises the region's version, becomes a voter, or removes an ignored peer.</summary>
+    /// <summary>
+    /// Takes the leader's next step: raises the region's version, becomes a voter, or removes an ignored peer.
+    /// </summary>
     private void Recover()
     {
         // A region that is about to merge keeps its peers and its version. The merge will be rolled back.

@@ -9,7 +9,8 @@ using TiKvActors.Raft;
 
 namespace TiKvActors.Regions.Peers;
 
-// The old part of the log: compacts it, and brings followers up to date that need it, from the journal or with a snapshot.
+// The old part of the log: compacts it, and brings followers up to date that need it, from the journal or with a
+// snapshot.
 internal sealed partial class Peer
 {
     /// <summary>No compaction that is applied has removed entries above this index from any replica's log.</summary>
@@ -26,8 +27,8 @@ internal sealed partial class Peer
     // The number of the sync that the truncation waits for.
     private long _syncNumber;
 
-    // The announced snapshot that is being pulled, or is staged and waits for its Ready, or is being deleted unused. No other snapshot is
-    // pulled meanwhile, because it may use the same folder.
+    // The announced snapshot that is being pulled, or is staged and waits for its Ready, or is being deleted unused. No
+    // other snapshot is pulled meanwhile, because it may use the same folder.
     private RaftMessage? _pulling;
     private bool _snapshotStepped;
     private bool _isSnapshotUnused;
@@ -38,8 +39,8 @@ internal sealed partial class Peer
     // ---- compaction
 
     /// <summary>
-    /// Looks at a large log in every tick, and at a small one now and then. A compaction costs each replica several syncs, so a region that
-    /// is being written waits for many more entries than an idle one.
+    /// Looks at a large log in every tick, and at a small one now and then. A compaction costs each replica several
+    /// syncs, so a region that is being written waits for many more entries than an idle one.
     /// </summary>
     private void TickCompaction()
     {
@@ -57,11 +58,13 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Proposes a compaction if the log is large. Entries that all followers have are compacted as soon as there are enough of them to be
-    /// worth a command. Beyond a limit, entries that followers still need are compacted too, until half of the limit is left. The limit is
-    /// higher for a follower that is catching up.
+    /// Proposes a compaction if the log is large. Entries that all followers have are compacted as soon as there are
+    /// enough of them to be worth a command. Beyond a limit, entries that followers still need are compacted too, until
+    /// half of the limit is left. The limit is higher for a follower that is catching up.
     /// </summary>
-    /// <param name="minEntries">If not null, a small log is compacted as well, if that removes more than this many entries.</param>
+    /// <param name="minEntries">
+    /// If not null, a small log is compacted as well, if that removes more than this many entries.
+    /// </param>
     private void ProposeCompaction(ulong? minEntries)
     {
         // A replica that needs a snapshot could not get one.
@@ -74,8 +77,8 @@ internal sealed partial class Peer
         var target = AppliedIndex;
         foreach (var follower in _raft.Followers)
         {
-            // A follower that installs a snapshot doesn't respond. If it has crashed, it leaves this state once it has not pulled data for
-            // a while.
+            // A follower that installs a snapshot doesn't respond. If it has crashed, it leaves this state once it has
+            // not pulled data for a while.
             var isCatchingUp = follower.State == ReplicationState.Snapshot || follower.SilentChecks < 2;
             var limit = isCatchingUp
                 ? Math.Max(_config.LogLimitBytes, _config.CatchUpLogLimitBytes)
@@ -93,7 +96,8 @@ internal sealed partial class Peer
         var gain = target > _raft.TruncatedIndex ? target - _raft.TruncatedIndex : 0;
         if (gain <= (bytes < _config.LogCompactionThresholdBytes ? minEntries : 0) || target <= _proposedCompactIndex)
             return;
-        // The command is an entry itself. One for each entry that a lagging follower acknowledges would never let it catch up.
+        // The command is an entry itself. One for each entry that a lagging follower acknowledges would never let it
+        // catch up.
         if (target == _proposedCompactIndex + 1 && target < AppliedIndex)
             return;
         if (_raft.TermAt(target) is not { } term)
@@ -111,8 +115,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Truncates this replica's log after a compaction: syncs the data engine up to what is applied, drops the entries, saves a journal
-    /// snapshot under the number before the first event kept, and deletes the events up to that number.
+    /// Truncates this replica's log after a compaction: syncs the data engine up to what is applied, drops the entries,
+    /// saves a journal snapshot under the number before the first event kept, and deletes the events up to that number.
     /// See "A store's two engines" in docs/internals/architecture.md.
     /// </summary>
     private void WantTruncation(ulong index, ulong term)
@@ -130,7 +134,9 @@ internal sealed partial class Peer
             Out.SyncData = ++_syncNumber;
     }
 
-    /// <summary>Notes that everything that was applied when <see cref="PeerOutput.SyncData"/> was taken out is synced.</summary>
+    /// <summary>
+    /// Notes that everything that was applied when <see cref="PeerOutput.SyncData"/> was taken out is synced.
+    /// </summary>
     /// <param name="number">The number from the output. An earlier sync does not cover what was applied since.</param>
     public void DataSynced(long number)
     {
@@ -156,8 +162,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Drops all truncations, because a snapshot has replaced the log and nothing is left to truncate. Answers that are still on their way
-    /// are ignored.
+    /// Drops all truncations, because a snapshot has replaced the log and nothing is left to truncate. Answers that are
+    /// still on their way are ignored.
     /// </summary>
     private void ForgetTruncations()
     {
@@ -191,11 +197,13 @@ internal sealed partial class Peer
 
     // ---- snapshots
 
-    // A follower that needs compacted entries gets a snapshot. The leader sends only its metadata, and the follower pulls the rows. The
-    // follower stages them, passes the snapshot to Raft, and installs it through the recorded state Applying.
+    // A follower that needs compacted entries gets a snapshot. The leader sends only its metadata, and the follower
+    // pulls the rows. The follower stages them, passes the snapshot to Raft, and installs it through the recorded state
+    // Applying.
 
     /// <summary>
-    /// Passes the metadata of a finished snapshot to Raft. Called in answer to <see cref="PeerOutput.SnapshotRequests"/>.
+    /// Passes the metadata of a finished snapshot to Raft. Called in answer to
+    /// <see cref="PeerOutput.SnapshotRequests"/>.
     /// </summary>
     /// <param name="region">The region as of <paramref name="index"/>; null if the snapshot could not be made.</param>
     public void ProvideSnapshot(ulong to, Region? region, ulong index)
@@ -227,7 +235,9 @@ internal sealed partial class Peer
         );
     }
 
-    /// <summary>Notes that a follower has pulled the whole snapshot, has given up, or has not responded for too long.</summary>
+    /// <summary>
+    /// Notes that a follower has pulled the whole snapshot, has given up, or has not responded for too long.
+    /// </summary>
     public void ReportSnapshot(ulong to, bool delivered)
     {
         _delegates.OnEnded(to, delivered);
@@ -237,8 +247,8 @@ internal sealed partial class Peer
     private void OnSnapshotAnnounced(RaftMessage message, TimeSpan now)
     {
         var metadata = message.Message.Snapshot.Metadata;
-        // Raft answers an empty or outdated snapshot without its data. Otherwise one snapshot is pulled at a time; the leader repeats its
-        // announcement.
+        // Raft answers an empty or outdated snapshot without its data. Otherwise one snapshot is pulled at a time; the
+        // leader repeats its announcement.
         if (metadata.Index <= _raft.CommittedIndex)
             _raft.Step(message.Message, now);
         else if (_pulling is null)
@@ -252,8 +262,8 @@ internal sealed partial class Peer
             )
         )
         {
-            // Raft would ignore the earlier leader's snapshot. If that leader has stopped, the pull would only end by a timeout.
-            // So would one from a delegate that the leader has given up.
+            // Raft would ignore the earlier leader's snapshot. If that leader has stopped, the pull would only end by a
+            // timeout. So would one from a delegate that the leader has given up.
             _nextPull = message;
             Out.CancelPull = true;
         }
@@ -284,7 +294,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Has the staged snapshot deleted if Raft did not accept it, that is, if the next Ready that may ask for a write does not contain it.
+    /// Has the staged snapshot deleted if Raft did not accept it, that is, if the next Ready that may ask for a write
+    /// does not contain it.
     /// </summary>
     private void ForgetUnusedSnapshot(bool couldPersist)
     {
@@ -304,7 +315,9 @@ internal sealed partial class Peer
         BeginPull(_nextPull);
     }
 
-    /// <returns>False if nothing has failed, because the snapshot was staged before or is not the one that was being pulled.</returns>
+    /// <returns>
+    /// False if nothing has failed, because the snapshot was staged before or is not the one that was being pulled.
+    /// </returns>
     public bool SnapshotPullFailed(RaftMessage message)
     {
         if (!ReferenceEquals(message, _pulling) || _snapshotStepped || _isSnapshotUnused || State == PeerState.Applying)
@@ -339,8 +352,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Notes that the snapshot is installed in the journal and in the data engine. The journal's last event has the number
-    /// <paramref name="sequenceNr"/>.
+    /// Notes that the snapshot is installed in the journal and in the data engine. The journal's last event has the
+    /// number <paramref name="sequenceNr"/>.
     /// </summary>
     public void Installed(Region region, long sequenceNr, TimeSpan now)
     {

@@ -10,7 +10,9 @@ internal sealed partial class Peer
 {
     private int _ticksWithoutLeader;
 
-    /// <summary>Handles a message for this region. Any message may be lost, late, repeated or meant for an earlier peer.</summary>
+    /// <summary>
+    /// Handles a message for this region. Any message may be lost, late, repeated or meant for an earlier peer.
+    /// </summary>
     public void Step(RaftMessage message, TimeSpan now)
     {
         if (
@@ -22,7 +24,8 @@ internal sealed partial class Peer
             return;
         if (message.ToPeer.Id != Self.Id)
         {
-            // The message is for a newer peer of this region on this store. This peer was removed and has not heard of it.
+            // The message is for a newer peer of this region on this store. This peer was removed and has not heard of
+            // it.
             if (message.ToPeer.Id > Self.Id && IsNewerConfiguration(message))
                 BecomeTombstone();
             return;
@@ -54,8 +57,8 @@ internal sealed partial class Peer
 
         if (message.DelegatedSnapshot is { } delegated)
             _delegates.Step(message.FromPeer, delegated);
-        // A message without content asks whether its sender is still a member. This one is, so it needs no answer: it will hear from the
-        // next leader.
+        // A message without content asks whether its sender is still a member. This one is, so it needs no answer: it
+        // will hear from the next leader.
         if (message.ExtraMsg is { } extra)
             Hibernation.Step(message.FromPeer, extra, now);
         if (message.Message is null || !Hibernation.WakeByMessage(message.Message, now))
@@ -86,10 +89,11 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Reacts when no leader was heard for a long time. A removed voter learns of its removal when it campaigns. A learner never campaigns:
-    /// if it missed its removal, it would keep its range blocked for regions that come to this store later. So a learner asks the other
-    /// members. An uninitialised peer knows no members, and stops. That is safe: it has never voted, its promises to a leader have expired,
-    /// and its journal keeps its term in case a message creates it again.
+    /// Reacts when no leader was heard for a long time. A removed voter learns of its removal when it campaigns. A
+    /// learner never campaigns: if it missed its removal, it would keep its range blocked for regions that come to this
+    /// store later. So a learner asks the other members. An uninitialised peer knows no members, and stops. That is
+    /// safe: it has never voted, its promises to a leader have expired, and its journal keeps its term in case a
+    /// message creates it again.
     /// </summary>
     private void CheckLeaderSilence()
     {
@@ -132,8 +136,8 @@ internal sealed partial class Peer
         && RegionState.FindPeer(Region, message.FromPeer.Id) is null;
 
     /// <summary>
-    /// Returns whether a peer still leads although the region has another leader. Peers that were given up for lost can form a majority
-    /// of their old configuration if they return, and then never campaign.
+    /// Returns whether a peer still leads although the region has another leader. Peers that were given up for lost can
+    /// form a majority of their old configuration if they return, and then never campaign.
     /// </summary>
     private bool IsFromFormerLeader(Message message) =>
         message.MsgType == MessageType.MsgHeartbeat && _raft.LeaderId != 0 && _raft.LeaderId != message.From;
@@ -152,7 +156,8 @@ internal sealed partial class Peer
     {
         Hibernation.OnSend(message);
         var to = RegionState.FindPeer(Region, message.To) ?? _peersSeen.GetValueOrDefault(message.To);
-        // The receiver was removed after the message was made. If it got the message, it would only be told that it is removed.
+        // The receiver was removed after the message was made. If it got the message, it would only be told that it is
+        // removed.
         if (to is null)
             return;
         var envelope = new RaftMessage
@@ -164,14 +169,16 @@ internal sealed partial class Peer
         };
         if (Region.RegionEpoch is not null)
             envelope.RegionEpoch = Region.RegionEpoch;
-        // A peer snapshot means that no leader can be elected without it. Heartbeats tell a follower that a snapshot has become urgent.
+        // A peer snapshot means that no leader can be elected without it. Heartbeats tell a follower that a snapshot
+        // has become urgent.
         if (message.MsgType is MessageType.MsgSnapshot or MessageType.MsgHeartbeat)
             envelope.SnapshotIsUrgent = RaftNode.IsPeerSnapshot(message) || _raft.IsSnapshotUrgent(message.To);
         if (message.Snapshot is { Metadata.Index: var index })
             envelope.SnapshotStoreId = _delegates.SourceOf(message.To, index);
         if (IsInitialized && MayCreatePeer(message))
         {
-            // A store without this peer sees from the range whether to create the peer or to wait for its own split, which creates it.
+            // A store without this peer sees from the range whether to create the peer or to wait for its own split,
+            // which creates it.
             envelope.StartKey = Region.StartKey;
             envelope.EndKey = Region.EndKey;
         }

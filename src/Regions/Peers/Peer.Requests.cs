@@ -10,7 +10,8 @@ using TiKvActors.Regions.Scheduler;
 
 namespace TiKvActors.Regions.Peers;
 
-// Client requests: checks them in TiKV's order, combines writes into entries, and answers when the outcome of a proposal is known.
+// Client requests: checks them in TiKV's order, combines writes into entries, and answers when the outcome of a
+// proposal is known.
 internal sealed partial class Peer
 {
     /// <summary>This peer's proposals whose outcome is not known yet, ascending by index.</summary>
@@ -21,7 +22,8 @@ internal sealed partial class Peer
     private RaftCmdRequest _openCommand = new();
     private int _openBatchBytes;
 
-    // If not 0, the term in which a latched request of the open batch was decided. The batch must be proposed in the same term.
+    // If not 0, the term in which a latched request of the open batch was decided. The batch must be proposed in the
+    // same term.
     private ulong _openBatchTerm;
 
     // The blind writes and PD's commands that are neither applied nor refused yet, and their size.
@@ -32,13 +34,20 @@ internal sealed partial class Peer
     /// <summary>The index of this peer's last proposal that may change which commands the region accepts.</summary>
     private ulong _lastAdminIndex;
 
-    /// <summary>Requests that have had no effect yet. Invariant: at most <see cref="PeerConfig.MaxPendingRequests"/>.</summary>
+    /// <summary>
+    /// Requests that have had no effect yet. Invariant: at most <see cref="PeerConfig.MaxPendingRequests"/>.
+    /// </summary>
     private List<RegionRequest>? _held;
 
-    /// <summary>The size of the blind writes in <see cref="_held"/>. Invariant: at most <see cref="PeerConfig.MaxPendingBytes"/>.</summary>
+    /// <summary>
+    /// The size of the blind writes in <see cref="_held"/>. Invariant: at most
+    /// <see cref="PeerConfig.MaxPendingBytes"/>.
+    /// </summary>
     private long _heldBytes;
 
-    /// <summary>How long the current change of the leader has lasted, up to <see cref="MaxHoldTicks"/>; 0 if there is none.</summary>
+    /// <summary>
+    /// How long the current change of the leader has lasted, up to <see cref="MaxHoldTicks"/>; 0 if there is none.
+    /// </summary>
     private int _ticksBetweenLeaders;
 
     /// <summary>Invariant: at most <see cref="PeerConfig.MaxPendingRequests"/>.</summary>
@@ -55,8 +64,8 @@ internal sealed partial class Peer
 
     /// <summary>An entry that this peer appended while it led, and the requests that wait for it.</summary>
     /// <param name="EndsEarly">
-    /// True if the writes of this entry may end as soon as it is committed, before it is applied: no earlier entry can make the appliers
-    /// refuse it.
+    /// True if the writes of this entry may end as soon as it is committed, before it is applied: no earlier entry can
+    /// make the appliers refuse it.
     /// </param>
     private sealed record Proposal(ulong Index, ulong Term, RegionRequest[] Requests, bool EndsEarly)
     {
@@ -158,7 +167,9 @@ internal sealed partial class Peer
         }
     }
 
-    /// <summary>Checks store, peer, leadership, term, epoch, key range and size, in this order. Clients rely on the order.</summary>
+    /// <summary>
+    /// Checks store, peer, leadership, term, epoch, key range and size, in this order. Clients rely on the order.
+    /// </summary>
     private Error? Check(RegionRequest request)
     {
         var context = request.Context;
@@ -194,7 +205,10 @@ internal sealed partial class Peer
             _ => 0,
         };
 
-    /// <summary>Returns whether the request needs disk space. Deletions free space in the end, so a full disk does not stop them.</summary>
+    /// <summary>
+    /// Returns whether the request needs disk space. Deletions free space in the end, so a full disk does not stop
+    /// them.
+    /// </summary>
     private static bool AddsData(RegionRequest request) =>
         request switch
         {
@@ -208,8 +222,8 @@ internal sealed partial class Peer
     private Error? Recheck(RegionRequest request) => EpochMismatch(request) ?? request.CheckOpen(Region);
 
     /// <summary>
-    /// Checks the request's epoch. A command on keys needs the current range; a command that changes range or membership needs the
-    /// whole epoch.
+    /// Checks the request's epoch. A command on keys needs the current range; a command that changes range or
+    /// membership needs the whole epoch.
     /// </summary>
     private Error? EpochMismatch(RegionRequest request)
     {
@@ -251,8 +265,8 @@ internal sealed partial class Peer
 
     // ---- changes of the leader
 
-    // A transfer or an election usually ends within milliseconds, so requests are held meanwhile. Then this peer serves them, or names the
-    // new leader. Clients that were refused at once would pause, and guess which peer to ask next.
+    // A transfer or an election usually ends within milliseconds, so requests are held meanwhile. Then this peer serves
+    // them, or names the new leader. Clients that were refused at once would pause, and guess which peer to ask next.
 
     /// <summary>The number of ticks without a leader after which this peer refuses requests.</summary>
     private int MaxHoldTicks => 2 + _config.Topology.ExtraTicks;
@@ -264,7 +278,8 @@ internal sealed partial class Peer
     private bool MustReleaseHeld => _held is not null && !ExpectsLeader;
 
     /// <summary>
-    /// Holds a read or a write that would be refused for lack of a leader. During a transfer, the old leader still serves reads.
+    /// Holds a read or a write that would be refused for lack of a leader. During a transfer, the old leader still
+    /// serves reads.
     /// </summary>
     /// <param name="refusal">The result of <see cref="Check"/>.</param>
     private bool TryHold(RegionRequest request, Error? refusal)
@@ -396,9 +411,9 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Reports this peer's proposals from <paramref name="firstIndex"/> on as undetermined, because they are no longer in its log. Another
-    /// replica may still have such an entry, be elected and commit it. Only another entry applied at the same index proves that it never
-    /// will be committed.
+    /// Reports this peer's proposals from <paramref name="firstIndex"/> on as undetermined, because they are no longer
+    /// in its log. Another replica may still have such an entry, be elected and commit it. Only another entry applied
+    /// at the same index proves that it never will be committed.
     /// </summary>
     private void ReportProposalsGoneFromLog(ulong firstIndex)
     {
@@ -413,7 +428,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Returns the error for a refused proposal. Nothing was appended, so these errors promise that the command had no effect.
+    /// Returns the error for a refused proposal. Nothing was appended, so these errors promise that the command had no
+    /// effect.
     /// </summary>
     private Error ErrorOf(Refusal refusal, long bytes) =>
         refusal switch
@@ -438,7 +454,9 @@ internal sealed partial class Peer
 
     // ---- answers
 
-    /// <summary>Answers writes as soon as their entry is committed. Later reads wait until the entry is applied.</summary>
+    /// <summary>
+    /// Answers writes as soon as their entry is committed. Later reads wait until the entry is applied.
+    /// </summary>
     private void SettleCommitted(ulong committedIndex)
     {
         for (
@@ -476,8 +494,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Returns whether writes wait until these committed entries are applied. Those that were answered at the commit don't, unless they
-    /// take much of the room for new writes.
+    /// Returns whether writes wait until these committed entries are applied. Those that were answered at the commit
+    /// don't, unless they take much of the room for new writes.
     /// </summary>
     private bool WritesAwaitApplication(IReadOnlyList<Protocol.Eraftpb.Entry> entries)
     {
@@ -559,7 +577,8 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Removes and returns the requests that were never proposed. They are in no log, so that failing them is always right.
+    /// Removes and returns the requests that were never proposed. They are in no log, so that failing them is always
+    /// right.
     /// </summary>
     private List<RegionRequest> TakeNeverProposed()
     {
@@ -580,9 +599,9 @@ internal sealed partial class Peer
     }
 
     /// <summary>
-    /// Reports proposals whose outcome this peer cannot learn. After a loss of leadership, the entry that is applied at a proposal's index
-    /// decides its outcome. If none is applied for a long time (the peer may be cut off), the callers hear that the outcome is
-    /// undetermined, never that the request failed.
+    /// Reports proposals whose outcome this peer cannot learn. After a loss of leadership, the entry that is applied at
+    /// a proposal's index decides its outcome. If none is applied for a long time (the peer may be cut off), the
+    /// callers hear that the outcome is undetermined, never that the request failed.
     /// </summary>
     private void ReportLostProposals()
     {
@@ -590,8 +609,8 @@ internal sealed partial class Peer
             return;
         if (IsLeader)
         {
-            // Proposals from an earlier term that are no longer in the log. In an idle region no other entry would ever be applied at
-            // their indices.
+            // Proposals from an earlier term that are no longer in the log. In an idle region no other entry would ever
+            // be applied at their indices.
             ReportProposalsGoneFromLog(_raft.LastIndex + 1);
             return;
         }
@@ -614,8 +633,8 @@ internal sealed partial class Peer
     private Error NotLeader() => RegionErrors.NotLeader(Region.Id, IsLeader ? null : Leader);
 
     /// <summary>
-    /// Fails every request that still waits, because the peer stops: its store is closing, or the peer is being destroyed or replaced by
-    /// a snapshot.
+    /// Fails every request that still waits, because the peer stops: its store is closing, or the peer is being
+    /// destroyed or replaced by a snapshot.
     /// </summary>
     public void FailAll(string why)
     {

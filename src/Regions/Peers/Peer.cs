@@ -14,17 +14,17 @@ using TiKvActors.Storage;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// One replica of one region: a <see cref="RaftNode"/> plus what a region adds to it (range, epoch, requests, snapshots, compaction). Pure
-/// and deterministic: no actor, no clock, no disk. Inputs are method calls with a monotonic <c>now</c>; <see cref="TakeOutput"/> returns
-/// everything that the caller has to do. Not thread-safe.
+/// One replica of one region: a <see cref="RaftNode"/> plus what a region adds to it (range, epoch, requests,
+/// snapshots, compaction). Pure and deterministic: no actor, no clock, no disk. Inputs are method calls with a
+/// monotonic <c>now</c>; <see cref="TakeOutput"/> returns everything that the caller has to do. Not thread-safe.
 /// <code>
 ///              append to an uninitialised or far-behind peer
 ///   Normal  ────────────── snapshot staged ──────────────►  Applying
 ///     │     ◄───────────────── Installed ─────────────────     │
 ///     └── own removal applied ──►  Tombstone  ◄── told to go ──┘
 /// </code>
-/// Reads, hibernation, merges and transactions are components, with fields of their own. The peer calls them when something happens, and
-/// they see it only through the interfaces at the end of this file.
+/// Reads, hibernation, merges and transactions are components, with fields of their own. The peer calls them when
+/// something happens, and they see it only through the interfaces at the end of this file.
 /// </summary>
 internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerForMerge, IReplicatedRegion
 {
@@ -37,7 +37,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     private readonly SnapshotDelegates _delegates;
 
     /// <summary>
-    /// Null while there is no output. Empty outputs of thousands of waiting peers would have to be copied by every garbage collection.
+    /// Null while there is no output. Empty outputs of thousands of waiting peers would have to be copied by every
+    /// garbage collection.
     /// </summary>
     private PeerOutput? _out;
     private SoftState _soft;
@@ -47,10 +48,13 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     private HardState _durableHardState;
     private long _durableSequenceNr;
 
-    // The terms of the entries that are handed out and not applied yet, with one element for each run of entries of the same term.
+    // The terms of the entries that are handed out and not applied yet, with one element for each run of entries of the
+    // same term.
     private readonly Queue<(ulong LastIndex, ulong Term)> _applyingTerms = [];
 
-    /// <param name="onRaftEvent">Receives the reasons for the decisions of the Raft node; null if they are not needed.</param>
+    /// <param name="onRaftEvent">
+    /// Receives the reasons for the decisions of the Raft node; null if they are not needed.
+    /// </param>
     public Peer(
         PeerConfig config,
         PeerInitialState initial,
@@ -122,7 +126,9 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     /// <summary>True while the peer hibernates and needs no ticks.</summary>
     public bool IsAsleep => Hibernation.IsAsleep;
 
-    /// <summary>Returns whether this peer holds the leader's lease, with which it serves reads without asking the other members.</summary>
+    /// <summary>
+    /// Returns whether this peer holds the leader's lease, with which it serves reads without asking the other members.
+    /// </summary>
     public bool HasLease(TimeSpan now) => _raft.HasLease(now);
 
     public ulong Term => _raft.Term;
@@ -142,7 +148,9 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
 
     public IReadOnlyList<FollowerStatus> Followers => _raft.Followers;
 
-    /// <summary>The peers to which this leader cannot append yet, because they lack data or have not responded.</summary>
+    /// <summary>
+    /// The peers to which this leader cannot append yet, because they lack data or have not responded.
+    /// </summary>
     public IReadOnlyList<MetaPeer> PendingPeers =>
         [
             .. _raft
@@ -152,8 +160,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         ];
 
     /// <summary>
-    /// Returns the peer's part of a <see cref="Stores.ReplicaSurvey"/>. Followers of a busy region always lack the newest entries, so one
-    /// lags only if it lacks more than the leader keeps in memory.
+    /// Returns the peer's part of a <see cref="Stores.ReplicaSurvey"/>. Followers of a busy region always lack the
+    /// newest entries, so one lags only if it lacks more than the leader keeps in memory.
     /// </summary>
     public Protocol.ReplicaReport Report()
     {
@@ -200,8 +208,9 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     // ---- ticks
 
     /// <summary>
-    /// Counts one tick and does what is due. After a pause of the process, the caller calls this once, however long the pause was. The
-    /// caller may also hold back ticks in which nothing is due (<see cref="IdleTicks"/>), and make up for them later.
+    /// Counts one tick and does what is due. After a pause of the process, the caller calls this once, however long the
+    /// pause was. The caller may also hold back ticks in which nothing is due (<see cref="IdleTicks"/>), and make up
+    /// for them later.
     /// </summary>
     public void Tick(TimeSpan now)
     {
@@ -230,8 +239,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     }
 
     /// <summary>
-    /// The number of coming ticks that would only make counters larger, unless something else happens; <see cref="int.MaxValue"/> while the
-    /// peer hibernates.
+    /// The number of coming ticks that would only make counters larger, unless something else happens;
+    /// <see cref="int.MaxValue"/> while the peer hibernates.
     /// </summary>
     public int IdleTicks
     {
@@ -315,7 +324,9 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         }
     }
 
-    /// <summary>Returns whether committed entries have to be applied at once. If not, the applier batches them.</summary>
+    /// <summary>
+    /// Returns whether committed entries have to be applied at once. If not, the applier batches them.
+    /// </summary>
     private bool IsAwaited(IReadOnlyList<Entry> entries)
     {
         if (Reads.AwaitsApplication || (IsLeader && WritesAwaitApplication(entries)))
@@ -345,7 +356,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     }
 
     /// <summary>
-    /// Notes that the write which <see cref="PeerOutput.Persist"/> asked for is durable, as event <paramref name="sequenceNr"/>.
+    /// Notes that the write which <see cref="PeerOutput.Persist"/> asked for is durable, as event
+    /// <paramref name="sequenceNr"/>.
     /// </summary>
     public void Persisted(long sequenceNr, TimeSpan now)
     {
@@ -399,8 +411,8 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
     }
 
     /// <summary>
-    /// Notes that all entries up to <paramref name="appliedIndex"/> are applied and written. The effects are those of the entries since the
-    /// last call, in order.
+    /// Notes that all entries up to <paramref name="appliedIndex"/> are applied and written. The effects are those of
+    /// the entries since the last call, in order.
     /// </summary>
     /// <param name="locks">The number of locks in the region's rows; null if it is not known.</param>
     public void Applied(ulong appliedIndex, IReadOnlyList<ApplyEffect> effects, int? locks, TimeSpan now)
@@ -494,7 +506,9 @@ internal sealed partial class Peer : IPeerForReads, IPeerForHibernation, IPeerFo
         );
     }
 
-    /// <summary>Notes that the region was merged into another one on this store, which has taken over the rows.</summary>
+    /// <summary>
+    /// Notes that the region was merged into another one on this store, which has taken over the rows.
+    /// </summary>
     public void MergedAway() => BecomeTombstone();
 
     private void BecomeTombstone()

@@ -10,7 +10,9 @@ internal interface IPeerForHibernation : IPeerView
     /// <summary>True if no request waits in the peer and nothing is left to do.</summary>
     bool IsIdle { get; }
 
-    /// <summary>Proposes to compact the log although it is small, so that a hibernating region keeps few entries.</summary>
+    /// <summary>
+    /// Proposes to compact the log although it is small, so that a hibernating region keeps few entries.
+    /// </summary>
     void CompactIdleLog();
 
     /// <summary>Notes that the peer gets ticks again.</summary>
@@ -18,30 +20,36 @@ internal interface IPeerForHibernation : IPeerView
 }
 
 /// <summary>
-/// Lets an idle region hibernate: its peers get no ticks, and no heartbeats are sent. Safety does not depend on any of this: a lease
-/// expires by the clock, with or without ticks.
+/// Lets an idle region hibernate: its peers get no ticks, and no heartbeats are sent. Safety does not depend on any of
+/// this: a lease expires by the clock, with or without ticks.
 /// <para>
-/// The leader goes to sleep last, after all other members have agreed to the same log in the same term, so that no member is awake that
-/// would miss its heartbeats. It doesn't wait for voters that have been absent for a while. It looks for them again every minute, and when
-/// their store has restarted.
+/// The leader goes to sleep last, after all other members have agreed to the same log in the same term, so that no
+/// member is awake that would miss its heartbeats. It doesn't wait for voters that have been absent for a while. It
+/// looks for them again every minute, and when their store has restarted.
 /// </para>
 /// <para>
-/// A peer is woken by a request, by a message of the region, and by its store: when the store loses contact with another member's store,
-/// and once in a while. A leader that wakes sends heartbeats to all members at once. A follower that is woken by anything but its leader
-/// wakes the leader.
+/// A peer is woken by a request, by a message of the region, and by its store: when the store loses contact with
+/// another member's store, and once in a while. A leader that wakes sends heartbeats to all members at once. A follower
+/// that is woken by anything but its leader wakes the leader.
 /// </para>
 /// </summary>
 internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, PeerConfig config)
 {
-    /// <summary>A region stays awake this many times as long if sites are far apart, because the first read has to cross them.</summary>
+    /// <summary>
+    /// A region stays awake this many times as long if sites are far apart, because the first read has to cross them.
+    /// </summary>
     private const int FarFactor = 10;
 
-    /// <summary>The followers that have agreed to the leader's hibernate request <see cref="_requestNumber"/>.</summary>
+    /// <summary>
+    /// The followers that have agreed to the leader's hibernate request <see cref="_requestNumber"/>.
+    /// </summary>
     private readonly HashSet<ulong> _agreed = [];
 
     private ulong _requestNumber;
 
-    /// <summary>The number of ticks since the last activity, or since the leader last asked its followers to hibernate.</summary>
+    /// <summary>
+    /// The number of ticks since the last activity, or since the leader last asked its followers to hibernate.
+    /// </summary>
     private int _quietTicks;
 
     private int _ticksWithoutHeartbeat;
@@ -52,7 +60,10 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
     /// <summary>True if the leader is to ask its followers to hibernate, after everything else in the output.</summary>
     private bool _isRequestDue;
 
-    /// <summary>True while the leader waits for its followers to agree, as long as it has done nothing since but send heartbeats.</summary>
+    /// <summary>
+    /// True while the leader waits for its followers to agree, as long as it has done nothing since but send
+    /// heartbeats.
+    /// </summary>
     private bool _awaitsResponses;
 
     /// <summary>Whether this peer has asked its followers to hibernate, and has not woken them since.</summary>
@@ -61,13 +72,17 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
     /// <summary>Whether <see cref="KeepAwake"/> forbids this leader to hibernate.</summary>
     private bool _isKeptAwake;
 
-    /// <summary>True while the peer hibernates and needs no ticks. Invariant: no request waits in the peer then.</summary>
+    /// <summary>
+    /// True while the peer hibernates and needs no ticks. Invariant: no request waits in the peer then.
+    /// </summary>
     public bool IsAsleep { get; private set; }
 
     /// <summary>True if <see cref="SendRequestsIfDue"/> has something to do.</summary>
     public bool HasOutput => _isRequestDue;
 
-    /// <summary>The number of coming ticks in which <see cref="Tick"/> would only count, unless something else happens.</summary>
+    /// <summary>
+    /// The number of coming ticks in which <see cref="Tick"/> would only count, unless something else happens.
+    /// </summary>
     public int IdleTicks
     {
         get
@@ -85,8 +100,8 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
     private int TicksBeforeWakingLeader => config.Raft.ElectionTimeoutTicks - 1;
 
     /// <summary>
-    /// A region that was woken without a request sleeps again soon. When a store fails or starts, all of its regions wake, and together
-    /// their heartbeats would keep the other stores busy.
+    /// A region that was woken without a request sleeps again soon. When a store fails or starts, all of its regions
+    /// wake, and together their heartbeats would keep the other stores busy.
     /// </summary>
     private int QuietTicksBeforeSleep =>
         _hadActivity
@@ -103,8 +118,8 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
             return;
         if (!raft.IsLeader)
         {
-            // The leader may hibernate although this peer does not, because messages get lost. Wake it in the last tick before this peer
-            // could campaign.
+            // The leader may hibernate although this peer does not, because messages get lost. Wake it in the last tick
+            // before this peer could campaign.
             _ticksWithoutHeartbeat++;
             if (_ticksWithoutHeartbeat == TicksBeforeWakingLeader)
                 WakeLeader();
@@ -120,7 +135,9 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
         _isRequestDue = true;
     }
 
-    /// <summary>Asks the followers to hibernate, if the last tick has decided so and the leader is still idle.</summary>
+    /// <summary>
+    /// Asks the followers to hibernate, if the last tick has decided so and the leader is still idle.
+    /// </summary>
     public void SendRequestsIfDue()
     {
         if (!_isRequestDue)
@@ -159,13 +176,17 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
         }
     }
 
-    /// <summary>Notes that the peer sends a Raft message. Anything but a heartbeat makes the followers' agreement void.</summary>
+    /// <summary>
+    /// Notes that the peer sends a Raft message. Anything but a heartbeat makes the followers' agreement void.
+    /// </summary>
     public void OnSend(Message message) => _awaitsResponses &= message.MsgType == MessageType.MsgHeartbeat;
 
     /// <summary>Notes that a leader is awake: it has sent entries, a heartbeat or a snapshot.</summary>
     public void OnLeaderHeard() => _ticksWithoutHeartbeat = 0;
 
-    /// <summary>Returns whether this follower may hibernate. It may only if its state is exactly what its leader believes.</summary>
+    /// <summary>
+    /// Returns whether this follower may hibernate. It may only if its state is exactly what its leader believes.
+    /// </summary>
     private bool MayFollowToSleep(MetaPeer from, ExtraMessage extra) =>
         config.HibernateAfterTicks > 0
         && raft.Role == RaftRole.Follower
@@ -196,7 +217,9 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
 
     // ---- waking up
 
-    /// <summary>Wakes the peer because it has something to do. A leader that was about to hibernate stays awake.</summary>
+    /// <summary>
+    /// Wakes the peer because it has something to do. A leader that was about to hibernate stays awake.
+    /// </summary>
     public void NoteActivity(TimeSpan now)
     {
         _quietTicks = 0;
@@ -208,7 +231,9 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
         _hadActivity = true;
     }
 
-    /// <summary>Wakes the peer because its store has lost contact with <paramref name="lostStoreId"/>, or for a check (0).</summary>
+    /// <summary>
+    /// Wakes the peer because its store has lost contact with <paramref name="lostStoreId"/>, or for a check (0).
+    /// </summary>
     public void WakeByStore(ulong lostStoreId, TimeSpan now)
     {
         if (!IsAsleep)
@@ -222,8 +247,8 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
     /// <returns>False if the message should be treated as lost.</returns>
     public bool WakeByMessage(Message message, TimeSpan now)
     {
-        // A leader still sends heartbeats while it asks its followers to hibernate. Neither a heartbeat nor its answer wakes a peer that
-        // hibernates already.
+        // A leader still sends heartbeats while it asks its followers to hibernate. Neither a heartbeat nor its answer
+        // wakes a peer that hibernates already.
         if (
             !IsAsleep
             || (
@@ -235,13 +260,15 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
         Wake(now, wakeLeader: message.From != raft.LeaderId);
         if (raft.IsLeader || message.MsgType != MessageType.MsgRequestPreVote)
             return true;
-        // The leader may well be alive, and this peer has just woken it. If it is dead, the candidate asks again, and this peer campaigns
-        // as well.
+        // The leader may well be alive, and this peer has just woken it. If it is dead, the candidate asks again, and
+        // this peer campaigns as well.
         raft.NoteLeaderSilence();
         return false;
     }
 
-    /// <summary>Keeps this leader from hibernating while its shell needs ticks to repeat a split, and wakes it if it is asleep.</summary>
+    /// <summary>
+    /// Keeps this leader from hibernating while its shell needs ticks to repeat a split, and wakes it if it is asleep.
+    /// </summary>
     public void KeepAwake(bool isNeeded, TimeSpan now)
     {
         _isKeptAwake = isNeeded;
@@ -282,7 +309,9 @@ internal sealed class PeerHibernation(IPeerForHibernation peer, RaftNode raft, P
             Send(leader, ExtraMessageType.MsgRegionWakeUp, 0, 0);
     }
 
-    /// <summary>Wakes the followers that this leader has asked to hibernate. They have to notice if it fails while it is busy.</summary>
+    /// <summary>
+    /// Wakes the followers that this leader has asked to hibernate. They have to notice if it fails while it is busy.
+    /// </summary>
     private void WakeFollowers()
     {
         if (!raft.IsLeader || !_followersMaySleep)

@@ -1,7 +1,8 @@
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// The state with which a peer starts. The region and its applied index come from the data engine, everything else from the journal.
+/// The state with which a peer starts. The region and its applied index come from the data engine, everything else from
+/// the journal.
 /// </summary>
 internal sealed record PeerInitialState
 {

@@ -11,13 +11,17 @@ namespace TiKvActors.Regions.Peers;
 /// <summary>What <see cref="PeerMerge"/> needs from its peer.</summary>
 internal interface IPeerForMerge : IPeerView
 {
-    /// <summary>No compaction that this peer has applied or proposed removes entries above this index from any replica's log.</summary>
+    /// <summary>
+    /// No compaction that this peer has applied or proposed removes entries above this index from any replica's log.
+    /// </summary>
     ulong CompactedIndex { get; }
 
     /// <summary>Returns why the peer cannot serve a new request; null if it can.</summary>
     Error? Check(RegionRequest request);
 
-    /// <summary>Proposes a command that gives keys of the region away, and answers the request when the outcome is known.</summary>
+    /// <summary>
+    /// Proposes a command that gives keys of the region away, and answers the request when the outcome is known.
+    /// </summary>
     void ProposeRangeChange(RegionRequest request, AdminRequest command);
 
     /// <summary>Proposes a command that may change the epoch, and for which no request waits.</summary>
@@ -31,8 +35,9 @@ internal interface IPeerForMerge : IPeerView
 }
 
 /// <summary>
-/// Merges a peer's region into an adjacent one, or an adjacent one into it. The source's leader drives a merge with each tick, until the
-/// target has taken over the range or the merge is rolled back. See "Merging regions" in docs/internals/architecture.md.
+/// Merges a peer's region into an adjacent one, or an adjacent one into it. The source's leader drives a merge with
+/// each tick, until the target has taken over the range or the merge is rolled back. See "Merging regions" in
+/// docs/internals/architecture.md.
 /// <code>
 ///   source   PrepareMerge ── all replicas have stored it ──┐                 ┌── RollbackMerge
 ///                                                          ▼                 │
@@ -45,13 +50,17 @@ internal sealed class PeerMerge
     private readonly RaftNode _raft;
     private readonly PeerConfig _config;
 
-    /// <summary>The peers that have reported to this leader that they have stored the entry at <see cref="UnsettledIndex"/>.</summary>
+    /// <summary>
+    /// The peers that have reported to this leader that they have stored the entry at <see cref="UnsettledIndex"/>.
+    /// </summary>
     private readonly HashSet<ulong> _storedBy = [];
 
     /// <summary>The merge into another region that this region has prepared; null if there is none.</summary>
     private MergeState? _prepared;
 
-    /// <summary>The index of the last merge entry in the region's log that this peer has applied and synced; 0 if there is none.</summary>
+    /// <summary>
+    /// The index of the last merge entry in the region's log that this peer has applied and synced; 0 if there is none.
+    /// </summary>
     private ulong _storedIndex;
 
     /// <summary>The index of the last entry that this peer has proposed to commit or to end a merge.</summary>
@@ -65,10 +74,14 @@ internal sealed class PeerMerge
     /// <summary>Whether the target has changed, so that the merge can never be committed.</summary>
     private bool _isOutdated;
 
-    /// <summary>Whether another store has reported that the merge is committed. The target's peer here may still have to do so.</summary>
+    /// <summary>
+    /// Whether another store has reported that the merge is committed. The target's peer here may still have to do so.
+    /// </summary>
     private bool _isCommitted;
 
-    /// <param name="prepared">The merge that the region had prepared when the peer started; null if there is none.</param>
+    /// <param name="prepared">
+    /// The merge that the region had prepared when the peer started; null if there is none.
+    /// </param>
     public PeerMerge(IPeerForMerge peer, RaftNode raft, PeerConfig config, MergeState? prepared)
     {
         _peer = peer;
@@ -79,33 +92,39 @@ internal sealed class PeerMerge
         _storedIndex = UnsettledIndex;
     }
 
-    /// <summary>True while the region is the source of a prepared merge. Until that merge ends, the region serves no requests.</summary>
+    /// <summary>
+    /// True while the region is the source of a prepared merge. Until that merge ends, the region serves no requests.
+    /// </summary>
     public bool IsPrepared => _prepared is not null;
 
     /// <summary>True if the region takes part in no merge, and none is requested.</summary>
     public bool IsIdle => UnsettledIndex == 0 && _pendingRequests == 0;
 
     /// <summary>
-    /// Whether the last proposed step is still to be applied. After a change of leader it may be gone from the log. In an idle region no
-    /// other entry would ever be applied at its index.
+    /// Whether the last proposed step is still to be applied. After a change of leader it may be gone from the log. In
+    /// an idle region no other entry would ever be applied at its index.
     /// </summary>
     public bool IsStepPending => _stepIndex > _peer.AppliedIndex && _stepIndex <= _raft.LastIndex;
 
     /// <summary>
-    /// True while no follower may need a snapshot because of a compaction: a snapshot could lead it past a merge that it has not applied,
-    /// and its store would keep the other region's peer. A new leader doesn't know whether there is such a merge until it has applied an
-    /// entry of its own.
+    /// True while no follower may need a snapshot because of a compaction: a snapshot could lead it past a merge that
+    /// it has not applied, and its store would keep the other region's peer. A new leader doesn't know whether there is
+    /// such a merge until it has applied an entry of its own.
     /// </summary>
     public bool MustKeepLog => UnsettledIndex != 0 || IsStepPending || !_raft.HasAppliedInTerm;
 
-    /// <summary>The index of the merge entry in the region's log that all replicas have to store; 0 if there is none.</summary>
+    /// <summary>
+    /// The index of the merge entry in the region's log that all replicas have to store; 0 if there is none.
+    /// </summary>
     private ulong UnsettledIndex => _prepared?.Commit ?? (Region.MergeIsUnsettled ? Region.MergeIndex : 0);
 
     private Region Region => _peer.Region;
 
     // ---- requests
 
-    /// <summary>Accepts a request that the peer has checked, and has the target's state read. Then <see cref="Propose"/>.</summary>
+    /// <summary>
+    /// Accepts a request that the peer has checked, and has the target's state read. Then <see cref="Propose"/>.
+    /// </summary>
     public void Submit(MergeRequest request)
     {
         _pendingRequests++;
@@ -113,8 +132,9 @@ internal sealed class PeerMerge
     }
 
     /// <summary>
-    /// Proposes to merge the region into another one. Called in answer to <see cref="PeerOutput.MergesWanted"/>. If the caller's record of
-    /// the other region is out of date, the merge would only interrupt the service and be rolled back.
+    /// Proposes to merge the region into another one. Called in answer to <see cref="PeerOutput.MergesWanted"/>. If the
+    /// caller's record of the other region is out of date, the merge would only interrupt the service and be rolled
+    /// back.
     /// </summary>
     /// <param name="target">The other region's state on this store; null if there is none.</param>
     public void Propose(MergeRequest request, RegionLocalState? target)
@@ -177,13 +197,15 @@ internal sealed class PeerMerge
         _storedIndex = Region.MergeIndex;
     }
 
-    /// <summary>Notes that the role, the term or the leader has changed. The followers report to the new leader again.</summary>
+    /// <summary>
+    /// Notes that the role, the term or the leader has changed. The followers report to the new leader again.
+    /// </summary>
     public void OnLeaderChanged() => _storedBy.Clear();
 
     /// <summary>
-    /// Transfers the leadership to an older replica if a follower needs a snapshot, but has yet to apply a merge. The follower can't
-    /// install the snapshot: its store still has the other region's peer. This leader's log begins after the merge, because the replica
-    /// was added later.
+    /// Transfers the leadership to an older replica if a follower needs a snapshot, but has yet to apply a merge. The
+    /// follower can't install the snapshot: its store still has the other region's peer. This leader's log begins after
+    /// the merge, because the replica was added later.
     /// </summary>
     public void OnSnapshotNeeded(ulong follower)
     {
@@ -230,9 +252,10 @@ internal sealed class PeerMerge
     }
 
     /// <summary>
-    /// Finds out how the merge has ended, if it has, by comparing the regions' states on this store. A peer of the target applies
-    /// CommitMerge only by its log, and the same write replaces the source's state by a tombstone. So if the target's epoch has changed
-    /// and the source's state has not, then the merge was not committed, and never will be.
+    /// Finds out how the merge has ended, if it has, by comparing the regions' states on this store. A peer of the
+    /// target applies CommitMerge only by its log, and the same write replaces the source's state by a tombstone. So if
+    /// the target's epoch has changed and the source's state has not, then the merge was not committed, and never will
+    /// be.
     /// </summary>
     /// <param name="source">The state of this region in a snapshot of the data engine.</param>
     /// <param name="target">The state of the other region in the same snapshot; null if there is none.</param>
@@ -291,13 +314,17 @@ internal sealed class PeerMerge
         }
     }
 
-    /// <summary>Proposes to raise the region's version and change nothing else. That cancels every merge into this region.</summary>
+    /// <summary>
+    /// Proposes to raise the region's version and change nothing else. That cancels every merge into this region.
+    /// </summary>
     public void ProposeNextVersion() =>
         ProposeStep(
             new AdminRequest { CmdType = AdminCmdType.RollbackMerge, RollbackMerge = new RollbackMergeRequest() }
         );
 
-    /// <summary>Takes the next step of a merge, or repeats one, because messages get lost. A follower reports to its leader.</summary>
+    /// <summary>
+    /// Takes the next step of a merge, or repeats one, because messages get lost. A follower reports to its leader.
+    /// </summary>
     private void Advance()
     {
         var index = UnsettledIndex;
@@ -358,7 +385,9 @@ internal sealed class PeerMerge
             Send(merge.Target, member, step);
     }
 
-    /// <summary>Returns whether this peer leads the target of a merge, and the target is still as the source expects it.</summary>
+    /// <summary>
+    /// Returns whether this peer leads the target of a merge, and the target is still as the source expects it.
+    /// </summary>
     private bool LeadsUnchangedTarget(RaftMessage message) =>
         _raft.IsLeader
         && _peer.State == PeerState.Normal
@@ -369,7 +398,8 @@ internal sealed class PeerMerge
 
     private void ProposeCommit(MergeMessage merge)
     {
-        // Every follower must have all entries that a compaction may have removed, so that it gets the merge by the log. See MustKeepLog.
+        // Every follower must have all entries that a compaction may have removed, so that it gets the merge by the
+        // log. See MustKeepLog.
         var compacted = _peer.CompactedIndex;
         if (
             merge.Source is null

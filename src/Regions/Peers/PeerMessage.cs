@@ -13,7 +13,8 @@ using RegionEpoch = TiKvActors.Protocol.Metapb.RegionEpoch;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// The messages that a peer receives: from clients and from its store, and the results of the jobs that others do for it.
+/// The messages that a peer receives: from clients and from its store, and the results of the jobs that others do for
+/// it.
 /// </summary>
 internal static class PeerMessage
 {
@@ -28,7 +29,9 @@ internal static class PeerMessage
     }
 
     /// <summary>A request that this node makes by itself, without knowing the region's epoch.</summary>
-    /// <param name="Build">Builds the request from a context with the current epoch; called on the peer's thread.</param>
+    /// <param name="Build">
+    /// Builds the request from a context with the current epoch; called on the peer's thread.
+    /// </param>
     public sealed record SubmitInternal(Func<Context, RegionRequest> Build);
 
     /// <summary>Tells the peer that its store has reached the tick that the peer has asked for.</summary>
@@ -44,13 +47,14 @@ internal static class PeerMessage
     public sealed record WakeUp(ulong LostStoreId);
 
     /// <summary>
-    /// Asks a leader, for its store, for a step towards the next safe timestamp: see <see cref="PeerReads.Resolve"/>. The applier sends the
-    /// answer to the store.
+    /// Asks a leader, for its store, for a step towards the next safe timestamp: see <see cref="PeerReads.Resolve"/>.
+    /// The applier sends the answer to the store.
     /// </summary>
     public sealed record Resolve(ulong Timestamp);
 
     /// <summary>
-    /// Tells the peer that its region can go on only if it ignores stores that are lost: see <see cref="Peer.IgnoreStores"/>.
+    /// Tells the peer that its region can go on only if it ignores stores that are lost: see
+    /// <see cref="Peer.IgnoreStores"/>.
     /// </summary>
     public sealed record IgnoreStores(
         RegionEpoch Epoch,
@@ -59,7 +63,9 @@ internal static class PeerMessage
         bool IsHeir
     );
 
-    /// <summary>Tells the peer that its region doesn't exist any more, or has removed it: see <see cref="Peer.GiveUp"/>.</summary>
+    /// <summary>
+    /// Tells the peer that its region doesn't exist any more, or has removed it: see <see cref="Peer.GiveUp"/>.
+    /// </summary>
     public sealed record GiveUp(RegionEpoch Epoch);
 
     /// <summary>Stops the peer, because its store closes. All requests that still wait fail.</summary>
@@ -118,11 +124,14 @@ internal static class PeerMessage
     public sealed record ApplierReleased(ulong RegionId);
 
     /// <summary>
-    /// Latched requests were decided, in the order in which they were sent. A failure means that the request could not be read.
+    /// Latched requests were decided, in the order in which they were sent. A failure means that the request could not
+    /// be read.
     /// </summary>
     public sealed record Decided(IReadOnlyList<(LatchedRequest Request, Exception? Failure)> Requests);
 
-    /// <summary>The disk has failed a read for a client or a follower. Another replica should lead the region.</summary>
+    /// <summary>
+    /// The disk has failed a read for a client or a follower. Another replica should lead the region.
+    /// </summary>
     public sealed record ReadFailed(Exception Cause);
 
     /// <summary>A job that no client waits for has met a damaged file, and has no result.</summary>

@@ -9,8 +9,8 @@ using TiKvActors.Regions.Scheduler;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// The work that a <see cref="Peer"/> asks its shell to do now, as returned by <see cref="Peer.TakeOutput"/>. No part of it has to wait for
-/// another part. The rare parts are arrays, which cost nothing while they are empty.
+/// The work that a <see cref="Peer"/> asks its shell to do now, as returned by <see cref="Peer.TakeOutput"/>. No part
+/// of it has to wait for another part. The rare parts are arrays, which cost nothing while they are empty.
 /// </summary>
 internal sealed class PeerOutput
 {
@@ -18,7 +18,8 @@ internal sealed class PeerOutput
     public List<RaftMessage> Messages { get; } = [];
 
     /// <summary>
-    /// An event to write to the journal; then <see cref="Peer.Persisted"/>. At most one write is in flight, counting <see cref="Install"/>.
+    /// An event to write to the journal; then <see cref="Peer.Persisted"/>. At most one write is in flight, counting
+    /// <see cref="Install"/>.
     /// </summary>
     public RaftAdvanced? Persist { get; set; }
 
@@ -26,19 +27,23 @@ internal sealed class PeerOutput
     public InstallTask? Install { get; set; }
 
     /// <summary>
-    /// Committed entries to apply in order, after all earlier ones; then <see cref="Peer.Applied"/>. They are durable on this store.
+    /// Committed entries to apply in order, after all earlier ones; then <see cref="Peer.Applied"/>. They are durable
+    /// on this store.
     /// </summary>
     public IReadOnlyList<Entry> Apply { get; set; } = [];
 
     /// <summary>
-    /// True if a request waits until all entries handed out so far are applied. Otherwise they may be applied later, together.
+    /// True if a request waits until all entries handed out so far are applied. Otherwise they may be applied later,
+    /// together.
     /// </summary>
     public bool AwaitsApplication { get; set; }
 
     /// <summary>Reads to answer from a snapshot of the data engine that is taken now.</summary>
     public List<ReadTask> Reads { get; } = [];
 
-    /// <summary>Latched requests to decide on a snapshot that is taken now; then <see cref="TxnScheduler.Decided"/>.</summary>
+    /// <summary>
+    /// Latched requests to decide on a snapshot that is taken now; then <see cref="TxnScheduler.Decided"/>.
+    /// </summary>
     public List<DecisionTask> Decisions { get; } = [];
 
     /// <summary>What the region's transactions need from PD; null if they need nothing.</summary>
@@ -53,8 +58,8 @@ internal sealed class PeerOutput
     public SnapshotRequest[] SnapshotRequests { get; set; } = [];
 
     /// <summary>
-    /// An announced snapshot whose data has to be pulled from the sender's store; then <see cref="Peer.SnapshotStaged"/>, or
-    /// <see cref="Peer.SnapshotPullFailed"/>.
+    /// An announced snapshot whose data has to be pulled from the sender's store; then
+    /// <see cref="Peer.SnapshotStaged"/>, or <see cref="Peer.SnapshotPullFailed"/>.
     /// </summary>
     public RaftMessage? PullSnapshot { get; set; }
 
@@ -65,18 +70,20 @@ internal sealed class PeerOutput
     public bool CancelPull { get; set; }
 
     /// <summary>
-    /// A staged snapshot that will not be installed. Its rows have to be deleted; then <see cref="Peer.UnusedSnapshotDeleted"/>, and its
-    /// range is free again.
+    /// A staged snapshot that will not be installed. Its rows have to be deleted; then
+    /// <see cref="Peer.UnusedSnapshotDeleted"/>, and its range is free again.
     /// </summary>
     public RaftMessage? UnusedSnapshot { get; set; }
 
     /// <summary>
-    /// If not null, the data engine has to be synced before a truncation; then <see cref="Peer.DataSynced"/> with this number.
+    /// If not null, the data engine has to be synced before a truncation; then <see cref="Peer.DataSynced"/> with this
+    /// number.
     /// </summary>
     public long? SyncData { get; set; }
 
     /// <summary>
-    /// A truncation of the journal: save its snapshot, delete the events up to the snapshot's number; then <see cref="Peer.Truncated"/>.
+    /// A truncation of the journal: save its snapshot, delete the events up to the snapshot's number; then
+    /// <see cref="Peer.Truncated"/>.
     /// </summary>
     public TruncateTask? Truncate { get; set; }
 
@@ -84,25 +91,32 @@ internal sealed class PeerOutput
     public SplitRequest[] SplitIdsWanted { get; set; } = [];
 
     /// <summary>
-    /// Requested merges for which the other region's state on this store has to be read; then <see cref="PeerMerge.Propose"/>.
+    /// Requested merges for which the other region's state on this store has to be read; then
+    /// <see cref="PeerMerge.Propose"/>.
     /// </summary>
     public MergeRequest[] MergesWanted { get; set; } = [];
 
-    /// <summary>The splits, and the merges of other regions into this one, that were applied here, in their order.</summary>
+    /// <summary>
+    /// The splits, and the merges of other regions into this one, that were applied here, in their order.
+    /// </summary>
     public RangeChange[] RangeChanges { get; set; } = [];
 
     /// <summary>
-    /// If not null, the data engine has to be synced because a merge has been applied; then <see cref="PeerMerge.Stored"/> with this index.
+    /// If not null, the data engine has to be synced because a merge has been applied; then
+    /// <see cref="PeerMerge.Stored"/> with this index.
     /// </summary>
     public ulong? SyncMerge { get; set; }
 
     /// <summary>
-    /// A merge of this region. The states of the region and of the target have to be read from one snapshot of the data engine; then
-    /// <see cref="PeerMerge.Compare"/>.
+    /// A merge of this region. The states of the region and of the target have to be read from one snapshot of the data
+    /// engine; then <see cref="PeerMerge.Compare"/>.
     /// </summary>
     public MergeState? MergeToCompare { get; set; }
 
-    /// <summary>True if the peer was removed from the region: its data and its journal have to be deleted, and a tombstone stays.</summary>
+    /// <summary>
+    /// True if the peer was removed from the region: its data and its journal have to be deleted, and a tombstone
+    /// stays.
+    /// </summary>
     public bool Destroy { get; set; }
 
     /// <summary>

@@ -35,23 +35,27 @@ internal interface IPeerForReads : IPeerView
 /// <summary>
 /// Decides when a peer may serve a read. There are three kinds.
 /// <para>
-/// <b>Reads on the leader.</b> All reads that wait share one read index, which comes from the lease or from a round of heartbeats. A read
-/// is released once that index is applied, and only then is its epoch checked again. A split or change of range that was committed before
-/// the read index is applied by then, so a read is safe even if this leader had not applied the split when the read arrived.
+/// <b>Reads on the leader.</b> All reads that wait share one read index, which comes from the lease or from a round of
+/// heartbeats. A read is released once that index is applied, and only then is its epoch checked again. A split or
+/// change of range that was committed before the read index is applied by then, so a read is safe even if this leader
+/// had not applied the split when the read arrived.
 /// </para>
 /// <para>
-/// <b>Replica reads.</b> A follower or learner asks its leader for a read index, once for all reads that wait, and releases them when it
-/// has applied that index. Its request carries the highest timestamp of these reads. The leader treats it as a read of the whole region
-/// at that timestamp: async and one-phase commits get higher timestamps from then on, and those under way are applied before the replica
-/// reads.
+/// <b>Replica reads.</b> A follower or learner asks its leader for a read index, once for all reads that wait, and
+/// releases them when it has applied that index. Its request carries the highest timestamp of these reads. The leader
+/// treats it as a read of the whole region at that timestamp: async and one-phase commits get higher timestamps from
+/// then on, and those under way are applied before the replica reads.
 /// </para>
 /// <para>
-/// <b>Stale reads</b> are at or below the peer's safe timestamp. No transaction commits there any more, except by entries that this peer
-/// has already applied. So the peer answers by itself, whether it leads or not, even while it hibernates. It ignores locks, because their
-/// transactions commit at later timestamps. For how the safe timestamp advances see <see cref="Stores.SafeTimestamps"/>.
+/// <b>Stale reads</b> are at or below the peer's safe timestamp. No transaction commits there any more, except by
+/// entries that this peer has already applied. So the peer answers by itself, whether it leads or not, even while it
+/// hibernates. It ignores locks, because their transactions commit at later timestamps. For how the safe timestamp
+/// advances see <see cref="Stores.SafeTimestamps"/>.
 /// </para>
 /// </summary>
-/// <param name="random">Draws the first read id. An answer to an earlier incarnation of the peer must match no request of this one.</param>
+/// <param name="random">
+/// Draws the first read id. An answer to an earlier incarnation of the peer must match no request of this one.
+/// </param>
 internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig config, Random random)
 {
     /// <summary>Reads for which no read index has been requested yet.</summary>
@@ -60,13 +64,17 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     /// <summary>Reads that wait for a read index from this peer's Raft node, by read id.</summary>
     private readonly Dictionary<ulong, List<RegionRequest>> _waitingForRaft = [];
 
-    /// <summary>Replica reads that wait for a read index from the leader, by read id. The request is repeated with each tick.</summary>
+    /// <summary>
+    /// Replica reads that wait for a read index from the leader, by read id. The request is repeated with each tick.
+    /// </summary>
     private readonly Dictionary<ulong, List<RegionRequest>> _waitingForLeader = [];
 
     /// <summary>Reads that wait until their read index is applied, ascending by that index.</summary>
     private readonly Queue<(ulong Index, RegionRequest Request)> _waitingForApply = [];
 
-    /// <summary>Reads that wait until their <see cref="RegionRequest.MinAppliedIndex"/> is applied, in no order.</summary>
+    /// <summary>
+    /// Reads that wait until their <see cref="RegionRequest.MinAppliedIndex"/> is applied, in no order.
+    /// </summary>
     private readonly List<RegionRequest> _waitingForMinIndex = [];
 
     private ulong _lastReadId = (ulong)random.NextInt64();
@@ -74,7 +82,9 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     /// <summary>Whether this peer has read as the leader since it last handed out entries to be applied.</summary>
     private bool _hasLeaderRead;
 
-    /// <summary>The number of reads that wait, without latched requests. At most <see cref="PeerConfig.MaxPendingRequests"/>.</summary>
+    /// <summary>
+    /// The number of reads that wait, without latched requests. At most <see cref="PeerConfig.MaxPendingRequests"/>.
+    /// </summary>
     public int Pending { get; private set; }
 
     /// <summary>True if <see cref="RequestReadIndex"/> has something to do.</summary>
@@ -303,7 +313,9 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
         SendReadIndexRequest(_lastReadId, reads);
     }
 
-    /// <summary>Repeats all requests to the leader, because messages get lost. Drops those whose reads have all expired.</summary>
+    /// <summary>
+    /// Repeats all requests to the leader, because messages get lost. Drops those whose reads have all expired.
+    /// </summary>
     public void ResendReadIndexRequests()
     {
         foreach (var (readId, reads) in _waitingForLeader)
@@ -366,7 +378,8 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     private void AnswerFollower(FollowerRead read, ulong readIndex)
     {
         Pending--;
-        // Don't answer after a loss of leadership: the new term may not be durable yet, and the replica asks the next leader.
+        // Don't answer after a loss of leadership: the new term may not be durable yet, and the replica asks the next
+        // leader.
         if (!raft.IsLeader)
             return;
         peer.Send(
@@ -403,8 +416,8 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     }
 
     /// <summary>
-    /// Fails the reads that wait for the leader. This peer has seen a change of leader, so answers may never come, and new entries come
-    /// only from the next leader.
+    /// Fails the reads that wait for the leader. This peer has seen a change of leader, so answers may never come, and
+    /// new entries come only from the next leader.
     /// </summary>
     public void FailReplicaReads()
     {
@@ -435,18 +448,20 @@ internal sealed class PeerReads(IPeerForReads peer, RaftNode raft, PeerConfig co
     }
 
     /// <summary>
-    /// Updates <see cref="Progress"/>. The shell calls this after every change, before it sends anything that depends on the change.
+    /// Updates <see cref="Progress"/>. The shell calls this after every change, before it sends anything that depends
+    /// on the change.
     /// </summary>
     public void PublishProgress() => Progress.Publish(peer.Region, raft.Term, raft.LeaderId, peer.AppliedIndex);
 
     /// <summary>
-    /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit timestamps from PD are above
-    /// it anyway, for transactions whose locks are not applied yet. Does not wake the peer.
+    /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit
+    /// timestamps from PD are above it anyway, for transactions whose locks are not applied yet. Does not wake the
+    /// peer.
     /// </summary>
     /// <param name="timestamp">A timestamp that PD has already issued.</param>
     /// <returns>
-    /// The timestamp at or below which nothing is committed any more while this peer leads, except by transactions whose locks stand when
-    /// the applier receives this timestamp; null if there is no such guarantee.
+    /// The timestamp at or below which nothing is committed any more while this peer leads, except by transactions
+    /// whose locks stand when the applier receives this timestamp; null if there is no such guarantee.
     /// </returns>
     public ulong? Resolve(ulong timestamp) =>
         // Transactions that earlier leaders accepted may still commit at any timestamp.

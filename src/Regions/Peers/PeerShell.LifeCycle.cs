@@ -10,7 +10,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Starts a peer from what the journal and the data engine hold, and destroys a removed one until only its tombstone is left.
+/// Starts a peer from what the journal and the data engine hold, and destroys a removed one until only its tombstone is
+/// left.
 /// </summary>
 internal sealed partial class PeerShell
 {
@@ -37,7 +38,9 @@ internal sealed partial class PeerShell
         _hardState = truncated.HardState;
     }
 
-    /// <summary>Takes an event of the journal. Its entries replace everything in the log from its first entry's index on.</summary>
+    /// <summary>
+    /// Takes an event of the journal. Its entries replace everything in the log from its first entry's index on.
+    /// </summary>
     public void Recover(RaftAdvanced advanced, long sequenceNr)
     {
         _hardState = advanced.HardState;
@@ -51,7 +54,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Starts the peer once the journal is replayed: normally, or by finishing an installation or a destruction that a crash interrupted.
+    /// Starts the peer once the journal is replayed: normally, or by finishing an installation or a destruction that a
+    /// crash interrupted.
     /// </summary>
     public void Start()
     {
@@ -77,7 +81,8 @@ internal sealed partial class PeerShell
         var neverRan = _truncated is null && _hardState is null;
         if (initialized && neverRan && apply!.AppliedIndex != RegionState.InitialLogIndex)
         {
-            // Only a region that has applied nothing yet may have an empty journal. This peer has lost its votes and its log.
+            // Only a region that has applied nothing yet may have an empty journal. This peer has lost its votes and
+            // its log.
             Refuse(
                 $"the data engine has applied entry {apply.AppliedIndex}, but the journal is empty: "
                     + "the directory raft/ may have been lost"
@@ -87,8 +92,8 @@ internal sealed partial class PeerShell
 
         if (!initialized && (_truncated is not null || _recovered.Count > 0 || _hardState is { Commit: > 0 }))
         {
-            // The peer has acknowledged entries that can only be applied to the lost data. If a split of the parent region writes the
-            // region's state again, the next start uses that.
+            // The peer has acknowledged entries that can only be applied to the lost data. If a split of the parent
+            // region writes the region's state again, the next start uses that.
             Refuse(
                 $"the journal has entries up to {(_recovered.Count > 0 ? _recovered[^1].Index : _hardState?.Commit)}, "
                     + "but the data engine has no such region: the directory data/ may have been lost"
@@ -188,7 +193,9 @@ internal sealed partial class PeerShell
         return true;
     }
 
-    /// <summary>Returns whether the message is for a newer peer on this store. The region has then removed this one.</summary>
+    /// <summary>
+    /// Returns whether the message is for a newer peer on this store. The region has then removed this one.
+    /// </summary>
     private bool IsForSuccessor(RaftMessage message) =>
         message.ToPeer is { } to
         && to.StoreId == _start.Self.StoreId
@@ -201,9 +208,9 @@ internal sealed partial class PeerShell
     // ---- an interrupted installation
 
     /// <summary>
-    /// Finishes an installation that a crash interrupted after its record was written: resets the journal again, then installs the rows.
-    /// The record is certainly durable. A store that opens finds only durable records, and a failed peer's record is synced before the peer
-    /// starts again (<see cref="PeerStates.ReadFailedPeer"/>).
+    /// Finishes an installation that a crash interrupted after its record was written: resets the journal again, then
+    /// installs the rows. The record is certainly durable. A store that opens finds only durable records, and a failed
+    /// peer's record is synced before the peer starts again (<see cref="PeerStates.ReadFailedPeer"/>).
     /// </summary>
     private void FinishInterruptedInstall()
     {
@@ -261,8 +268,8 @@ internal sealed partial class PeerShell
     // ---- destruction
 
     /// <summary>
-    /// Begins to destroy a peer that was removed from the region. First the applier gives the region up, then the tombstone becomes
-    /// durable, then everything else is deleted.
+    /// Begins to destroy a peer that was removed from the region. First the applier gives the region up, then the
+    /// tombstone becomes durable, then everything else is deleted.
     /// </summary>
     private void BeginDestroy()
     {
@@ -292,7 +299,8 @@ internal sealed partial class PeerShell
                 _host.Events.PeerDestroyed(_start.RegionId, _start.Self.Id);
                 if (!HadData(_tombstone!.Region))
                     _host.Ranges.CancelReservation(_start.RegionId);
-                // The target of a merge takes the range over. If its peer hasn't done so yet, no other region may use the range meanwhile.
+                // The target of a merge takes the range over. If its peer hasn't done so yet, no other region may use
+                // the range meanwhile.
                 else if (!RegionState.IsMerged(_tombstone))
                     _host.Ranges.Release(_start.RegionId);
                 _host.PeerDestroyed(_tombstone.Region);
@@ -348,14 +356,15 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Returns whether the peer ever had data: only then does its region have an epoch. A peer without data needs no tombstone, because it
-    /// never voted. If the store has data of the region, it belongs to another peer, which a split has created meanwhile.
+    /// Returns whether the peer ever had data: only then does its region have an epoch. A peer without data needs no
+    /// tombstone, because it never voted. If the store has data of the region, it belongs to another peer, which a
+    /// split has created meanwhile.
     /// </summary>
     private static bool HadData(Region tombstone) => tombstone.RegionEpoch is not null;
 
     /// <summary>
-    /// Deletes the journal, once no write of this peer to the journal or to the snapshot store is in flight. A later write would stay there
-    /// for ever.
+    /// Deletes the journal, once no write of this peer to the journal or to the snapshot store is in flight. A later
+    /// write would stay there for ever.
     /// </summary>
     private void PurgeJournal()
     {
@@ -366,7 +375,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Deletes the record of the applied index, the last step of a destruction. Called when <see cref="IPeerHost.PurgeJournal"/> is done.
+    /// Deletes the record of the applied index, the last step of a destruction. Called when
+    /// <see cref="IPeerHost.PurgeJournal"/> is done.
     /// </summary>
     public void JournalPurged()
     {

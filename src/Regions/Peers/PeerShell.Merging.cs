@@ -102,8 +102,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Carries out the splits and merges that were applied just before this peer stopped applying. They have happened, whatever happens to
-    /// this peer.
+    /// Carries out the splits and merges that were applied just before this peer stopped applying. They have happened,
+    /// whatever happens to this peer.
     /// </summary>
     private void FinishRangeChanges(PeerMessage.Applied last)
     {

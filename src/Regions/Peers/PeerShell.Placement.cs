@@ -5,7 +5,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>Carries out splits and exchanges messages with PD: heartbeats, ids for splits, reports of finished splits.</summary>
+/// <summary>
+/// Carries out splits and exchanges messages with PD: heartbeats, ids for splits, reports of finished splits.
+/// </summary>
 internal sealed partial class PeerShell
 {
     private readonly Queue<SplitRequest> _splitsAtPd = new();
@@ -38,8 +40,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Sends a heartbeat to PD if it is due. All leaders of a store are due at about the same time, so that few messages carry
-    /// their heartbeats.
+    /// Sends a heartbeat to PD if it is due. All leaders of a store are due at about the same time, so that few
+    /// messages carry their heartbeats.
     /// </summary>
     private void SendHeartbeatIfDue(TimeSpan now)
     {
@@ -68,11 +70,14 @@ internal sealed partial class PeerShell
             LeaderId = _peer.Self.Id,
             Term = _peer.Term,
             PendingPeerIds = { _peer.PendingPeers.Select(p => p.Id) },
-            // PD limits moves by the region's size, so it must not take an unknown size for 0. It keeps the last one that it knows.
+            // PD limits moves by the region's size, so it must not take an unknown size for 0. It keeps the last one
+            // that it knows.
             Statistics = _size.IsKnown ? SizeStatistics() : null,
         };
 
-    /// <summary>Returns whether a peer that was last reported as pending has caught up. PD may be waiting for that.</summary>
+    /// <summary>
+    /// Returns whether a peer that was last reported as pending has caught up. PD may be waiting for that.
+    /// </summary>
     private bool HasCaughtUp()
     {
         if (_reportedPending.Count == 0)
@@ -81,7 +86,9 @@ internal sealed partial class PeerShell
         return _reportedPending.Any(p => pending.All(q => q.Id != p.Id));
     }
 
-    /// <summary>Carries out a step that PD wants. A step that is refused or lost is not repeated here: PD decides again.</summary>
+    /// <summary>
+    /// Carries out a step that PD wants. A step that is refused or lost is not repeated here: PD decides again.
+    /// </summary>
     private void RunPdStep(RegionHeartbeatResponse response)
     {
         if (response.Header?.Error is not null || response.Header?.ClusterId != _host.ClusterId)
@@ -249,7 +256,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Gives up a split for which PD has not sent ids in time. Ids that PD may have assigned stay unused, which does no harm.
+    /// Gives up a split for which PD has not sent ids in time. Ids that PD may have assigned stay unused, which does no
+    /// harm.
     /// </summary>
     private void ExpireSplits(TimeSpan now)
     {

@@ -7,9 +7,10 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Makes and installs snapshots, and resets or truncates the journal. An installation has these steps and can be resumed after each of them
-/// (fail points in <see cref="RegionFailPoints"/> and <see cref="Storage.FailPoints"/>): the applier gives the region up → state Applying
-/// is recorded and synced → the journal is reset → the rows are ingested and the state is Normal again.
+/// Makes and installs snapshots, and resets or truncates the journal. An installation has these steps and can be
+/// resumed after each of them (fail points in <see cref="RegionFailPoints"/> and <see cref="Storage.FailPoints"/>): the
+/// applier gives the region up → state Applying is recorded and synced → the journal is reset → the rows are ingested
+/// and the state is Normal again.
 /// </summary>
 internal sealed partial class PeerShell
 {
@@ -61,8 +62,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Passes finished snapshots on to the peer. A snapshot may contain entries that the peer doesn't know to be applied yet; it then waits
-    /// until the applier has reported them.
+    /// Passes finished snapshots on to the peer. A snapshot may contain entries that the peer doesn't know to be
+    /// applied yet; it then waits until the applier has reported them.
     /// </summary>
     private void OfferSnapshots()
     {
@@ -77,8 +78,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Pulls the rows of an announced snapshot from the sender's store. If the range overlaps with another region on this store, nothing is
-    /// pulled, and the leader tries again later.
+    /// Pulls the rows of an announced snapshot from the sender's store. If the range overlaps with another region on
+    /// this store, nothing is pulled, and the leader tries again later.
     /// </summary>
     private void PullSnapshot(RaftMessage announcement)
     {
@@ -141,8 +142,8 @@ internal sealed partial class PeerShell
             case InstallRecorded:
                 _failPoints.Hit(RegionFailPoints.InstallRecorded);
                 _isInstallRecorded = true;
-                // Wait for a truncation that is under way. Its answers could be mistaken for those of the reset, because both may have the
-                // same sequence number.
+                // Wait for a truncation that is under way. Its answers could be mistaken for those of the reset,
+                // because both may have the same sequence number.
                 if (_truncate is null)
                     ResetJournal(install.Record);
                 return true;
@@ -218,8 +219,8 @@ internal sealed partial class PeerShell
     // ---- the journal's snapshot
 
     /// <summary>
-    /// Replaces the whole journal by a snapshot of hard state and truncated (index, term). The snapshot gets the last sequence number that
-    /// was handed out: no write is in flight, and none of the events is kept.
+    /// Replaces the whole journal by a snapshot of hard state and truncated (index, term). The snapshot gets the last
+    /// sequence number that was handed out: no write is in flight, and none of the events is kept.
     /// </summary>
     private void ResetJournal(ApplyingSnapshot record)
     {
@@ -235,7 +236,9 @@ internal sealed partial class PeerShell
         );
     }
 
-    /// <summary>Carries out a truncation: saves the journal's snapshot, then deletes the events that it covers.</summary>
+    /// <summary>
+    /// Carries out a truncation: saves the journal's snapshot, then deletes the events that it covers.
+    /// </summary>
     private void Truncate(TruncateTask task)
     {
         if (task.SequenceNr <= 0)
@@ -306,7 +309,8 @@ internal sealed partial class PeerShell
     }
 
     /// <param name="failure">
-    /// The error, if the truncation failed. It does no harm: the log keeps the events, and the next truncation deletes them.
+    /// The error, if the truncation failed. It does no harm: the log keeps the events, and the next truncation deletes
+    /// them.
     /// </param>
     private void EndTruncation(Exception? failure)
     {

@@ -9,7 +9,9 @@ using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Regions.Peers;
 
-/// <summary>Measures the size and the load of the region, reports them to PD, and splits the region if one of them is too high.</summary>
+/// <summary>
+/// Measures the size and the load of the region, reports them to PD, and splits the region if one of them is too high.
+/// </summary>
 internal sealed partial class PeerShell
 {
     private readonly RegionLoad _load;

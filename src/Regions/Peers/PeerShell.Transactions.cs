@@ -8,14 +8,15 @@ using TiKvActors.Regions.Scheduler;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Gets from PD what transactions need: a timestamp above all earlier reads, and the detection of deadlocks across regions.
+/// Gets from PD what transactions need: a timestamp above all earlier reads, and the detection of deadlocks across
+/// regions.
 /// </summary>
 internal sealed partial class PeerShell
 {
     private static readonly TimeSpan TimestampTimeout = TimeSpan.FromSeconds(1);
 
-    // PD's answer repeats how many timestamps were requested. Successive requests ask for different numbers, so that a late answer is not
-    // mistaken for the expected one.
+    // PD's answer repeats how many timestamps were requested. Successive requests ask for different numbers, so that a
+    // late answer is not mistaken for the expected one.
     private const uint DistinctCounts = 1000;
 
     private TimeSpan? _timestampAskedAt;
@@ -33,8 +34,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Asks PD for a timestamp, unless a request is already under way. If no answer comes within <see cref="TimestampTimeout"/>, the next
-    /// call asks again.
+    /// Asks PD for a timestamp, unless a request is already under way. If no answer comes within
+    /// <see cref="TimestampTimeout"/>, the next call asks again.
     /// </summary>
     private void AskForTimestamp()
     {

@@ -12,10 +12,11 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Determines the order of everything around one <see cref="Peer"/>. It passes messages in and takes one <see cref="PeerOutput"/> for many
-/// of them. Then it has the output persisted, sent, applied and read, and takes installation, truncation and destruction step by step, with
-/// a fail point between any two steps. The <see cref="Peer"/> makes the decisions about Raft and the region, and the host does the work.
-/// Single-threaded, deterministic.
+/// Determines the order of everything around one <see cref="Peer"/>. It passes messages in and takes one
+/// <see cref="PeerOutput"/> for many of them. Then it has the output persisted, sent, applied and read, and takes
+/// installation, truncation and destruction step by step, with a fail point between any two steps. The
+/// <see cref="Peer"/> makes the decisions about Raft and the region, and the host does the work. Single-threaded,
+/// deterministic.
 /// <code>
 ///   Recovering ──► Running ◄──► Installing (a snapshot)
 ///       │             │
@@ -299,7 +300,8 @@ internal sealed partial class PeerShell
         };
 
     /// <summary>
-    /// Tells the store when the peer falls asleep or wakes up. The store wakes it if another store is lost, and sends its heartbeats to PD.
+    /// Tells the store when the peer falls asleep or wakes up. The store wakes it if another store is lost, and sends
+    /// its heartbeats to PD.
     /// </summary>
     private void ReportSleep()
     {
@@ -478,8 +480,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Begins to hand over the leadership. Only a running peer can lead, or one that will campaign as soon as it runs; every other peer
-    /// reports at once that it is done.
+    /// Begins to hand over the leadership. Only a running peer can lead, or one that will campaign as soon as it runs;
+    /// every other peer reports at once that it is done.
     /// </summary>
     private void BeginHandOver()
     {
@@ -553,7 +555,9 @@ internal sealed partial class PeerShell
             OnReadFailed(broken);
     }
 
-    /// <summary>Lets another replica serve the clients. This one keeps its vote, because its log is not affected.</summary>
+    /// <summary>
+    /// Lets another replica serve the clients. This one keeps its vote, because its log is not affected.
+    /// </summary>
     private void OnReadFailed(Exception cause)
     {
         _host.Counters.AddFailedRead();
@@ -561,7 +565,9 @@ internal sealed partial class PeerShell
         _peer.StepAside(_host.Now);
     }
 
-    /// <summary>Has the replica replaced if the error comes from a damaged file. Other errors of the disk may pass.</summary>
+    /// <summary>
+    /// Has the replica replaced if the error comes from a damaged file. Other errors of the disk may pass.
+    /// </summary>
     public void ReportIfDamage(Exception? cause)
     {
         if (DiskErrors.IsLocalDamage(cause) && _phase != Phase.Destroying)
@@ -587,8 +593,8 @@ internal sealed partial class PeerShell
     }
 
     /// <summary>
-    /// Returns the wanted entries from the events of a <see cref="LogReadTask"/>. Each event overwrites the log from its own first
-    /// entry on.
+    /// Returns the wanted entries from the events of a <see cref="LogReadTask"/>. Each event overwrites the log from
+    /// its own first entry on.
     /// </summary>
     public static List<Entry> ReadEntries(IEnumerable<RaftAdvanced> events, Raft.LogRead wanted)
     {

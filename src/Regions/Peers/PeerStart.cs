@@ -7,7 +7,9 @@ namespace TiKvActors.Regions.Peers;
 /// <param name="State">Null for an uninitialised peer.</param>
 /// <param name="Apply">Null for an uninitialised peer.</param>
 /// <param name="Applying">The installation that a crash interrupted, if the state is Applying.</param>
-/// <param name="Campaign">True for a new peer of a split on the store that led the parent region: it campaigns at once.</param>
+/// <param name="Campaign">
+/// True for a new peer of a split on the store that led the parent region: it campaigns at once.
+/// </param>
 internal sealed record PeerStart(
     ulong RegionId,
     MetaPeer Self,

@@ -5,18 +5,23 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Answers gets and decides writes on their peer's thread if their keys are in memory, which costs less than waking a reader. The peers of
-/// a store share one instance. Thread-safe.
+/// Answers gets and decides writes on their peer's thread if their keys are in memory, which costs less than waking a
+/// reader. The peers of a store share one instance. Thread-safe.
 /// </summary>
-/// <param name="memorySnapshot">Takes a snapshot of the data engine that throws an exception instead of reading from the disk.</param>
+/// <param name="memorySnapshot">
+/// Takes a snapshot of the data engine that throws an exception instead of reading from the disk.
+/// </param>
 internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicClock clock)
 {
-    /// <summary>The most reads, and the most bytes, that a peer answers at a time. Readers answer the rest, on other cores.</summary>
+    /// <summary>
+    /// The most reads, and the most bytes, that a peer answers at a time. Readers answer the rest, on other cores.
+    /// </summary>
     public const int MaxReads = 64,
         MaxBytes = 256 << 10;
 
     /// <summary>
-    /// The number of calls that leave all gets to the readers after a key was not in memory. Each such miss costs an exception.
+    /// The number of calls that leave all gets to the readers after a key was not in memory. Each such miss costs an
+    /// exception.
     /// </summary>
     public const int CallsAfterMiss = 64;
 
@@ -52,7 +57,8 @@ internal sealed class QuickReads(Func<IDataSnapshot> memorySnapshot, MonotonicCl
     }
 
     /// <summary>
-    /// Decides writes that depend on what they read. They are proposed sooner than through a reader, so more of them share an entry.
+    /// Decides writes that depend on what they read. They are proposed sooner than through a reader, so more of them
+    /// share an entry.
     /// </summary>
     /// <param name="decided">The message for the peer; null if nothing was decided.</param>
     /// <returns>The requests that are left for a reader.</returns>

@@ -47,8 +47,8 @@ internal static class RequestReader
             return;
         }
 
-        // A follower's appliers may be ahead of its peer, and have written rows of an import that the peer doesn't know of yet. Reads at a
-        // timestamp don't see these rows.
+        // A follower's appliers may be ahead of its peer, and have written rows of an import that the peer doesn't know
+        // of yet. Reads at a timestamp don't see these rows.
         if (
             task.Request is { Context.ReplicaRead: true, ReadTs: 0 or ulong.MaxValue }
             && snapshot.ReadRegionState(task.Region.Id)?.Region is { IsImporting: true } stored

@@ -5,11 +5,12 @@ using TiKvActors.Raft;
 namespace TiKvActors.Regions.Peers;
 
 /// <summary>
-/// Lets a follower in another site get its snapshot from a replica in its own site, the delegate. The leader polls the delegate, which
-/// makes a snapshot and says what has become of it. The leader announces that snapshot as its own, and names the store that has the rows.
+/// Lets a follower in another site get its snapshot from a replica in its own site, the delegate. The leader polls the
+/// delegate, which makes a snapshot and says what has become of it. The leader announces that snapshot as its own, and
+/// names the store that has the rows.
 /// <para>
-/// The snapshot's index is at least what the leader had applied when it asked, and at most what it has applied when it announces. So the
-/// leader could have made the same snapshot itself. It does so after any failure of the delegate.
+/// The snapshot's index is at least what the leader had applied when it asked, and at most what it has applied when it
+/// announces. So the leader could have made the same snapshot itself. It does so after any failure of the delegate.
 /// </para>
 /// </summary>
 /// <param name="provide">Passes a snapshot for a follower, with its region and index, to Raft.</param>
@@ -20,7 +21,9 @@ internal sealed class SnapshotDelegates(
     Action<ulong, Region?, ulong> provide
 )
 {
-    /// <summary>The number of election timeouts for which the leader waits for an offer, and then for each sign of life.</summary>
+    /// <summary>
+    /// The number of election timeouts for which the leader waits for an offer, and then for each sign of life.
+    /// </summary>
     private const int PatienceTimeouts = 3;
 
     /// <summary>What a leader has asked for, by the follower's id.</summary>
@@ -174,7 +177,9 @@ internal sealed class SnapshotDelegates(
             request.WaitedTicks = 0;
     }
 
-    /// <summary>The request stays until the follower has caught up, so that its next snapshot is not delegated.</summary>
+    /// <summary>
+    /// The request stays until the follower has caught up, so that its next snapshot is not delegated.
+    /// </summary>
     private void End(Request request, bool delivered)
     {
         request.HasEnded = true;

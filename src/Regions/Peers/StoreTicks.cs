@@ -9,7 +9,8 @@ internal sealed class StoreTicks(TimeSpan interval)
     public long Count => Volatile.Read(ref _count);
 
     /// <summary>
-    /// Counts a tick, unless it comes right after the last one. Ticks queue up while a store is blocked, and only one of them counts.
+    /// Counts a tick, unless it comes right after the last one. Ticks queue up while a store is blocked, and only one
+    /// of them counts.
     /// </summary>
     /// <returns>False if the tick does not count.</returns>
     public bool Advance(TimeSpan now)

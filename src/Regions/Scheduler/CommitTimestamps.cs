@@ -4,11 +4,12 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// Chooses the timestamps of async commits and one-phase commits, above every timestamp at which the region was read. A later read at a
-/// higher timestamp waits until these commits are applied. All of this happens on the peer's thread, so that no read can slip in between.
-/// Reads that earlier leaders served are covered by a timestamp that PD issues after this peer has begun to lead. Until the peer has it,
-/// such transactions wait (<see cref="TimestampWaits"/>). They fall back to two-phase commit after a read far ahead of PD's clock, which
-/// comes from a client with a wrong clock: the next leader's timestamp from PD might be below the commits that follow such a read.
+/// Chooses the timestamps of async commits and one-phase commits, above every timestamp at which the region was read. A
+/// later read at a higher timestamp waits until these commits are applied. All of this happens on the peer's thread, so
+/// that no read can slip in between. Reads that earlier leaders served are covered by a timestamp that PD issues after
+/// this peer has begun to lead. Until the peer has it, such transactions wait (<see cref="TimestampWaits"/>). They fall
+/// back to two-phase commit after a read far ahead of PD's clock, which comes from a client with a wrong clock: the
+/// next leader's timestamp from PD might be below the commits that follow such a read.
 /// </summary>
 internal sealed class CommitTimestamps(PeerConfig config)
 {
@@ -20,7 +21,9 @@ internal sealed class CommitTimestamps(PeerConfig config)
     /// <summary>The last timestamp that PD has issued for this term, and when this peer received it.</summary>
     private (ulong Timestamp, TimeSpan At) _issued;
 
-    /// <returns>The highest timestamp at which the region was ever read; null if a new timestamp from PD is needed to know it.</returns>
+    /// <returns>
+    /// The highest timestamp at which the region was ever read; null if a new timestamp from PD is needed to know it.
+    /// </returns>
     public ulong? HighestReadTs(ulong term, TimeSpan now) =>
         _termOfKnownReads == term && _highestReadTs <= ReadTsLimit(_issued.Timestamp, now - _issued.At)
             ? _highestReadTs
@@ -29,7 +32,9 @@ internal sealed class CommitTimestamps(PeerConfig config)
     /// <returns>What the leader knows of write records; null until PD has issued a timestamp for the term.</returns>
     public KnownWrites? KnownWritesIn(ulong term) => _termOfKnownReads == term ? _knownWrites : null;
 
-    /// <param name="term">The current term, in which this peer already led when it asked PD for <paramref name="timestamp"/>.</param>
+    /// <param name="term">
+    /// The current term, in which this peer already led when it asked PD for <paramref name="timestamp"/>.
+    /// </param>
     public void Issued(ulong term, ulong timestamp, TimeSpan now)
     {
         if (_termOfKnownReads != term)
@@ -40,8 +45,8 @@ internal sealed class CommitTimestamps(PeerConfig config)
     }
 
     /// <returns>
-    /// The highest read timestamp above which this peer still chooses commit timestamps, when <paramref name="passed"/> has gone by since
-    /// PD issued <paramref name="timestamp"/>.
+    /// The highest read timestamp above which this peer still chooses commit timestamps, when <paramref name="passed"/>
+    /// has gone by since PD issued <paramref name="timestamp"/>.
     /// </returns>
     private ulong ReadTsLimit(ulong timestamp, TimeSpan passed) =>
         timestamp + (ulong)TimestampLayout.Compose((long)(passed + config.MaxReadAhead).TotalMilliseconds, 0);
@@ -54,7 +59,8 @@ internal sealed class CommitTimestamps(PeerConfig config)
     }
 
     /// <summary>
-    /// Forgets what is known of earlier reads and writes, because the region now has keys that other leaders have served.
+    /// Forgets what is known of earlier reads and writes, because the region now has keys that other leaders have
+    /// served.
     /// </summary>
     public void Forget()
     {
@@ -77,8 +83,8 @@ internal sealed class CommitTimestamps(PeerConfig config)
     }
 
     /// <summary>
-    /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit timestamps from PD are above
-    /// it anyway, for transactions whose locks are not applied yet.
+    /// Makes this leader choose only commit timestamps above <paramref name="timestamp"/> from now on. Commit
+    /// timestamps from PD are above it anyway, for transactions whose locks are not applied yet.
     /// </summary>
     /// <returns>The timestamp at or below which none of the commits under way commits.</returns>
     public ulong Resolve(ulong timestamp)

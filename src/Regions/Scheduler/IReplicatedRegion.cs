@@ -7,8 +7,8 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// What a region's <see cref="TxnScheduler"/> needs from the region's replication. A method may call the scheduler back before it returns,
-/// for example because a proposal is refused.
+/// What a region's <see cref="TxnScheduler"/> needs from the region's replication. A method may call the scheduler back
+/// before it returns, for example because a proposal is refused.
 /// </summary>
 internal interface IReplicatedRegion
 {
@@ -22,18 +22,21 @@ internal interface IReplicatedRegion
     /// <summary>True while the leadership is being transferred. Proposals are refused meanwhile.</summary>
     bool IsTransferring { get; }
 
-    /// <summary>True from the proposal of a split, or of a merge into another region, until it is applied or refused.</summary>
+    /// <summary>
+    /// True from the proposal of a split, or of a merge into another region, until it is applied or refused.
+    /// </summary>
     bool IsSplitting { get; }
 
     /// <summary>
-    /// Waits for a read index. Then <see cref="TxnScheduler.Prepare(LatchedRequest)"/>, or <see cref="TxnScheduler.EndStep"/> with
-    /// an error.
+    /// Waits for a read index. Then <see cref="TxnScheduler.Prepare(LatchedRequest)"/>, or
+    /// <see cref="TxnScheduler.EndStep"/> with an error.
     /// </summary>
     void Read(LatchedRequest request);
 
     /// <summary>
-    /// Adds the writes of a step to the open batch, which becomes the next entry. The request's <see cref="RegionRequest.MinAppliedIndex"/>
-    /// is 0 until that entry is in the log, and its index from then on. Then <see cref="TxnScheduler.EndStep"/>.
+    /// Adds the writes of a step to the open batch, which becomes the next entry. The request's
+    /// <see cref="RegionRequest.MinAppliedIndex"/> is 0 until that entry is in the log, and its index from then on.
+    /// Then <see cref="TxnScheduler.EndStep"/>.
     /// </summary>
     void Write(LatchedRequest request, LatchedStep.Write step);
 
@@ -47,7 +50,8 @@ internal interface IReplicatedRegion
     void ProposeOpenBatch();
 
     /// <summary>
-    /// Proposes a command as an entry of its own. Then <see cref="TxnScheduler.EndStep"/> or <see cref="TxnScheduler.EndTransfer"/>.
+    /// Proposes a command as an entry of its own. Then <see cref="TxnScheduler.EndStep"/> or
+    /// <see cref="TxnScheduler.EndTransfer"/>.
     /// </summary>
     /// <param name="term">The term in which the command was decided. In any other term it is refused.</param>
     void Propose(RegionRequest request, RaftCmdRequest command, ulong term);

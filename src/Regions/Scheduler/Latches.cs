@@ -4,9 +4,9 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// In-memory latches on keys and key ranges. Unlike locks, they are never persisted. A holder queues for everything that it needs at once,
-/// in the order of arrival, so that latches cannot deadlock. A range has to be compared with all holders,
-/// so ranges are only for rare requests.
+/// In-memory latches on keys and key ranges. Unlike locks, they are never persisted. A holder queues for everything
+/// that it needs at once, in the order of arrival, so that latches cannot deadlock. A range has to be compared with all
+/// holders, so ranges are only for rare requests.
 /// </summary>
 internal sealed class Latches<T>
     where T : class
@@ -23,10 +23,12 @@ internal sealed class Latches<T>
         _rangeHolders.Any(h => h.Overlaps(range)) || _queues.Keys.Any(range.Contains);
 
     /// <param name="isNext">
-    /// True to go before all holders that wait. This takes effect only if the owner needs a single key and no ranges are held: overtaking
-    /// in several queues could cause a deadlock.
+    /// True to go before all holders that wait. This takes effect only if the owner needs a single key and no ranges
+    /// are held: overtaking in several queues could cause a deadlock.
     /// </param>
-    /// <returns>True if the owner may go on at once; false if it waits and a later <see cref="Release"/> will return it.</returns>
+    /// <returns>
+    /// True if the owner may go on at once; false if it waits and a later <see cref="Release"/> will return it.
+    /// </returns>
     public bool Acquire(
         T owner,
         IEnumerable<ByteString> keys,
@@ -123,7 +125,9 @@ internal sealed class Latches<T>
         /// <summary>The holders that wait for this one because one of the two has latched a range.</summary>
         public List<Holder> Followers { get; } = [];
 
-        /// <summary>The number of queues that this holder does not head yet, plus the number of holders that it follows.</summary>
+        /// <summary>
+        /// The number of queues that this holder does not head yet, plus the number of holders that it follows.
+        /// </summary>
         public int Waiting { get; set; }
 
         public bool Contains(ByteString key) => Ranges.Any(r => r.Contains(key));

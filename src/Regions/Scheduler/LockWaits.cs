@@ -3,8 +3,8 @@ using Google.Protobuf;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// The requests of one region that wait for locks of other transactions, by key. The oldest transaction is woken first, so that none
-/// starves: a transaction that begins again instead of waiting gets a later start timestamp.
+/// The requests of one region that wait for locks of other transactions, by key. The oldest transaction is woken first,
+/// so that none starves: a transaction that begins again instead of waiting gets a later start timestamp.
 /// </summary>
 internal sealed class LockWaits
 {
@@ -35,8 +35,12 @@ internal sealed class LockWaits
     /// <summary>Removes and returns the wait of the oldest transaction that waits for the key.</summary>
     public LockWait? TakeOldest(ByteString key) => _byKey.TryGetValue(key, out var queue) ? Remove(queue.Min!) : null;
 
-    /// <summary>Notes that the transaction with the start timestamp <paramref name="lockTs"/> now holds the lock on the key.</summary>
-    /// <returns>All waits for the key, the oldest transaction first; empty if they were known to wait for this transaction.</returns>
+    /// <summary>
+    /// Notes that the transaction with the start timestamp <paramref name="lockTs"/> now holds the lock on the key.
+    /// </summary>
+    /// <returns>
+    /// All waits for the key, the oldest transaction first; empty if they were known to wait for this transaction.
+    /// </returns>
     public IReadOnlyList<LockWait> ChangeOwner(ByteString key, ulong lockTs)
     {
         if (!_byKey.TryGetValue(key, out var queue) || queue.All(w => w.LockTs == lockTs))

@@ -10,8 +10,9 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// The pessimistic locks that a leader keeps in memory, so that taking a lock costs no log entry. They are valid in one term only: another
-/// leader may have given the keys to other transactions. So each method gets the current term, and drops the locks of an earlier one.
+/// The pessimistic locks that a leader keeps in memory, so that taking a lock costs no log entry. They are valid in one
+/// term only: another leader may have given the keys to other transactions. So each method gets the current term, and
+/// drops the locks of an earlier one.
 /// </summary>
 internal sealed class MemoryLocks(PeerConfig config)
 {
@@ -24,7 +25,9 @@ internal sealed class MemoryLocks(PeerConfig config)
         LockRecord
     >.Empty;
 
-    /// <summary>The dictionary is replaced, never modified: readers on other threads go on with the one that they were given.</summary>
+    /// <summary>
+    /// The dictionary is replaced, never modified: readers on other threads go on with the one that they were given.
+    /// </summary>
     private ImmutableDictionary<ByteString, LockRecord> _locks = _noLocks;
     private ulong _term;
     private long _bytes;
@@ -42,7 +45,9 @@ internal sealed class MemoryLocks(PeerConfig config)
         return _locks;
     }
 
-    /// <returns>False if the locks have to be replicated: a key has a lock in the rows, or there is not enough memory.</returns>
+    /// <returns>
+    /// False if the locks have to be replicated: a key has a lock in the rows, or there is not enough memory.
+    /// </returns>
     public bool TryTake(IReadOnlyList<TakenLock> taken, ulong term)
     {
         var locks = In(term).ToBuilder();

@@ -5,8 +5,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// The locks in the region's rows that the leader has written in its current term. Most commits find their locks here, without a read. Once
-/// the leader knows that the region has no other locks, all other keys are known to be unlocked.
+/// The locks in the region's rows that the leader has written in its current term. Most commits find their locks here,
+/// without a read. Once the leader knows that the region has no other locks, all other keys are known to be unlocked.
 /// </summary>
 internal sealed class OwnLocks
 {
@@ -26,7 +26,8 @@ internal sealed class OwnLocks
     }
 
     /// <summary>
-    /// Takes over the locks that a step writes or deletes. The step is certain to be applied, and its keys are still latched.
+    /// Takes over the locks that a step writes or deletes. The step is certain to be applied, and its keys are still
+    /// latched.
     /// </summary>
     public void Record(LatchedStep.Write written)
     {
@@ -39,7 +40,8 @@ internal sealed class OwnLocks
     }
 
     /// <param name="inRows">
-    /// The number of locks in the region's rows, including everything that was passed to <see cref="Record"/>; null if it is unknown.
+    /// The number of locks in the region's rows, including everything that was passed to <see cref="Record"/>; null if
+    /// it is unknown.
     /// </param>
     public void Compare(int? inRows)
     {

@@ -1,8 +1,9 @@
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// The range deletions that have latched their range and are not applied yet. Each gets a timestamp that PD issues after that, and the
-/// region's safe timestamp stands still meanwhile. So a deletion is ordered among the commits as a transaction would be.
+/// The range deletions that have latched their range and are not applied yet. Each gets a timestamp that PD issues
+/// after that, and the region's safe timestamp stands still meanwhile. So a deletion is ordered among the commits as a
+/// transaction would be.
 /// </summary>
 internal sealed class PendingErasures
 {
@@ -28,14 +29,18 @@ internal sealed class PendingErasures
     /// <summary>Notes that a deletion was applied or has failed.</summary>
     public void Remove(EraseRequest request) => _all.Remove(request);
 
-    /// <summary>Returns the first deletion that waits for a timestamp; null if there is none. It stays pending.</summary>
+    /// <summary>
+    /// Returns the first deletion that waits for a timestamp; null if there is none. It stays pending.
+    /// </summary>
     public EraseRequest? TakeNextUnstamped()
     {
         _waitingSince = null;
         return _unstamped.TryDequeue(out var next) ? next : null;
     }
 
-    /// <summary>Returns the deletions that wait for a timestamp, if PD has been silent for too long. They stay pending.</summary>
+    /// <summary>
+    /// Returns the deletions that wait for a timestamp, if PD has been silent for too long. They stay pending.
+    /// </summary>
     public IReadOnlyList<EraseRequest> TakeExpired(TimeSpan now)
     {
         if (!HasUnstamped)

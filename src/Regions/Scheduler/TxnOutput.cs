@@ -11,8 +11,8 @@ internal sealed class TxnOutput
     public List<LockWait> EndedLockWaits { get; } = [];
 
     /// <summary>
-    /// True if PD should be asked for a timestamp; then <see cref="TxnScheduler.TimestampIssued"/>. It is set again as long as a timestamp
-    /// is needed.
+    /// True if PD should be asked for a timestamp; then <see cref="TxnScheduler.TimestampIssued"/>. It is set again as
+    /// long as a timestamp is needed.
     /// </summary>
     public bool WantsTimestamp { get; set; }
 
@@ -21,8 +21,8 @@ internal sealed class TxnOutput
 }
 
 /// <param name="Region">
-/// The region at the moment when the read was found to be linearizable. Its range bounds scans, and its safe point bounds the timestamps
-/// that may be read.
+/// The region at the moment when the read was found to be linearizable. Its range bounds scans, and its safe point
+/// bounds the timestamps that may be read.
 /// </param>
 internal readonly record struct ReadTask(ReadRequest Request, Region Region);
 

@@ -5,9 +5,9 @@ using TiKvActors.Regions.Monitoring.Requests;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// Lets requests of pessimistic transactions wait for locks. A waiting request holds no latch. When the lock is released, the oldest
-/// transaction decides again; if it leaves the key unlocked, the next one does. The deadlock detector is told of waits as long as
-/// they last.
+/// Lets requests of pessimistic transactions wait for locks. A waiting request holds no latch. When the lock is
+/// released, the oldest transaction decides again; if it leaves the key unlocked, the next one does. The deadlock
+/// detector is told of waits as long as they last.
 /// </summary>
 internal sealed partial class TxnScheduler
 {
@@ -18,8 +18,8 @@ internal sealed partial class TxnScheduler
     private int _ticksSinceWaitsReported;
 
     /// <summary>
-    /// Keys that a client was told to request again, with the number of ticks after which the next request is woken, because the client may
-    /// not come back.
+    /// Keys that a client was told to request again, with the number of ticks after which the next request is woken,
+    /// because the client may not come back.
     /// </summary>
     private readonly Dictionary<ByteString, int> _awaitingRetry = [];
 
@@ -30,7 +30,8 @@ internal sealed partial class TxnScheduler
     private void WaitForLock(LatchedRequest request, LatchedStep.Wait wait, TimeSpan now)
     {
         request.Timeline?.Enter(RequestStage.LockWait);
-        // The request was woken, but another transaction has locked the key first. The time that it has already waited counts.
+        // The request was woken, but another transaction has locked the key first. The time that it has already waited
+        // counts.
         var earlier = _woken.Remove(request, out var woken) ? woken : null;
         var since = earlier?.Since ?? now;
         var patience = wait.Timeout is { } timeout && timeout < config.LockWaitLimit ? timeout : config.LockWaitLimit;
@@ -56,7 +57,8 @@ internal sealed partial class TxnScheduler
     }
 
     /// <summary>
-    /// Updates the waits for keys that have just been locked: they are now waits for the new owner of the lock, which can close a cycle.
+    /// Updates the waits for keys that have just been locked: they are now waits for the new owner of the lock, which
+    /// can close a cycle.
     /// </summary>
     private void RedirectWaits(IReadOnlyList<TakenLock> taken)
     {
@@ -75,7 +77,9 @@ internal sealed partial class TxnScheduler
         }
     }
 
-    /// <summary>Lets the next request try for a key if the answered request was woken for that key and has not locked it.</summary>
+    /// <summary>
+    /// Lets the next request try for a key if the answered request was woken for that key and has not locked it.
+    /// </summary>
     private void EndWoken(LatchedRequest request, IReadOnlyList<TakenLock> locked)
     {
         if (!_woken.Remove(request, out var wait) || locked.Any(l => l.Key.Equals(wait.Key)))
@@ -115,7 +119,8 @@ internal sealed partial class TxnScheduler
     }
 
     /// <summary>
-    /// Ends the waits of a transaction for a key, because the deadlock detector has found that the transaction waits for itself.
+    /// Ends the waits of a transaction for a key, because the deadlock detector has found that the transaction waits
+    /// for itself.
     /// </summary>
     public void DeadlockFound(ulong startTs, ByteString key, Deadlock deadlock)
     {
@@ -142,7 +147,9 @@ internal sealed partial class TxnScheduler
         _awaitingRetry.Clear();
     }
 
-    /// <summary>Ends a wait without the lock. The request is answered with its last decision: that the key is locked.</summary>
+    /// <summary>
+    /// Ends a wait without the lock. The request is answered with its last decision: that the key is locked.
+    /// </summary>
     private void EndWait(LockWait wait)
     {
         _lockWaits.Remove(wait.Request);
@@ -151,8 +158,8 @@ internal sealed partial class TxnScheduler
     }
 
     /// <summary>
-    /// Reports the end of a wait. The detector handles ends before waits, so a report that the same wait goes on must not leave with it:
-    /// the detector would take the wait for a new one.
+    /// Reports the end of a wait. The detector handles ends before waits, so a report that the same wait goes on must
+    /// not leave with it: the detector would take the wait for a new one.
     /// </summary>
     private void ReportEnd(LockWait wait)
     {

@@ -14,13 +14,13 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Scheduler;
 
 /// <summary>
-/// Runs the requests of one region that read, decide and write. Each step latches its keys, reads them at a read index, decides on a
-/// reader's thread, proposes its writes in the term in which the keys were read, and releases the latches when the entry is committed.
-/// Meanwhile all other writes to these keys wait. A write between the read and the proposal would be overwritten by a decision that never
-/// saw it.
+/// Runs the requests of one region that read, decide and write. Each step latches its keys, reads them at a read index,
+/// decides on a reader's thread, proposes its writes in the term in which the keys were read, and releases the latches
+/// when the entry is committed. Meanwhile all other writes to these keys wait. A write between the read and the
+/// proposal would be overwritten by a decision that never saw it.
 /// <para>
-/// The scheduler also keeps what only a leader knows: locks in memory, waits for locks, and the timestamps of reads. Like
-/// <see cref="Peer"/>, it is pure and deterministic. Not thread-safe.
+/// The scheduler also keeps what only a leader knows: locks in memory, waits for locks, and the timestamps of reads.
+/// Like <see cref="Peer"/>, it is pure and deterministic. Not thread-safe.
 /// </para>
 /// </summary>
 internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig config)
@@ -61,7 +61,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         public IReadOnlyList<ByteString> Replaced { get; set; } = [];
     }
 
-    /// <summary>The number of requests that are not answered yet. Does not count blind writes that wait for latches.</summary>
+    /// <summary>
+    /// The number of requests that are not answered yet. Does not count blind writes that wait for latches.
+    /// </summary>
     public int Pending => _latched.Count;
 
     /// <summary>The size of the writes of these requests that are in the open batch or in the log.</summary>
@@ -107,7 +109,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Returns the task to decide a request on a snapshot that is taken now. Its keys are latched and its read index is applied.
+    /// Returns the task to decide a request on a snapshot that is taken now. Its keys are latched and its read index is
+    /// applied.
     /// </summary>
     public DecisionTask Prepare(LatchedRequest request)
     {
@@ -119,7 +122,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         return new DecisionTask(request, RegionWithSafePoint);
     }
 
-    /// <summary>Carries out what a request has decided. Called in answer to <see cref="PeerOutput.Decisions"/>.</summary>
+    /// <summary>
+    /// Carries out what a request has decided. Called in answer to <see cref="PeerOutput.Decisions"/>.
+    /// </summary>
     public void Decided(LatchedRequest request, TimeSpan now) => Conclude(request, now, mayWait: true);
 
     /// <param name="mayWait">Whether the request may wait for a timestamp from PD.</param>
@@ -228,20 +233,24 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         NoteWriteRecords(write.Mutations);
         PendingBytes += write.Bytes;
         region.Write(request, write);
-        // The versions below the safe point may be gone before this peer hears that the entry is applied, so it holds for all reads from
-        // now on.
+        // The versions below the safe point may be gone before this peer hears that the entry is applied, so it holds
+        // for all reads from now on.
         _safePoint.Raise(write.GcSafePoint);
         if (write.AsyncCommitTs != 0)
             _timestamps.Add(request, write.AsyncCommitTs);
     }
 
-    /// <summary>Refuses a decision that is older than an import. The import may have deleted what was read, without the latches.</summary>
+    /// <summary>
+    /// Refuses a decision that is older than an import. The import may have deleted what was read, without the latches.
+    /// </summary>
     private Error? CheckNoImportSince(LatchedState state) =>
         state.ImportId == region.Region.ImportId
             ? null
             : RegionErrors.StaleCommand("an import has changed the region meanwhile");
 
-    /// <summary>Makes the write records among mutations known to later checks for conflicts. Called before they are proposed.</summary>
+    /// <summary>
+    /// Makes the write records among mutations known to later checks for conflicts. Called before they are proposed.
+    /// </summary>
     public void NoteWriteRecords(IReadOnlyList<Request> mutations)
     {
         foreach (var mutation in mutations)
@@ -263,8 +272,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         && _memoryLocks.TryTake(write.Pessimistic, region.Term);
 
     /// <summary>
-    /// Returns whether a blind write, or the current step of a request, may end when its entry is committed, before it is applied. If it
-    /// replaces locks in memory, those locks have to stay until then.
+    /// Returns whether a blind write, or the current step of a request, may end when its entry is committed, before it
+    /// is applied. If it replaces locks in memory, those locks have to stay until then.
     /// </summary>
     public bool MayEndEarly(RegionRequest request) =>
         request switch
@@ -280,7 +289,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         write.Mutations.Any(m => (m.Put?.Cf ?? m.PutRows?.Cf ?? m.Delete?.Cf ?? m.DeleteRange.Cf) == _lockFamily);
 
     /// <summary>
-    /// Ends a step that is certain to be applied, was refused, or wrote nothing. The request goes on with its next step or is answered.
+    /// Ends a step that is certain to be applied, was refused, or wrote nothing. The request goes on with its next step
+    /// or is answered.
     /// </summary>
     public void EndStep(LatchedRequest request, Error? error)
     {
@@ -318,7 +328,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         if (!_latched.Remove(request, out var state))
             return;
         region.Reply(request, error, result);
-        // Wake requests that wait for locks before the latches are released: they have waited longer than those that wait for a latch.
+        // Wake requests that wait for locks before the latches are released: they have waited longer than those that
+        // wait for a latch.
         var locked = error is null ? state.Locked : [];
         RedirectWaits(locked);
         EndWoken(request, locked);
@@ -335,8 +346,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Continues requests that have got their latches. A latched request keeps them. A blind write releases them at once, because whatever
-    /// comes later is proposed after it.
+    /// Continues requests that have got their latches. A latched request keeps them. A blind write releases them at
+    /// once, because whatever comes later is proposed after it.
     /// </summary>
     private void OnLatchesAcquired(List<RegionRequest> ready)
     {
@@ -362,8 +373,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Makes a blind write wait if one of its keys or ranges is latched. The write then queues for all of them, also for free ones.
-    /// Otherwise a later request could latch a free key, decide on a value from before the write, and be proposed after it.
+    /// Makes a blind write wait if one of its keys or ranges is latched. The write then queues for all of them, also
+    /// for free ones. Otherwise a later request could latch a free key, decide on a value from before the write, and be
+    /// proposed after it.
     /// </summary>
     /// <returns>True if the write now waits. Then <see cref="IReplicatedRegion.Write(WriteRequest)"/>.</returns>
     public bool WaitsForLatch(WriteRequest write)
@@ -411,7 +423,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         Out.WantsNewTimestamp = true;
     }
 
-    /// <summary>Proposes the next range deletion. Watchers tell deletions apart by their timestamps, so no two share one.</summary>
+    /// <summary>
+    /// Proposes the next range deletion. Watchers tell deletions apart by their timestamps, so no two share one.
+    /// </summary>
     private void ProposeErasure(ulong timestamp)
     {
         if (_erasures.TakeNextUnstamped() is not { } erasure)
@@ -433,8 +447,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Releases the latches of a range deletion that was applied or has failed. Any earlier, a commit could still read its lock, and would
-    /// then write a record whose value is gone.
+    /// Releases the latches of a range deletion that was applied or has failed. Any earlier, a commit could still read
+    /// its lock, and would then write a record whose value is gone.
     /// </summary>
     public void EndErasure(EraseRequest erasure)
     {
@@ -443,9 +457,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Forgets what only a leader knows. Removes and returns all requests that hold latches, or wait for latches or locks, and are in no
-    /// log. Requests that are in the log go on waiting for their entry. They lose their latches, because a follower accepts no
-    /// writes anyway.
+    /// Forgets what only a leader knows. Removes and returns all requests that hold latches, or wait for latches or
+    /// locks, and are in no log. Requests that are in the log go on waiting for their entry. They lose their latches,
+    /// because a follower accepts no writes anyway.
     /// </summary>
     /// <param name="inLog">The requests whose proposals are in the log.</param>
     public List<RegionRequest> StepDown(IReadOnlySet<RegionRequest> inLog)
@@ -480,7 +494,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         set => _safePoint.Raise(value);
     }
 
-    /// <summary>Notes the timestamp of a read, and has the read wait until the commits under way that it has to see are applied.</summary>
+    /// <summary>
+    /// Notes the timestamp of a read, and has the read wait until the commits under way that it has to see are applied.
+    /// </summary>
     public void BeginRead(ReadRequest read)
     {
         _timestamps.NoteRead(read.ReadTs);
@@ -490,7 +506,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
             read.MinAppliedIndex = Math.Max(read.MinAppliedIndex, commit.MinAppliedIndex);
     }
 
-    /// <summary>Returns the task to answer a read from a snapshot that is taken now. Its read index is applied.</summary>
+    /// <summary>
+    /// Returns the task to answer a read from a snapshot that is taken now. Its read index is applied.
+    /// </summary>
     public ReadTask Prepare(ReadRequest read)
     {
         read.Timeline?.Enter(RequestStage.ReaderWait);
@@ -498,7 +516,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
         return new ReadTask(read, RegionWithSafePoint);
     }
 
-    /// <param name="term">A term in which this peer already led when it asked PD for <paramref name="timestamp"/>.</param>
+    /// <param name="term">
+    /// A term in which this peer already led when it asked PD for <paramref name="timestamp"/>.
+    /// </param>
     public void TimestampIssued(ulong term, ulong timestamp, TimeSpan now)
     {
         if (region.IsLeader && region.Term == term)
@@ -520,13 +540,15 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     // ---- locks
 
     /// <summary>
-    /// Proposes all in-memory locks as rows, because their loss can be foreseen: the leadership is to be transferred, or the region is to
-    /// be split or merged. A prewrite that misses its lock is refused if the key has been written since.
+    /// Proposes all in-memory locks as rows, because their loss can be foreseen: the leadership is to be transferred,
+    /// or the region is to be split or merged. A prewrite that misses its lock is refused if the key has been written
+    /// since.
     /// </summary>
     public void ProposeMemoryLocks() => Propose(_memoryLocks.In(region.Term));
 
     /// <summary>
-    /// Counts a tick of a leader. Proposes in-memory locks that last long, because the locks of dead clients are looked for in the rows.
+    /// Counts a tick of a leader. Proposes in-memory locks that last long, because the locks of dead clients are looked
+    /// for in the rows.
     /// </summary>
     public void ProposeLongLivedLocks()
     {
@@ -534,7 +556,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
             Propose(_memoryLocks.TakeLongLived(region.Term));
     }
 
-    /// <summary>The locks stay in memory until the entry is applied. Everything that is proposed from now on comes after them.</summary>
+    /// <summary>
+    /// The locks stay in memory until the entry is applied. Everything that is proposed from now on comes after them.
+    /// </summary>
     private void Propose(IEnumerable<KeyValuePair<ByteString, LockRecord>> locks)
     {
         if (_memoryLocks.In(region.Term).IsEmpty || region.IsTransferring)
@@ -571,8 +595,8 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Forgets locks that a blind write has changed. Deleting a range deletes its locks too, without regard to transactions. In API mode v1
-    /// a raw write may change the lock column family.
+    /// Forgets locks that a blind write has changed. Deleting a range deletes its locks too, without regard to
+    /// transactions. In API mode v1 a raw write may change the lock column family.
     /// </summary>
     public void Written(WriteRequest write)
     {
@@ -588,9 +612,9 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>
-    /// Notes that another region was merged into this one. Its locks, and the timestamps at which its keys were read, are not known here.
-    /// Timestamps that were requested before must not be passed to <see cref="TimestampIssued"/>: later reads of the other region may be
-    /// above them.
+    /// Notes that another region was merged into this one. Its locks, and the timestamps at which its keys were read,
+    /// are not known here. Timestamps that were requested before must not be passed to <see cref="TimestampIssued"/>:
+    /// later reads of the other region may be above them.
     /// </summary>
     public void Merged()
     {
@@ -599,8 +623,12 @@ internal sealed partial class TxnScheduler(IReplicatedRegion region, PeerConfig 
     }
 
     /// <summary>Notes that entries were applied, after the steps in them have ended.</summary>
-    /// <param name="isSplit">True if one of them has split the region. The locks of the other parts are no longer known here.</param>
-    /// <param name="locks">The number of locks in the region's rows; null if it is not known, or if further writes are committed.</param>
+    /// <param name="isSplit">
+    /// True if one of them has split the region. The locks of the other parts are no longer known here.
+    /// </param>
+    /// <param name="locks">
+    /// The number of locks in the region's rows; null if it is not known, or if further writes are committed.
+    /// </param>
     public void Applied(bool isSplit, int? locks)
     {
         if (isSplit)

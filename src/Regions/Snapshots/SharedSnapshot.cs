@@ -4,8 +4,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// An engine snapshot shared by several reads on different readers. It is closed when the last of them is done. Taking it needs a mutex but
-/// no disk access, so a peer does it on its own thread.
+/// An engine snapshot shared by several reads on different readers. It is closed when the last of them is done. Taking
+/// it needs a mutex but no disk access, so a peer does it on its own thread.
 /// </summary>
 internal sealed class SharedSnapshot
 {
@@ -36,8 +36,8 @@ internal sealed class SharedSnapshot
 }
 
 /// <summary>
-/// The snapshots that readers still use. A reader may stop with reads in its mailbox, and the snapshots of these reads must not keep the
-/// engine open forever.
+/// The snapshots that readers still use. A reader may stop with reads in its mailbox, and the snapshots of these reads
+/// must not keep the engine open forever.
 /// </summary>
 internal sealed class OpenSnapshots
 {

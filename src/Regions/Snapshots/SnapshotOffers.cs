@@ -7,8 +7,8 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// The region snapshots that other stores pull from this one, chunk by chunk. There is one open snapshot per receiving peer. A newer one
-/// replaces it, and one that isn't pulled for a while is dropped. Not thread-safe; reads the disk.
+/// The region snapshots that other stores pull from this one, chunk by chunk. There is one open snapshot per receiving
+/// peer. A newer one replaces it, and one that isn't pulled for a while is dropped. Not thread-safe; reads the disk.
 /// </summary>
 /// <param name="tell">
 /// Sends <see cref="PeerMessage.SnapshotMade"/> or <see cref="PeerMessage.SnapshotDelivered"/> to the peer, and then

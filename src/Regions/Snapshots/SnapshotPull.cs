@@ -6,8 +6,8 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// Receives one announced snapshot into staging/, chunk by chunk. The receiver sets the pace: it requests another chunk when one
-/// is on disk. Over a long link, several are under way at once. Not thread-safe; writes to the disk.
+/// Receives one announced snapshot into staging/, chunk by chunk. The receiver sets the pace: it requests another chunk
+/// when one is on disk. Over a long link, several are under way at once. Not thread-safe; writes to the disk.
 /// </summary>
 internal sealed class SnapshotPull : IDisposable
 {
@@ -91,10 +91,12 @@ internal sealed class SnapshotPull : IDisposable
         return _timeouts >= MaxTimeouts ? $"store {FromStoreId} does not respond" : null;
     }
 
-    /// <param name="isNew">False for a duplicate answer to a repeated request. The caller then sends no new request.</param>
+    /// <param name="isNew">
+    /// False for a duplicate answer to a repeated request. The caller then sends no new request.
+    /// </param>
     /// <returns>
-    /// Why the pull has failed; null if the next chunk can be requested or the snapshot is complete. After a failure the region's data is
-    /// unchanged, and the leader offers a snapshot again.
+    /// Why the pull has failed; null if the next chunk can be requested or the snapshot is complete. After a failure
+    /// the region's data is unchanged, and the leader offers a snapshot again.
     /// </returns>
     public string? Add(SnapshotChunkResponse response, out bool isNew)
     {

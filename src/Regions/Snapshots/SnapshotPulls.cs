@@ -4,14 +4,18 @@ using TiKvActors.Regions.Peers;
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// Tracks the snapshots that a store is pulling. A region has at most one receiver, because receivers share the region's staging folders
-/// and a new receiver first deletes them. A receiver whose peer has stopped is stopped as well. Until then, pulls by the peer's next
-/// incarnation fail, and the leader offers the snapshot again. Pulls beyond the limit wait in a queue, because a leader offers a refused
-/// snapshot again only after the chunk timeout. An urgent pull waits only if the running urgent pulls alone reach the limit.
-/// Single-threaded, deterministic.
+/// Tracks the snapshots that a store is pulling. A region has at most one receiver, because receivers share the
+/// region's staging folders and a new receiver first deletes them. A receiver whose peer has stopped is stopped as
+/// well. Until then, pulls by the peer's next incarnation fail, and the leader offers the snapshot again. Pulls beyond
+/// the limit wait in a queue, because a leader offers a refused snapshot again only after the chunk timeout. An urgent
+/// pull waits only if the running urgent pulls alone reach the limit. Single-threaded, deterministic.
 /// </summary>
-/// <param name="patience">How long a sender keeps a snapshot that isn't pulled. A pull that has waited longer fails.</param>
-/// <param name="start">Starts a receiver. <see cref="ReceiverStopped"/> must be called when it has stopped for any reason.</param>
+/// <param name="patience">
+/// How long a sender keeps a snapshot that isn't pulled. A pull that has waited longer fails.
+/// </param>
+/// <param name="start">
+/// Starts a receiver. <see cref="ReceiverStopped"/> must be called when it has stopped for any reason.
+/// </param>
 /// <param name="stop">Tells a receiver to stop. May be called again for a receiver that is already stopping.</param>
 internal sealed class SnapshotPulls<TPeer, TReceiver>(
     int max,
@@ -49,7 +53,9 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
     }
 
     /// <summary>Marks a peer's pull as urgent, and starts it if it waits only for pulls that are not.</summary>
-    /// <returns>The pull's receiver, which has to ignore the rate limit from now on; null if the pull isn't running.</returns>
+    /// <returns>
+    /// The pull's receiver, which has to ignore the rate limit from now on; null if the pull isn't running.
+    /// </returns>
     public TReceiver? Expedite(TPeer peer, TimeSpan now)
     {
         if ((ReceiverOf(peer) is not null || _waiting.Exists(pull => pull.Peer.Equals(peer))) && _urgent.Add(peer))
@@ -85,8 +91,8 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
                 continue;
             _byRegion.Remove(regionId);
             _urgent.Remove(pull.Peer);
-            // The receiver may have stopped without reporting a failure, and the peer would wait forever. In all other cases the peer
-            // ignores this message.
+            // The receiver may have stopped without reporting a failure, and the peer would wait forever. In all other
+            // cases the peer ignores this message.
             fail(pull.Peer, new PeerMessage.SnapshotPullFailed(pull.Announcement, "the receiver has stopped"));
             StartWaiting(now);
             return true;

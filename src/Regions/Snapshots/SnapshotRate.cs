@@ -1,12 +1,14 @@
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// Limits the bytes per second of all snapshots that a store sends, or of all that it receives, by pauses between their chunks.
-/// Thread-safe.
+/// Limits the bytes per second of all snapshots that a store sends, or of all that it receives, by pauses between their
+/// chunks. Thread-safe.
 /// </summary>
 internal sealed class SnapshotRate(SnapshotSettings settings)
 {
-    /// <summary>The most unused time that later chunks may make up for. Timers are often late by about this much.</summary>
+    /// <summary>
+    /// The most unused time that later chunks may make up for. Timers are often late by about this much.
+    /// </summary>
     private static readonly TimeSpan _maxCredit = TimeSpan.FromMilliseconds(30);
 
     private readonly Lock _lock = new();
@@ -16,8 +18,8 @@ internal sealed class SnapshotRate(SnapshotSettings settings)
 
     /// <summary>Counts a chunk.</summary>
     /// <returns>
-    /// How long its snapshot has to pause. That is at most a quarter of the chunk timeout: exceeding the rate is better than
-    /// never finishing.
+    /// How long its snapshot has to pause. That is at most a quarter of the chunk timeout: exceeding the rate is better
+    /// than never finishing.
     /// </returns>
     public TimeSpan Add(int bytes, TimeSpan now)
     {

@@ -1,15 +1,17 @@
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
-/// Decides how many chunks of a snapshot are under way: enough to keep a long link busy, but not so many that they queue up on a narrow
-/// one. Raft's messages would wait behind them.
+/// Decides how many chunks of a snapshot are under way: enough to keep a long link busy, but not so many that they
+/// queue up on a narrow one. Raft's messages would wait behind them.
 /// </summary>
 internal sealed class SnapshotWindow(TimeSpan roundTrip, long bytesPerSecond)
 {
     /// <summary>The size of a chunk with the default settings.</summary>
     private const int UsualChunkBytes = 256 << 10;
 
-    /// <summary>An answer that takes longer has waited in a queue. The round trip counts only so far, because it may have, too.</summary>
+    /// <summary>
+    /// An answer that takes longer has waited in a queue. The round trip counts only so far, because it may have, too.
+    /// </summary>
     private readonly TimeSpan _slowAnswer = TimeSpan.FromMilliseconds(Math.Min(roundTrip.TotalMilliseconds, 300) + 150);
 
     /// <summary>The factor allows for the pauses and the work of both stores.</summary>

@@ -4,10 +4,14 @@ using TiKvActors.Storage.Raw;
 
 namespace TiKvActors.Regions.Space;
 
-/// <summary>What a <see cref="Reclaimer"/> needs from its node. All members are called on the reclaimer's thread.</summary>
+/// <summary>
+/// What a <see cref="Reclaimer"/> needs from its node. All members are called on the reclaimer's thread.
+/// </summary>
 internal interface IReclaimerHost
 {
-    /// <summary>The regions whose rows are on the store; null if the node has no store, or the store doesn't serve yet.</summary>
+    /// <summary>
+    /// The regions whose rows are on the store; null if the node has no store, or the store doesn't serve yet.
+    /// </summary>
     IReadOnlyList<Region>? Regions { get; }
 
     RegionChanges Changes { get; }
@@ -26,6 +30,8 @@ internal interface IReclaimerHost
     /// <param name="version">The version of the region's epoch for which this is true.</param>
     void Counted(ulong regionId, ulong version, RangeSize size);
 
-    /// <summary>Reports a compaction that has ended, with the size of the engine's table files and logs before and after it.</summary>
+    /// <summary>
+    /// Reports a compaction that has ended, with the size of the engine's table files and logs before and after it.
+    /// </summary>
     void Compacted(string what, long bytesBefore, long bytesAfter);
 }

@@ -10,18 +10,21 @@ namespace TiKvActors.Regions.Space;
 /// <summary>One step of a <see cref="Reclaimer"/>.</summary>
 /// <param name="PauseRatio">How long to pause afterwards, as a multiple of the time that the step took.</param>
 /// <param name="Run">
-/// Blocks on the disk. Throws the exceptions of the engines, and <see cref="StorageException"/> if there is too little free space. Later
-/// steps can run nevertheless.
+/// Blocks on the disk. Throws the exceptions of the engines, and <see cref="StorageException"/> if there is too little
+/// free space. Later steps can run nevertheless.
 /// </param>
 /// <param name="CanWait">True if the next round may begin before this step and those after it have run.</param>
 internal sealed record ReclaimStep(int PauseRatio, Action Run, bool CanWait = false);
 
 /// <summary>
-/// Returns the disk space of data that is gone. RocksDB does that only as a side effect of further writes, which a full disk refuses. The
-/// reclaimer works in rounds, on the store's own files: it writes nothing to Raft and wakes no region. See "Returning disk space" in
-/// docs/internals/architecture.md. Has no clock. Enumerating the steps blocks on the disk, too. Not thread-safe.
+/// Returns the disk space of data that is gone. RocksDB does that only as a side effect of further writes, which a full
+/// disk refuses. The reclaimer works in rounds, on the store's own files: it writes nothing to Raft and wakes no
+/// region. See "Returning disk space" in docs/internals/architecture.md. Has no clock. Enumerating the steps blocks on
+/// the disk, too. Not thread-safe.
 /// </summary>
-/// <param name="cancellationToken">Ends the running step soon, with an <see cref="OperationCanceledException"/>.</param>
+/// <param name="cancellationToken">
+/// Ends the running step soon, with an <see cref="OperationCanceledException"/>.
+/// </param>
 internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, CancellationToken cancellationToken)
 {
     private const int UrgentPause = 2;
@@ -32,7 +35,9 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
 
     private const int RoundsBeforeRetry = 8;
 
-    /// <summary>Deletions in the journal don't change its files, so its garbage is also estimated at this interval.</summary>
+    /// <summary>
+    /// Deletions in the journal don't change its files, so its garbage is also estimated at this interval.
+    /// </summary>
     private const int RoundsBetweenJournalEstimates = 4;
 
     private readonly SpacePlan _plan = new();
@@ -76,7 +81,9 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
             yield return new(BackgroundPause, () => Survey(section), CanWait: true);
     }
 
-    /// <summary>Returns steps that compact all files of both engines, whether they seem to have garbage or not.</summary>
+    /// <summary>
+    /// Returns steps that compact all files of both engines, whether they seem to have garbage or not.
+    /// </summary>
     public List<ReclaimStep> CompactEverything()
     {
         Update();
@@ -190,7 +197,9 @@ internal sealed class Reclaimer(StoreEngines engines, IReclaimerHost host, Cance
             host.Counted(section.RegionId, section.Version, size + host.Changes.Of(section.RegionId).Stored);
     }
 
-    /// <summary>Flushes an engine and runs a compaction. Stops it before it fills the disk, which would stop the store.</summary>
+    /// <summary>
+    /// Flushes an engine and runs a compaction. Stops it before it fills the disk, which would stop the store.
+    /// </summary>
     /// <param name="compact">Runs the compaction, and returns false if its argument has told it to stop.</param>
     private void Rewrite(EngineFiles files, Func<Func<bool>, bool> compact)
     {

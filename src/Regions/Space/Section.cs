@@ -19,8 +19,8 @@ internal enum Urgency
 }
 
 /// <summary>
-/// The key range of one of a store's regions, or a range between them, with what the store knows about the garbage there. Has no clock and
-/// reads nothing.
+/// The key range of one of a store's regions, or a range between them, with what the store knows about the garbage
+/// there. Has no clock and reads nothing.
 /// </summary>
 /// <param name="regionId">0 for a range that belongs to no region of the store.</param>
 /// <param name="version">The version of the region's epoch.</param>
@@ -36,7 +36,9 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
     private long _deletedBytes;
     private bool _hasDeletedRange;
 
-    /// <summary>Whether some of the garbage is newer than <see cref="Sequence"/>, so that a snapshot may keep it.</summary>
+    /// <summary>
+    /// Whether some of the garbage is newer than <see cref="Sequence"/>, so that a snapshot may keep it.
+    /// </summary>
     private bool _hasNewerGarbage;
     private bool _mustSurvey;
 
@@ -49,7 +51,9 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
     /// <summary>Exclusive; empty: no upper bound.</summary>
     public ByteString End => end;
 
-    /// <summary>The result of the last survey, without the garbage that was compacted since; null before the first one.</summary>
+    /// <summary>
+    /// The result of the last survey, without the garbage that was compacted since; null before the first one.
+    /// </summary>
     public RangeSurvey? Survey { get; private set; }
 
     /// <summary>A compaction is of no use while there are snapshots from before this sequence number.</summary>
@@ -60,12 +64,14 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
 
     public bool HasDeletions => _hasDeletedRange || _changes.DeletedRows > 0;
 
-    /// <summary>The most that the section can have had at the beginning of this round; null if it is not known.</summary>
+    /// <summary>
+    /// The most that the section can have had at the beginning of this round; null if it is not known.
+    /// </summary>
     public RangeSize? MaxSize => Survey is { IsFailed: false } last ? last.Live + _changes.Stored : null;
 
     /// <summary>
-    /// Returns whether writing has come to an end, or has gone on for so long that waiting for its end is pointless. Until then RocksDB
-    /// flushes and compacts by itself.
+    /// Returns whether writing has come to an end, or has gone on for so long that waiting for its end is pointless.
+    /// Until then RocksDB flushes and compacts by itself.
     /// </summary>
     /// <param name="recentBytes">What was written in the last round.</param>
     /// <param name="waitingBytes">What has accumulated in all rounds.</param>
@@ -85,7 +91,9 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
         _deletedBytes += bytes;
     }
 
-    /// <param name="expiredBefore">Values that had expired at this time may be dropped. In milliseconds since 1970 UTC.</param>
+    /// <param name="expiredBefore">
+    /// Values that had expired at this time may be dropped. In milliseconds since 1970 UTC.
+    /// </param>
     /// <param name="isDiskFull">On a full disk, every removed row counts.</param>
     public Urgency UrgencyAt(long expiredBefore, bool isDiskFull)
     {
@@ -140,6 +148,8 @@ internal sealed class Section(ulong regionId, ulong version, ByteString start, B
         };
     }
 
-    /// <summary>Has the section surveyed again, because a compaction may have removed rows of which the store didn't know.</summary>
+    /// <summary>
+    /// Has the section surveyed again, because a compaction may have removed rows of which the store didn't know.
+    /// </summary>
     public void SurveyAgain() => _mustSurvey = true;
 }

@@ -6,12 +6,14 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Regions.Space;
 
 /// <summary>
-/// Divides all keys into the sections of a store, and decides which of them to compact. Not durable: a store that starts surveys each
-/// section once. Does no I/O; not thread-safe.
+/// Divides all keys into the sections of a store, and decides which of them to compact. Not durable: a store that
+/// starts surveys each section once. Does no I/O; not thread-safe.
 /// </summary>
 internal sealed class SpacePlan
 {
-    /// <summary>The size of table files at which a piece ends. A compaction needs free space for what is left of its piece.</summary>
+    /// <summary>
+    /// The size of table files at which a piece ends. A compaction needs free space for what is left of its piece.
+    /// </summary>
     public const long PieceBytes = 128L << 20;
 
     private const long MinGarbageBytes = 1 << 20;
@@ -25,7 +27,8 @@ internal sealed class SpacePlan
     /// <param name="engineBytes">The size of all table files of the engine.</param>
     public static bool IsWorthCompacting(long garbageBytes, long fileBytes, long engineBytes, bool isDiskFull) =>
         HasMuchGarbage(garbageBytes, fileBytes, isDiskFull)
-        // However small a range is, its compaction rewrites whole files on every level. A larger engine has more levels.
+        // However small a range is, its compaction rewrites whole files on every level. A larger engine has more
+        // levels.
         && garbageBytes
             >= (isDiskFull ? MinGarbageBytes : Math.Clamp(engineBytes / 64, MinGarbageBytes, 16 * MinGarbageBytes));
 
@@ -59,7 +62,8 @@ internal sealed class SpacePlan
     }
 
     /// <summary>
-    /// Returns the runs of adjacent sections that are worth a compaction. Small sections share their table files, so they count together.
+    /// Returns the runs of adjacent sections that are worth a compaction. Small sections share their table files, so
+    /// they count together.
     /// </summary>
     /// <inheritdoc cref="IsWorthCompacting"/>
     public List<List<Section>> FindPieces(long engineBytes, bool isDiskFull)

@@ -3,9 +3,9 @@ using Google.Protobuf;
 namespace TiKvActors.Regions.Splits;
 
 /// <summary>
-/// Finds a key that halves the load of a region, if the region has had too many reads for ten seconds in a row. The key comes from samples
-/// of the reads' keys. There is none if one key gets most of the load, or if the load moves through the keys: then one of the parts would
-/// get all of it. Time and randomness come from the caller.
+/// Finds a key that halves the load of a region, if the region has had too many reads for ten seconds in a row. The key
+/// comes from samples of the reads' keys. There is none if one key gets most of the load, or if the load moves through
+/// the keys: then one of the parts would get all of it. Time and randomness come from the caller.
 /// </summary>
 internal sealed class LoadSplitter(SplitSettings settings)
 {
@@ -101,7 +101,8 @@ internal sealed class LoadSplitter(SplitSettings settings)
             return null;
         Array.Sort(all, _order);
         var median = all[all.Length / 2];
-        // The median is the first key of the right part. If it gets much of the load by itself, the key behind it may be better.
+        // The median is the first key of the right part. If it gets much of the load by itself, the key behind it may
+        // be better.
         var key =
             Array.Find(all, k => _order.Compare(k, median) > 0) is { } behind
             && Balance(all, behind) > Balance(all, median)

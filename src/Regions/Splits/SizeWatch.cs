@@ -15,18 +15,22 @@ internal enum Measurement
 }
 
 /// <summary>
-/// Follows the size of a region that this store leads, and decides when to measure the region. Between two measurements it adds the size of
-/// all written rows. Overwritten rows then count twice, so the region can be smaller than this size, but not larger, apart from the error
-/// of the last estimate. The region is searched for split keys only if this size is above a limit. Has no clock and reads nothing.
+/// Follows the size of a region that this store leads, and decides when to measure the region. Between two measurements
+/// it adds the size of all written rows. Overwritten rows then count twice, so the region can be smaller than this
+/// size, but not larger, apart from the error of the last estimate. The region is searched for split keys only if this
+/// size is above a limit. Has no clock and reads nothing.
 /// </summary>
 internal sealed class SizeWatch(SplitSettings settings)
 {
     /// <summary>
-    /// After a search that has found the region small enough, it has to grow by this part of the split size before the next one.
+    /// After a search that has found the region small enough, it has to grow by this part of the split size before the
+    /// next one.
     /// </summary>
     private const int SearchesPerSize = 4;
 
-    /// <summary>A new estimate shows the deletions that were too few for the store to count the region's rows.</summary>
+    /// <summary>
+    /// A new estimate shows the deletions that were too few for the store to count the region's rows.
+    /// </summary>
     private static readonly TimeSpan _estimateInterval = TimeSpan.FromMinutes(10);
 
     private static readonly TimeSpan _minRetryPause = TimeSpan.FromSeconds(1);
@@ -49,7 +53,9 @@ internal sealed class SizeWatch(SplitSettings settings)
 
     public bool IsKnown => _isKnown;
 
-    /// <summary>Whether the region is too large, and no search has shown since that it needs no split or cannot be split.</summary>
+    /// <summary>
+    /// Whether the region is too large, and no search has shown since that it needs no split or cannot be split.
+    /// </summary>
     public bool IsSplitDue =>
         IsTooLarge(_size)
         && (
@@ -81,7 +87,9 @@ internal sealed class SizeWatch(SplitSettings settings)
             _size += stored;
     }
 
-    /// <summary>Notes that the region has at most this size. An estimate that is under way can't raise it again.</summary>
+    /// <summary>
+    /// Notes that the region has at most this size. An estimate that is under way can't raise it again.
+    /// </summary>
     /// <returns>True if <see cref="Size"/> has changed, or has become known.</returns>
     public bool LowerTo(RangeSize size)
     {
@@ -128,7 +136,8 @@ internal sealed class SizeWatch(SplitSettings settings)
             _grown.Rows - _grownAtMeasurement.Rows
         );
         var size = result.Size + grownSince;
-        // An estimate counts overwritten rows, too, until RocksDB has removed them. So it never raises a size that is known.
+        // An estimate counts overwritten rows, too, until RocksDB has removed them. So it never raises a size that is
+        // known.
         _size = _isKnown && !result.IsExact ? Min(_size, size) : size;
         _isKnown = true;
         if (!wasSearch)
@@ -137,7 +146,8 @@ internal sealed class SizeWatch(SplitSettings settings)
         _grownAtSearch = _grownAtMeasurement;
         if (_hasSearched)
             return;
-        // A split calls Reset. If the split fails, or the store could only estimate the size, the search has to be repeated.
+        // A split calls Reset. If the split fails, or the store could only estimate the size, the search has to be
+        // repeated.
         _searchAgainAt = now + _retryPause;
         _retryPause = _retryPause * 2 < _maxRetryPause ? _retryPause * 2 : _maxRetryPause;
     }

@@ -7,8 +7,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Splits;
 
 /// <summary>
-/// Finds the keys that divide a region into parts of about half the split size, by reading all of its rows once. All versions of a
-/// transactional key stay in one part.
+/// Finds the keys that divide a region into parts of about half the split size, by reading all of its rows once. All
+/// versions of a transactional key stay in one part.
 /// </summary>
 internal static class SplitKeySearch
 {
@@ -17,7 +17,9 @@ internal static class SplitKeySearch
     /// <summary>The number of keys that are considered in each part.</summary>
     private const int CandidatesPerPart = 16;
 
-    /// <param name="isTransactional">Returns whether a region key with this first byte is transactional. Otherwise it is raw.</param>
+    /// <param name="isTransactional">
+    /// Returns whether a region key with this first byte is transactional. Otherwise it is raw.
+    /// </param>
     public static RegionMeasured Run(
         IDataSnapshot snapshot,
         Region region,
@@ -25,8 +27,8 @@ internal static class SplitKeySearch
         Func<byte, bool> isTransactional
     )
     {
-        // A row counts as at least the size that rows have if both limits are reached together. So one number is enough to find
-        // equal parts.
+        // A row counts as at least the size that rows have if both limits are reached together. So one number is enough
+        // to find equal parts.
         var minRowBytes = Math.Max(1, settings.Bytes / settings.Rows);
         var partWeight = Math.Max(1, settings.Bytes / 2);
         var candidates = new List<(ByteString Key, long Weight)>();

@@ -1,8 +1,9 @@
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Decides in which of the regions led by this store the garbage collector has to look for old versions: only in those that may have any.
-/// Not durable: a store that becomes leader of a region looks through it once. Does no I/O; not thread-safe.
+/// Decides in which of the regions led by this store the garbage collector has to look for old versions: only in those
+/// that may have any. Not durable: a store that becomes leader of a region looks through it once. Does no I/O; not
+/// thread-safe.
 /// </summary>
 internal sealed class CollectedRegions
 {
@@ -17,7 +18,8 @@ internal sealed class CollectedRegions
     public int Due => _due.Count;
 
     /// <summary>
-    /// Starts a new run over the regions that the store leads now. Does nothing while regions of the last run are still due.
+    /// Starts a new run over the regions that the store leads now. Does nothing while regions of the last run are still
+    /// due.
     /// </summary>
     public void Begin(IReadOnlyCollection<ulong> led, ulong safePoint)
     {
@@ -31,7 +33,9 @@ internal sealed class CollectedRegions
             _due.Enqueue(id);
     }
 
-    /// <param name="appliedIndexOf">Returns the applied index of a region; null if the store has no such region.</param>
+    /// <param name="appliedIndexOf">
+    /// Returns the applied index of a region; null if the store has no such region.
+    /// </param>
     /// <returns>The next region to look through; null if there is none.</returns>
     public (ulong RegionId, ulong SafePoint, ulong AppliedIndex)? Next(Func<ulong, ulong?> appliedIndexOf)
     {
@@ -39,7 +43,8 @@ internal sealed class CollectedRegions
         {
             if (appliedIndexOf(id) is not { } applied)
                 continue;
-            // Nothing has been written since the last visit, and what was kept then doesn't become garbage later. Skip the region.
+            // Nothing has been written since the last visit, and what was kept then doesn't become garbage later. Skip
+            // the region.
             if (_visits.TryGetValue(id, out var last) && !last.MoreLater && last.AppliedIndex == applied)
                 _visits[id] = last with { SafePoint = _safePoint };
             else

@@ -1,8 +1,8 @@
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// The replicas of a store that are known to be damaged, until they are destroyed. The store reports them to PD with each heartbeat. Not
-/// durable: PD has all replicas of a damaged store verified when it has started. Not thread-safe.
+/// The replicas of a store that are known to be damaged, until they are destroyed. The store reports them to PD with
+/// each heartbeat. Not durable: PD has all replicas of a damaged store verified when it has started. Not thread-safe.
 /// </summary>
 internal sealed class DamagedReplicas
 {
@@ -14,7 +14,9 @@ internal sealed class DamagedReplicas
 
     public IEnumerable<ulong> PeerIds => _peerIds.Values;
 
-    /// <summary>The description of the first damage; null if there was none. The file stays damaged when the replica is gone.</summary>
+    /// <summary>
+    /// The description of the first damage; null if there was none. The file stays damaged when the replica is gone.
+    /// </summary>
     public string? FirstDamage { get; private set; }
 
     /// <returns>False if the replica is known to be damaged.</returns>

@@ -9,16 +9,22 @@ using ReadState = TiKvActors.Protocol.Kvrpcpb.ReadState;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Applies the committed entries of many regions to the data engine, in batches. Rows and the applied index that covers them are always in
-/// the same batch. Two batches are open. Entries that a client or peer waits for go into the first, which is written at once. Entries that
-/// nothing waits for go into the second, which is written after the gather time. Not thread-safe; a write may wait for the disk.
+/// Applies the committed entries of many regions to the data engine, in batches. Rows and the applied index that covers
+/// them are always in the same batch. Two batches are open. Entries that a client or peer waits for go into the first,
+/// which is written at once. Entries that nothing waits for go into the second, which is written after the gather time.
+/// Not thread-safe; a write may wait for the disk.
 /// </summary>
-/// <param name="tell">Sends <see cref="PeerMessage.Applied"/> or <see cref="PeerMessage.ApplyFailed"/> to the peer.</param>
+/// <param name="tell">
+/// Sends <see cref="PeerMessage.Applied"/> or <see cref="PeerMessage.ApplyFailed"/> to the peer.
+/// </param>
 /// <param name="flushLater">
-/// Schedules a call of <see cref="Write"/> after all messages that are already waiting. That way one batch gets entries of many regions.
+/// Schedules a call of <see cref="Write"/> after all messages that are already waiting. That way one batch gets entries
+/// of many regions.
 /// </param>
 /// <param name="flushGathered">Schedules a call of <see cref="WriteGathered"/> after the gather time.</param>
-/// <param name="hash">Calls <see cref="ReplicaHashes.Begin"/> at once, and has its job run for the peer. Null: nothing is hashed.</param>
+/// <param name="hash">
+/// Calls <see cref="ReplicaHashes.Begin"/> at once, and has its job run for the peer. Null: nothing is hashed.
+/// </param>
 internal sealed class EntryApplier<TPeer>(
     IDataEngine engine,
     int batchBytes,
@@ -83,13 +89,16 @@ internal sealed class EntryApplier<TPeer>(
             WriteBatchOf(region);
     }
 
-    /// <param name="isAwaited">Whether a client or peer waits for these entries and all earlier ones. The list may be empty.</param>
+    /// <param name="isAwaited">
+    /// Whether a client or peer waits for these entries and all earlier ones. The list may be empty.
+    /// </param>
     public void Apply(ulong regionId, IReadOnlyList<Entry> entries, bool isAwaited)
     {
         // The peer has stopped or failed in the meantime. Its next incarnation applies these entries again.
         if (!_regions.TryGetValue(regionId, out var region) || region.HasFailed)
             return;
-        // These entries were sent before the peer learned of its removal. Ignore them, so that the peer isn't told twice.
+        // These entries were sent before the peer learned of its removal. Ignore them, so that the peer isn't told
+        // twice.
         if (region.Applier.IsRemoved)
             return;
         if (region.Applier.NeedsLocks && !TryFindLocks(region))
@@ -140,8 +149,9 @@ internal sealed class EntryApplier<TPeer>(
         }
         catch (Exception e)
         {
-            // Only this region is damaged. Write the other regions' rows, and this region's earlier rows with the applied index that covers
-            // them. Clear the batch afterwards, because its caches still contain what was rolled back.
+            // Only this region is damaged. Write the other regions' rows, and this region's earlier rows with the
+            // applied index that covers them. Clear the batch afterwards, because its caches still contain what was
+            // rolled back.
             batch.Rows.Writes.RollbackToSavePoint();
             region.Applier.RollBack();
             if (region.Batch is not null)
@@ -162,8 +172,9 @@ internal sealed class EntryApplier<TPeer>(
     }
 
     /// <summary>
-    /// Returns the region's safe timestamp and applied index: nothing more is committed at or below that timestamp, except by entries up to
-    /// that index. The caller guarantees the same for <paramref name="bound"/>, apart from transactions that already hold locks.
+    /// Returns the region's safe timestamp and applied index: nothing more is committed at or below that timestamp,
+    /// except by entries up to that index. The caller guarantees the same for <paramref name="bound"/>, apart from
+    /// transactions that already hold locks.
     /// </summary>
     /// <returns>Null if the region's locks are not known, or the region applies nothing any more.</returns>
     public ReadState? Resolve(ulong regionId, ulong bound)
@@ -247,8 +258,8 @@ internal sealed class EntryApplier<TPeer>(
             engine.FailPoints.Hit(StoreFailPoints.BeforeApplierWrite);
             engine.Write(batch.Rows.Writes);
             engine.FailPoints.Hit(StoreFailPoints.ApplierWritten);
-            // Sync a split before its new peers start. They sync their own Raft state, and a power loss must not keep that state but lose
-            // the region.
+            // Sync a split before its new peers start. They sync their own Raft state, and a power loss must not keep
+            // that state but lose the region.
             if (batch.Regions.Any(r => r.Effects.Any(e => e is ApplyEffect.Split { Created.Count: > 0 })))
                 engine.Sync();
             foreach (var region in batch.Regions)

@@ -16,21 +16,21 @@ internal enum WakeReason
     Membership,
 
     /// <summary>
-    /// The regular check. Messages can get lost, also those that should wake a peer, so every peer checks now and then that its leader
-    /// still exists.
+    /// The regular check. Messages can get lost, also those that should wake a peer, so every peer checks now and then
+    /// that its leader still exists.
     /// </summary>
     Check,
 }
 
 /// <summary>
-/// Tracks the hibernated peers of a store, and the stores of their regions' other peers. Exchanges one sign of life per store for all
-/// regions together. Doesn't depend on an Akka cluster. Single-threaded, deterministic.
+/// Tracks the hibernated peers of a store, and the stores of their regions' other peers. Exchanges one sign of life per
+/// store for all regions together. Doesn't depend on an Akka cluster. Single-threaded, deterministic.
 /// </summary>
 /// <param name="lossAfter">How long another store may be silent before the peers that depend on it are woken.</param>
 /// <param name="checkAfter">A peer is woken after one to about two times this.</param>
 /// <param name="wake">
-/// Wakes a peer. The last argument is the id of the lost store, or 0 if none was lost. May be called again for the same peer until
-/// <see cref="Woke"/> is called.
+/// Wakes a peer. The last argument is the id of the lost store, or 0 if none was lost. May be called again for the same
+/// peer until <see cref="Woke"/> is called.
 /// </param>
 /// <param name="sendSignOfLife">Sends a sign of life to the store with this id.</param>
 internal sealed class HibernatedPeers<TPeer>(
@@ -56,8 +56,8 @@ internal sealed class HibernatedPeers<TPeer>(
         public TimeSpan HeardAt { get; set; }
 
         /// <summary>
-        /// Whether the peers that depend on the store were woken because it is lost. They may hibernate again without it, unless it has
-        /// their leader.
+        /// Whether the peers that depend on the store were woken because it is lost. They may hibernate again without
+        /// it, unless it has their leader.
         /// </summary>
         public bool IsLost { get; set; }
 
@@ -69,16 +69,19 @@ internal sealed class HibernatedPeers<TPeer>(
     }
 
     /// <summary>
-    /// How long a store gets signs of life after its last message, in units of the time after which a silent store counts as lost.
+    /// How long a store gets signs of life after its last message, in units of the time after which a silent store
+    /// counts as lost.
     /// </summary>
     private const int SignOfLifePeriods = 60;
 
-    /// <summary>After one to two times this, in the same units, a leader looks for a member that was absent when it fell asleep.</summary>
+    /// <summary>
+    /// After one to two times this, in the same units, a leader looks for a member that was absent when it fell asleep.
+    /// </summary>
     private const int AbsentCheckPeriods = 30;
 
     /// <summary>
-    /// The shortest time between two searches for peers that are due for their check. A search visits every hibernated peer. The peers that
-    /// it wakes share their messages to other stores.
+    /// The shortest time between two searches for peers that are due for their check. A search visits every hibernated
+    /// peer. The peers that it wakes share their messages to other stores.
     /// </summary>
     private readonly TimeSpan _checkPause = checkAfter / 20 > lossAfter ? checkAfter / 20 : lossAfter;
 
@@ -120,8 +123,8 @@ internal sealed class HibernatedPeers<TPeer>(
     }
 
     /// <summary>
-    /// Records that a batch of messages, possibly an empty one, has arrived from a store. Wakes the peers that depend on that store if it
-    /// has restarted.
+    /// Records that a batch of messages, possibly an empty one, has arrived from a store. Wakes the peers that depend
+    /// on that store if it has restarted.
     /// </summary>
     /// <param name="incarnation">The incarnation in the batch; 0 if there is none.</param>
     public void Heard(ulong storeId, ulong incarnation, TimeSpan now)
@@ -136,7 +139,8 @@ internal sealed class HibernatedPeers<TPeer>(
     }
 
     /// <summary>
-    /// Wakes the peers that depend on a lost store. If the store was lost already, wakes only those whose leader is there.
+    /// Wakes the peers that depend on a lost store. If the store was lost already, wakes only those whose leader is
+    /// there.
     /// </summary>
     public void Lost(ulong storeId, WakeReason reason)
     {
@@ -165,8 +169,8 @@ internal sealed class HibernatedPeers<TPeer>(
     }
 
     /// <summary>
-    /// Restarts the timeouts of all other stores. This store was blocked for a while, so the others' messages may still be waiting to
-    /// be handled.
+    /// Restarts the timeouts of all other stores. This store was blocked for a while, so the others' messages may still
+    /// be waiting to be handled.
     /// </summary>
     private void RestartTimeouts(TimeSpan now)
     {

@@ -6,14 +6,17 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Finds the regions in which garbage collection doesn't have to look for old locks. If a region's safe timestamp has passed the safe
-/// point, no transaction commits below the safe point any more, whichever peer leads. The safe timestamp advances without waking the
-/// region. It ignores locks that write nothing, so those are searched for in this store's rows.
+/// Finds the regions in which garbage collection doesn't have to look for old locks. If a region's safe timestamp has
+/// passed the safe point, no transaction commits below the safe point any more, whichever peer leads. The safe
+/// timestamp advances without waking the region. It ignores locks that write nothing, so those are searched for in this
+/// store's rows.
 /// </summary>
 internal static class LocklessRanges
 {
     /// <param name="snapshot">A snapshot taken after the request has arrived, or shortly before.</param>
-    /// <returns>The ranges of regions that are led here and have no lock older than the safe point, by start key.</returns>
+    /// <returns>
+    /// The ranges of regions that are led here and have no lock older than the safe point, by start key.
+    /// </returns>
     public static IReadOnlyList<(ByteString Start, ByteString End)> Find(
         ReadProgressTable peers,
         IDataSnapshot snapshot,

@@ -3,9 +3,9 @@ using TiKvActors.Storage.Journal;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Measures how slow a store's network is, on the scale of <see cref="SlowScore"/>. The store sends probes to all other stores at once, and
-/// only the first answer counts. So another store's slow network doesn't raise the score. Neither do stores that don't answer: they may be
-/// down. Thread-safe.
+/// Measures how slow a store's network is, on the scale of <see cref="SlowScore"/>. The store sends probes to all other
+/// stores at once, and only the first answer counts. So another store's slow network doesn't raise the score. Neither
+/// do stores that don't answer: they may be down. Thread-safe.
 /// </summary>
 internal sealed class NetworkScore
 {

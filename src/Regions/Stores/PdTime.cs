@@ -3,8 +3,8 @@ using TiKvActors.Storage.Raw;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// The current time according to PD: the time that PD last reported, plus the time since. This machine's own clock may be wrong.
-/// Thread-safe.
+/// The current time according to PD: the time that PD last reported, plus the time since. This machine's own clock may
+/// be wrong. Thread-safe.
 /// </summary>
 internal sealed class PdTime(MonotonicClock clock)
 {
@@ -17,9 +17,9 @@ internal sealed class PdTime(MonotonicClock clock)
     private long _majoritySeconds;
 
     /// <summary>
-    /// The time before which raw values must have expired to be dropped from the disk, in milliseconds since 1970 UTC; negative until PD
-    /// has reported. This store's clock and those of most stores have passed it, so one clock that is far ahead destroys nothing, not even
-    /// that of PD's node.
+    /// The time before which raw values must have expired to be dropped from the disk, in milliseconds since 1970 UTC;
+    /// negative until PD has reported. This store's clock and those of most stores have passed it, so one clock that is
+    /// far ahead destroys nothing, not even that of PD's node.
     /// </summary>
     public long DropExpiredBefore =>
         Math.Min(clock.UnixMilliseconds, Volatile.Read(ref _majoritySeconds) * 1000)
@@ -37,6 +37,8 @@ internal sealed class PdTime(MonotonicClock clock)
             Volatile.Write(ref _offset, milliseconds - Now);
     }
 
-    /// <param name="seconds">The time that the clocks of most stores have reached, since 1970 UTC; 0 if PD doesn't know it.</param>
+    /// <param name="seconds">
+    /// The time that the clocks of most stores have reached, since 1970 UTC; 0 if PD doesn't know it.
+    /// </param>
     public void LearnMajority(long seconds) => Volatile.Write(ref _majoritySeconds, seconds);
 }

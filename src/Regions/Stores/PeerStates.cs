@@ -7,7 +7,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>The states of all peers that a store finds on disk when it is opened.</summary>
-/// <param name="Merged">The regions that were merged into others here, with the index of PrepareMerge in their logs.</param>
+/// <param name="Merged">
+/// The regions that were merged into others here, with the index of PrepareMerge in their logs.
+/// </param>
 internal sealed record StoreStates(
     IReadOnlyList<PeerStart> Peers,
     IReadOnlyDictionary<ulong, Region> Tombstones,
@@ -20,8 +22,8 @@ internal sealed record StoreStates(
 /// </param>
 /// <param name="Unstarted">See <see cref="PeerStates.FindUnstarted"/>.</param>
 /// <param name="Merged">
-/// The tombstones of regions that were merged into the region. Their peers may not know it yet, because the region's peer failed at
-/// that moment.
+/// The tombstones of regions that were merged into the region. Their peers may not know it yet, because the region's
+/// peer failed at that moment.
 /// </param>
 internal sealed record FailedPeerState(
     ulong RegionId,
@@ -31,12 +33,14 @@ internal sealed record FailedPeerState(
     params IReadOnlyList<RegionLocalState> Merged
 );
 
-/// <summary>Reads the states of a store's peers from the data engine. Only for threads that may wait for the disk.</summary>
+/// <summary>
+/// Reads the states of a store's peers from the data engine. Only for threads that may wait for the disk.
+/// </summary>
 internal static class PeerStates
 {
     /// <summary>
-    /// Reads the states of all regions when the store is opened, except that of the meta group, which doesn't belong to the store. Deletes
-    /// staged snapshots, unless their installation was interrupted and has to be continued.
+    /// Reads the states of all regions when the store is opened, except that of the meta group, which doesn't belong to
+    /// the store. Deletes staged snapshots, unless their installation was interrupted and has to be continued.
     /// </summary>
     public static StoreStates ReadAll(IDataEngine engine, ulong storeId)
     {
@@ -69,9 +73,9 @@ internal static class PeerStates
         ];
 
     /// <summary>
-    /// Writes the initial state of a region's first peer. A store does this for the first region, and for an empty one that replaces lost
-    /// data. The region state is written and synced together with the applied index. It remains as a tombstone even if the peer is removed
-    /// later, and so shows that the initial state was written.
+    /// Writes the initial state of a region's first peer. A store does this for the first region, and for an empty one
+    /// that replaces lost data. The region state is written and synced together with the applied index. It remains as a
+    /// tombstone even if the peer is removed later, and so shows that the initial state was written.
     /// </summary>
     /// <returns>The start of the peer; null if the initial state was already written.</returns>
     public static PeerStart? WriteFirst(IDataEngine engine, Region region, MetaPeer self)
@@ -89,7 +93,9 @@ internal static class PeerStates
         return new PeerStart(region.Id, self, state, apply);
     }
 
-    /// <returns>Null if there is no peer to start: a tombstone without an applied index means that the destruction is complete.</returns>
+    /// <returns>
+    /// Null if there is no peer to start: a tombstone without an applied index means that the destruction is complete.
+    /// </returns>
     public static PeerStart? StartOf(IDataEngine engine, ulong storeId, RegionLocalState state)
     {
         var regionId = state.Region.Id;
@@ -108,8 +114,9 @@ internal static class PeerStates
         IReadOnlySet<ulong> known
     )
     {
-        // Sync first. The peer will write to its journal, or reset it, based on what is read here. Some of that may not be synced yet: a
-        // split that the appliers could not sync (see EntryApplier), or rows or the record of an installation that failed before its sync.
+        // Sync first. The peer will write to its journal, or reset it, based on what is read here. Some of that may not
+        // be synced yet: a split that the appliers could not sync (see EntryApplier), or rows or the record of an
+        // installation that failed before its sync.
         engine.Sync();
         var state = engine.ReadRegionState(regionId);
         var start = state is null ? null : StartOf(engine, storeId, state);
@@ -123,8 +130,8 @@ internal static class PeerStates
         [.. engine.ReadRegionStates().Where(s => RegionState.IsMerged(s) && s.MergeState.Target.Id == regionId)];
 
     /// <summary>
-    /// Returns regions that a split has created here, but whose peers were never started, because the parent region's peer failed at
-    /// that moment.
+    /// Returns regions that a split has created here, but whose peers were never started, because the parent region's
+    /// peer failed at that moment.
     /// </summary>
     /// <param name="known">Regions that have a peer, or will have one again.</param>
     public static IReadOnlyList<PeerStart> FindUnstarted(

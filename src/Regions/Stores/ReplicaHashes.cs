@@ -13,15 +13,19 @@ using TiKvActors.Storage.Stores;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Hashes the replicas of a store for verifications. The applier only pins the rows, and another thread reads them. Thread-safe.
-/// See "Verifying replicas" in docs/internals/architecture.md.
+/// Hashes the replicas of a store for verifications. The applier only pins the rows, and another thread reads them.
+/// Thread-safe. See "Verifying replicas" in docs/internals/architecture.md.
 /// </summary>
 internal sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, MonotonicClock clock) : IDisposable
 {
-    /// <summary>The maximum number of replicas that wait to be hashed. Each keeps write buffers and table files alive.</summary>
+    /// <summary>
+    /// The maximum number of replicas that wait to be hashed. Each keeps write buffers and table files alive.
+    /// </summary>
     public const int MaxPinned = 8;
 
-    /// <summary>A snapshot with a cursor for each column family. Unlike a snapshot, a cursor keeps values that have expired.</summary>
+    /// <summary>
+    /// A snapshot with a cursor for each column family. Unlike a snapshot, a cursor keeps values that have expired.
+    /// </summary>
     private sealed class PinnedRows(IDataSnapshot snapshot) : IDisposable
     {
         public List<(ColumnFamily Family, IRangeCursor Cursor)> Families { get; } = [];
@@ -46,13 +50,16 @@ internal sealed class ReplicaHashes(IDataEngine engine, APIVersion mode, Monoton
         }
     }
 
-    /// <summary>Pins the region's rows as they are now. The entry must be the last one of its region that is written.</summary>
+    /// <summary>
+    /// Pins the region's rows as they are now. The entry must be the last one of its region that is written.
+    /// </summary>
     /// <returns>The job that reads the rows, and releases them. It may wait for the disk.</returns>
     public Func<PeerMessage.Hashed> Begin(ApplyEffect.HashWanted wanted)
     {
         if (TryPin(wanted) is not { } rows)
             return () => Without(wanted, $"its store has {MaxPinned} other replicas to hash");
-        // Read the clock after the rows are pinned: whatever the store has dropped had expired a grace period before now.
+        // Read the clock after the rows are pinned: whatever the store has dropped had expired a grace period before
+        // now.
         if (
             mode != APIVersion.V1
             && clock.UnixSeconds >= wanted.Command.ExpiredAt + (ulong)RawValue.ExpiryGrace.TotalSeconds

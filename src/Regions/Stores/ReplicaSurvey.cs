@@ -6,9 +6,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Judges the regions in which one store has a voter: whether these voters have caught up, and whether the regions can do without them. It
-/// uses what the replicas on all stores have just reported, because PD's picture can be a heartbeat interval old. The members of the meta
-/// group count as stores with one region.
+/// Judges the regions in which one store has a voter: whether these voters have caught up, and whether the regions can
+/// do without them. It uses what the replicas on all stores have just reported, because PD's picture can be a heartbeat
+/// interval old. The members of the meta group count as stores with one region.
 /// </summary>
 internal sealed class ReplicaSurvey
 {
@@ -53,8 +53,8 @@ internal sealed class ReplicaSurvey
     public bool HasCaughtUp => _isComplete && _regions.TrueForAll(r => r.IsUpToDate(r.Own));
 
     /// <summary>
-    /// Describes what the store has to wait for until it has caught up. Leaves out what waiting doesn't cure: replicas that are out of
-    /// service, and regions that can't elect a leader.
+    /// Describes what the store has to wait for until it has caught up. Leaves out what waiting doesn't cure: replicas
+    /// that are out of service, and regions that can't elect a leader.
     /// </summary>
     public IEnumerable<string> CatchingUp()
     {
@@ -70,7 +70,9 @@ internal sealed class ReplicaSurvey
             yield return $"no leader is elected yet for {electing}";
     }
 
-    /// <summary>Returns why the store should not stop now; nothing if every region keeps a majority of up-to-date voters.</summary>
+    /// <summary>
+    /// Returns why the store should not stop now; nothing if every region keeps a majority of up-to-date voters.
+    /// </summary>
     public IEnumerable<string> WhyUnsafeToStop() =>
         Name(NeedingStore(hasOtherMajority: false)) is { } small
             ? WhyStopShouldWait().Append($"{small} would have no majority, because there are too few replicas")
@@ -88,7 +90,9 @@ internal sealed class ReplicaSurvey
     }
 
     /// <summary>Returns the regions that have no majority of up-to-date voters without the store.</summary>
-    /// <param name="hasOtherMajority">Whether the other voters would be a majority if all of them were up to date.</param>
+    /// <param name="hasOtherMajority">
+    /// Whether the other voters would be a majority if all of them were up to date.
+    /// </param>
     private IEnumerable<Surveyed> NeedingStore(bool hasOtherMajority) =>
         _regions.Where(r =>
             r.Leader is not null

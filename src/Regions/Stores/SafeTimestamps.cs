@@ -5,12 +5,13 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// Advances the safe timestamps of the regions led by a store. It works in rounds, with one message per store for all regions. In each
-/// round PD issues a timestamp T. From then on the leaders here commit only above T, except for transactions that already hold locks. So
-/// nothing at or below min(T, oldest lock - 1) is committed after the last applied entry A. Meanwhile the other stores confirm that their
-/// peers still follow these leaders. A leader that is elected later gets a later timestamp from PD, and commits above T as well. Once a
-/// majority has confirmed, A and its safe timestamp stay valid forever, and the other stores get them with the next round. Rounds run only
-/// while reads need safe timestamps, here or on a store whose regions are led here. Single-threaded, deterministic.
+/// Advances the safe timestamps of the regions led by a store. It works in rounds, with one message per store for all
+/// regions. In each round PD issues a timestamp T. From then on the leaders here commit only above T, except for
+/// transactions that already hold locks. So nothing at or below min(T, oldest lock - 1) is committed after the last
+/// applied entry A. Meanwhile the other stores confirm that their peers still follow these leaders. A leader that is
+/// elected later gets a later timestamp from PD, and commits above T as well. Once a majority has confirmed, A and its
+/// safe timestamp stay valid forever, and the other stores get them with the next round. Rounds run only while reads
+/// need safe timestamps, here or on a store whose regions are led here. Single-threaded, deterministic.
 /// </summary>
 /// <param name="keepFor">How long rounds continue after the last request for a safe timestamp.</param>
 /// <param name="want">
@@ -27,10 +28,14 @@ internal sealed class SafeTimestamps(
     Action<ulong, CheckLeaderRequest> check
 )
 {
-    /// <summary>The maximum number of leaders in one message. Keeps the message well below the maximum frame size.</summary>
+    /// <summary>
+    /// The maximum number of leaders in one message. Keeps the message well below the maximum frame size.
+    /// </summary>
     private const int MaxLeaders = 4096;
 
-    /// <summary>Rounds for watchers may be more frequent than round trips. So a region gets this long to finish one.</summary>
+    /// <summary>
+    /// Rounds for watchers may be more frequent than round trips. So a region gets this long to finish one.
+    /// </summary>
     private const long MaxRoundMillis = 700;
 
     private sealed class Candidate(ReadProgress progress, Region region, ulong term, ulong round)
@@ -54,8 +59,12 @@ internal sealed class SafeTimestamps(
     private TimeSpan _askedUntil = TimeSpan.MinValue;
     private TimeSpan _wantedUntil = TimeSpan.MinValue;
 
-    /// <summary>Called when the next round is due. Tells the leaders' stores if safe timestamps are needed here.</summary>
-    /// <returns>Whether to start a round. If so, the caller gets a timestamp from PD and calls <see cref="Begin"/>.</returns>
+    /// <summary>
+    /// Called when the next round is due. Tells the leaders' stores if safe timestamps are needed here.
+    /// </summary>
+    /// <returns>
+    /// Whether to start a round. If so, the caller gets a timestamp from PD and calls <see cref="Begin"/>.
+    /// </returns>
     public bool Tick(TimeSpan now)
     {
         if (peers.TakeDemand())
@@ -154,8 +163,8 @@ internal sealed class SafeTimestamps(
     }
 
     /// <summary>
-    /// Answers another store's question about its leaders. The request also contains the safe timestamps that the other store has found for
-    /// their regions.
+    /// Answers another store's question about its leaders. The request also contains the safe timestamps that the other
+    /// store has found for their regions.
     /// </summary>
     public CheckLeaderResponse Answer(CheckLeaderRequest request)
     {

@@ -6,8 +6,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Stores;
 
 /// <summary>
-/// The operations that <see cref="StorePeers{TPeer}"/> leaves to the store. They never call back directly. Results arrive later, through
-/// the method named with each operation.
+/// The operations that <see cref="StorePeers{TPeer}"/> leaves to the store. They never call back directly. Results
+/// arrive later, through the method named with each operation.
 /// </summary>
 /// <typeparam name="TPeer">A handle for one incarnation of a peer.</typeparam>
 internal interface IStoreHost<TPeer>
@@ -16,7 +16,9 @@ internal interface IStoreHost<TPeer>
 
     IRegionEvents Events { get; }
 
-    /// <summary>Starts an incarnation. <see cref="StorePeers{TPeer}.Stopped"/> is called when it has stopped for any reason.</summary>
+    /// <summary>
+    /// Starts an incarnation. <see cref="StorePeers{TPeer}.Stopped"/> is called when it has stopped for any reason.
+    /// </summary>
     TPeer Start(PeerStart start);
 
     /// <summary>Tells the peer to stop.</summary>
@@ -25,20 +27,21 @@ internal interface IStoreHost<TPeer>
     void Deliver(TPeer peer, RaftMessage message);
 
     /// <summary>
-    /// Unregisters a region from its applier. <see cref="StorePeers{TPeer}.Unregistered"/> is called when the applier has written or
-    /// dropped everything it had of the region.
+    /// Unregisters a region from its applier. <see cref="StorePeers{TPeer}.Unregistered"/> is called when the applier
+    /// has written or dropped everything it had of the region.
     /// </summary>
     void UnregisterApplier(ulong regionId);
 
     /// <summary>
-    /// Runs <see cref="PeerStates.ReadFailedPeer"/> on a thread that may read the disk. <see cref="StorePeers{TPeer}.StateRead"/> is called
-    /// with the result. If reading fails, the store fails.
+    /// Runs <see cref="PeerStates.ReadFailedPeer"/> on a thread that may read the disk.
+    /// <see cref="StorePeers{TPeer}.StateRead"/> is called with the result. If reading fails, the store fails.
     /// </summary>
     /// <param name="known">Regions that have a peer, or will have one again.</param>
     void ReadStateOfFailed(ulong regionId, IReadOnlySet<ulong> known);
 
     /// <summary>
-    /// Calls <see cref="StorePeers{TPeer}.Restart"/> after the back-off. A later call for the same region replaces an earlier one.
+    /// Calls <see cref="StorePeers{TPeer}.Restart"/> after the back-off. A later call for the same region replaces an
+    /// earlier one.
     /// </summary>
     void RestartLater(PeerStart start, TimeSpan backoff);
 
@@ -50,9 +53,9 @@ internal interface IStoreHost<TPeer>
 }
 
 /// <summary>
-/// Tracks the peers of a store, and decides when they start and restart. Peers are found on disk, or created by the bootstrap, by splits
-/// and by messages. They are restarted after failures, and end with a tombstone. Single-threaded, deterministic:
-/// the host carries out the decisions.
+/// Tracks the peers of a store, and decides when they start and restart. Peers are found on disk, or created by the
+/// bootstrap, by splits and by messages. They are restarted after failures, and end with a tombstone. Single-threaded,
+/// deterministic: the host carries out the decisions.
 /// </summary>
 internal sealed class StorePeers<TPeer>(
     IStoreHost<TPeer> host,
@@ -86,7 +89,8 @@ internal sealed class StorePeers<TPeer>(
     private readonly Dictionary<ulong, (TimeSpan Backoff, TimeSpan At)> _backoffs = [];
 
     /// <summary>
-    /// Regions whose peer is about to start, for the first time or again after a failure. Until then messages must not create another peer.
+    /// Regions whose peer is about to start, for the first time or again after a failure. Until then messages must not
+    /// create another peer.
     /// </summary>
     private readonly HashSet<ulong> _expected = [];
 
@@ -108,11 +112,13 @@ internal sealed class StorePeers<TPeer>(
     }
 
     /// <summary>
-    /// Reserves the first region and its range before its initial state is written. Other stores may already have started the region, or
-    /// even split it, and send messages for peers here. Until the first region's own peer has started, these messages must not create a
-    /// peer in its range.
+    /// Reserves the first region and its range before its initial state is written. Other stores may already have
+    /// started the region, or even split it, and send messages for peers here. Until the first region's own peer has
+    /// started, these messages must not create a peer in its range.
     /// </summary>
-    /// <returns>False if such a message has already created a peer. That peer gets its data from the other stores.</returns>
+    /// <returns>
+    /// False if such a message has already created a peer. That peer gets its data from the other stores.
+    /// </returns>
     public bool ExpectFirst(Region region) =>
         !_peers.ContainsKey(region.Id)
         && !_expected.Contains(region.Id)
@@ -135,7 +141,8 @@ internal sealed class StorePeers<TPeer>(
     public void Start(PeerStart start)
     {
         engine.FailPoints.Hit(StoreFailPoints.BeforePeerStart);
-        // A peer that starts from a tombstone has to finish its destruction. Until then it keeps its range, unless its region was merged.
+        // A peer that starts from a tombstone has to finish its destruction. Until then it keeps its range, unless its
+        // region was merged.
         if (start.State is { } state && !RegionState.IsMerged(state))
             ranges.Own(state.Region);
         var peer = host.Start(start);
@@ -161,7 +168,9 @@ internal sealed class StorePeers<TPeer>(
         Start(start);
     }
 
-    /// <summary>Ends the peer of a region that was merged into another one here. May be called again for the same region.</summary>
+    /// <summary>
+    /// Ends the peer of a region that was merged into another one here. May be called again for the same region.
+    /// </summary>
     /// <param name="preparedAt">The index of PrepareMerge in the region's log.</param>
     public void Merged(Region region, ulong preparedAt)
     {
@@ -171,8 +180,8 @@ internal sealed class StorePeers<TPeer>(
     }
 
     /// <summary>
-    /// Starts the peers of the new regions after a split was applied here. If a message has already created a peer for one of them, that
-    /// peer is replaced.
+    /// Starts the peers of the new regions after a split was applied here. If a message has already created a peer for
+    /// one of them, that peer is replaced.
     /// </summary>
     public void StartCreated(IReadOnlyList<Region> regions, bool campaign)
     {
@@ -215,8 +224,8 @@ internal sealed class StorePeers<TPeer>(
     }
 
     /// <summary>
-    /// Answers a peer whose region was merged here. No peer of the region may be left that could answer. A former member learns that it
-    /// was removed.
+    /// Answers a peer whose region was merged here. No peer of the region may be left that could answer. A former
+    /// member learns that it was removed.
     /// </summary>
     private void AnswerForMerged(RaftMessage message, ulong preparedAt)
     {
@@ -244,7 +253,8 @@ internal sealed class StorePeers<TPeer>(
     }
 
     /// <summary>
-    /// Returns whether the message is for a peer that this store has yet to create, and not for one that is starting or was removed.
+    /// Returns whether the message is for a peer that this store has yet to create, and not for one that is starting or
+    /// was removed.
     /// </summary>
     private bool IsForFuturePeer(RaftMessage message)
     {
@@ -263,7 +273,8 @@ internal sealed class StorePeers<TPeer>(
     }
 
     /// <summary>
-    /// Keeps the leader from hibernating without the peer. Only the leader's heartbeats create it, and they may have to wait for its range.
+    /// Keeps the leader from hibernating without the peer. Only the leader's heartbeats create it, and they may have to
+    /// wait for its range.
     /// </summary>
     private void KeepLeaderAwake(RaftMessage request) =>
         host.Send(
@@ -277,7 +288,9 @@ internal sealed class StorePeers<TPeer>(
             }
         );
 
-    /// <summary>Creates the peer, unless another region has its range. In that case, this store has yet to apply its own split.</summary>
+    /// <summary>
+    /// Creates the peer, unless another region has its range. In that case, this store has yet to apply its own split.
+    /// </summary>
     private void CreatePeer(RaftMessage message)
     {
         if (
@@ -345,9 +358,9 @@ internal sealed class StorePeers<TPeer>(
                 && !_tombstones.ContainsKey(p.RegionId)
             )
             .ToDictionary(p => p.RegionId);
-        // First reduce the parent's range to what the split left to it; then the new regions can take theirs. New regions of another parent
-        // still overlap that parent's range. They wait until it reports its split, or its own failure is handled.
-        // Regions that were merged into the parent pass their ranges on in the same step.
+        // First reduce the parent's range to what the split left to it; then the new regions can take theirs. New
+        // regions of another parent still overlap that parent's range. They wait until it reports its split, or its own
+        // failure is handled. Regions that were merged into the parent pass their ranges on in the same step.
         var changed = parts.Count + read.Merged.Count > 0;
         var parent =
             changed && _expected.Contains(read.RegionId) && !RegionState.IsMerged(read.Start?.State)
@@ -378,8 +391,8 @@ internal sealed class StorePeers<TPeer>(
         }
         else
         {
-            // The peer was uninitialised, and is created again by the next message. Cancel its reservation: no peer would install the
-            // snapshot that it was pulling.
+            // The peer was uninitialised, and is created again by the next message. Cancel its reservation: no peer
+            // would install the snapshot that it was pulling.
             ranges.CancelReservation(read.RegionId);
         }
     }

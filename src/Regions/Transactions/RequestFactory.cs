@@ -15,15 +15,15 @@ using DeleteRangeRequest = TiKvActors.Protocol.Kvrpcpb.DeleteRangeRequest;
 namespace TiKvActors.Regions.Transactions;
 
 /// <summary>
-/// Converts the messages of clients into requests that a region can execute. It checks them first, and then converts keys and values into
-/// the form that the engine stores.
+/// Converts the messages of clients into requests that a region can execute. It checks them first, and then converts
+/// keys and values into the form that the engine stores.
 /// </summary>
 /// <param name="pins">Returns the pinned snapshots of the store's engine, if it has any.</param>
 internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<PinnedSnapshots?>? pins = null)
 {
     /// <summary>
-    /// The maximum difference between a request's timestamp and the PD time that this store knows. It is large, because the known time is
-    /// outdated while PD is unavailable, and PD's clock may be set forward.
+    /// The maximum difference between a request's timestamp and the PD time that this store knows. It is large, because
+    /// the known time is outdated while PD is unavailable, and PD's clock may be set forward.
     /// </summary>
     private const long MaxMillisecondsAhead = 24 * 60 * 60 * 1000;
 
@@ -36,8 +36,12 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
     );
 
     /// <param name="Keys">The kind of keys in the request.</param>
-    /// <param name="Check">Returns why the request is invalid, independently of its region; null if it is valid.</param>
-    /// <param name="Create">Creates the request after the check. Returns the request, or the reason why it is invalid nevertheless.</param>
+    /// <param name="Check">
+    /// Returns why the request is invalid, independently of its region; null if it is valid.
+    /// </param>
+    /// <param name="Create">
+    /// Creates the request after the check. Returns the request, or the reason why it is invalid nevertheless.
+    /// </param>
     private sealed record Handler(
         Type Message,
         KeyKind Keys,
@@ -164,9 +168,9 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
                     (m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
                     (m, at) => Erase(m, m.StartKey, m.EndKey, at)
                 ),
-                // TiKV's clients send this request to every store, without a region. In TiKV, each store then deletes its own data without
-                // replicating that. Here the request is routed to the regions and replicated like other writes, so each copy of it deletes the
-                // whole range.
+                // TiKV's clients send this request to every store, without a region. In TiKV, each store then deletes
+                // its own data without replicating that. Here the request is routed to the regions and replicated like
+                // other writes, so each copy of it deletes the whole range.
                 Txn<UnsafeDestroyRangeRequest>(
                     (m, keys) => keys.CheckRange(m.StartKey, m.EndKey),
                     (m, at) => Erase(m, m.StartKey, m.EndKey, at)
@@ -260,7 +264,9 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
             // The request is part of the protocol, but regions do not implement it yet.
             : $"{message.Descriptor.Name} is not supported";
 
-    /// <summary>Returns the kind of keys in a request that has passed <see cref="Check"/>. Unknown if it has no keys.</summary>
+    /// <summary>
+    /// Returns the kind of keys in a request that has passed <see cref="Check"/>. Unknown if it has no keys.
+    /// </summary>
     public static KeyKind KeysOf(IRegionRequest message) =>
         message switch
         {
@@ -270,8 +276,9 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
         };
 
     /// <summary>
-    /// Refuses timestamps that are far in the future. Commit timestamps are chosen above all timestamps that were used for reads. After a
-    /// read in the far future, later commits would also be there, and no other transaction would see them.
+    /// Refuses timestamps that are far in the future. Commit timestamps are chosen above all timestamps that were used
+    /// for reads. After a read in the far future, later commits would also be there, and no other transaction would see
+    /// them.
     /// </summary>
     private string? CheckTimestamp(IRegionRequest message, RegionRequest request)
     {
@@ -321,7 +328,9 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
     private static string? CheckLimit(uint limit) =>
         limit is > 0 and <= int.MaxValue ? null : $"scan limit {limit} is out of range: it must be 1 to {int.MaxValue}";
 
-    /// <summary>Checks the range of a reverse scan. Its start is the upper bound; if that is empty, there is no upper limit.</summary>
+    /// <summary>
+    /// Checks the range of a reverse scan. Its start is the upper bound; if that is empty, there is no upper limit.
+    /// </summary>
     private static string? CheckReverse(ByteString start, ByteString end, APIVersion mode) =>
         RawKeys.CheckRange(end, start, mode);
 
@@ -393,8 +402,8 @@ internal sealed class RequestFactory(MonotonicClock clock, PdTime pdTime, Func<P
     }
 
     /// <summary>
-    /// Returns the split keys as region keys, in ascending order and without duplicates. Transactional keys are encoded in every API mode;
-    /// for raw keys, it depends on the mode.
+    /// Returns the split keys as region keys, in ascending order and without duplicates. Transactional keys are encoded
+    /// in every API mode; for raw keys, it depends on the mode.
     /// </summary>
     private static List<ByteString> SplitKeys(SplitRegionRequest request, APIVersion mode) =>
         [

@@ -6,8 +6,9 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// Remembers that a table file of the data engine is damaged, in the file <c>DAMAGED</c> beside it. RocksDB cannot drop such a file, and
-/// refuses all writes once a compaction has read the damage. So an engine with this record doesn't compact. Thread-safe.
+/// Remembers that a table file of the data engine is damaged, in the file <c>DAMAGED</c> beside it. RocksDB cannot drop
+/// such a file, and refuses all writes once a compaction has read the damage. So an engine with this record doesn't
+/// compact. Thread-safe.
 /// </summary>
 internal sealed partial class DamageRecord
 {
@@ -17,7 +18,9 @@ internal sealed partial class DamageRecord
     private readonly Lock _gate = new();
     private readonly TaskCompletionSource<string> _found = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
-    /// <summary>Reads the record of a closed engine. It no longer counts if the table file that it names is gone.</summary>
+    /// <summary>
+    /// Reads the record of a closed engine. It no longer counts if the table file that it names is gone.
+    /// </summary>
     public DamageRecord(string directory)
     {
         _directory = directory;

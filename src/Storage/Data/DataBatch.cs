@@ -8,8 +8,8 @@ using TiKvActors.Storage.Engines;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// A batch of changes to the data engine that become visible and durable together. Keys are region keys. A later change of a key replaces
-/// an earlier one. Not thread-safe.
+/// A batch of changes to the data engine that become visible and durable together. Keys are region keys. A later change
+/// of a key replaces an earlier one. Not thread-safe.
 /// </summary>
 public sealed class DataBatch : IDataBatch
 {
@@ -54,7 +54,9 @@ public sealed class DataBatch : IDataBatch
             ArrayPool<byte>.Shared.Return(rented);
     }
 
-    /// <summary>Deletes the keys in [start, end). An empty end means no upper bound. An empty range changes nothing.</summary>
+    /// <summary>
+    /// Deletes the keys in [start, end). An empty end means no upper bound. An empty range changes nothing.
+    /// </summary>
     /// <exception cref="ArgumentException">The range is inverted.</exception>
     public void DeleteRange(ColumnFamily family, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {

@@ -5,7 +5,8 @@ using TiKvActors.Storage.Engines;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// The states of the regions on this store. They are written with a <see cref="DataBatch"/>, together with the data that they describe.
+/// The states of the regions on this store. They are written with a <see cref="DataBatch"/>, together with the data
+/// that they describe.
 /// </summary>
 public sealed partial class DataEngine
 {
@@ -19,7 +20,8 @@ public sealed partial class DataEngine
         ReadLocal(ColumnFamily.Raft, Keys.ApplyState(regionId), RaftApplyState.Parser);
 
     /// <summary>
-    /// Returns the record from which a restart finishes the installation of a snapshot. It exists while the region is in state Applying.
+    /// Returns the record from which a restart finishes the installation of a snapshot. It exists while the region is
+    /// in state Applying.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public ApplyingSnapshot? ReadApplyingSnapshot(ulong regionId) =>

@@ -18,8 +18,9 @@ public sealed partial class DataEngine
     private readonly Dictionary<ColumnFamily, (long FileBytes, double Factor)> _expansions = [];
 
     /// <summary>
-    /// Estimates the size of the rows in [start, end). An empty end means no upper bound. A small range is counted exactly. For a larger
-    /// one, the number of rows follows from the size of its first rows. The part that is in memory is sampled, and can be off by half.
+    /// Estimates the size of the rows in [start, end). An empty end means no upper bound. A small range is counted
+    /// exactly. For a larger one, the number of rows follows from the size of its first rows. The part that is in
+    /// memory is sampled, and can be off by half.
     /// </summary>
     public RangeSize EstimateSize(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {
@@ -62,8 +63,8 @@ public sealed partial class DataEngine
     }
 
     /// <summary>
-    /// Returns by how much rows grow when they are read from the table files, on average. RocksDB has to look at all files for that, so the
-    /// result is kept until their size has doubled or halved.
+    /// Returns by how much rows grow when they are read from the table files, on average. RocksDB has to look at all
+    /// files for that, so the result is kept until their size has doubled or halved.
     /// </summary>
     internal double ExpansionOf(ColumnFamily family)
     {

@@ -7,8 +7,9 @@ using TiKvActors.Storage.Raw;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// The rows and states of all regions on a store, in the RocksDB instance under data/, with TiKV's column families. Writes don't wait for
-/// the disk, because the Raft log can repeat them. <see cref="Sync"/> makes everything written so far durable. Thread-safe.
+/// The rows and states of all regions on a store, in the RocksDB instance under data/, with TiKV's column families.
+/// Writes don't wait for the disk, because the Raft log can repeat them. <see cref="Sync"/> makes everything written so
+/// far durable. Thread-safe.
 /// </summary>
 public sealed partial class DataEngine : IDataEngine
 {
@@ -39,8 +40,8 @@ public sealed partial class DataEngine : IDataEngine
         SnapshotChunkBytes = options.Settings.SnapshotChunkBytes;
         var settings = options.Settings.Data;
         var families = ColumnFamilies.Physical;
-        // After a power failure the unsynced end of the log may be torn. Everything before it is a consistent state, and the peers apply
-        // the rest again from the Raft log. If a synced part is missing, the watermark notices.
+        // After a power failure the unsynced end of the log may be torn. Everything before it is a consistent state,
+        // and the peers apply the rest again from the Raft log. If a synced part is missing, the watermark notices.
         LogDamage = WriteAheadLog.CutAtDamage(path);
         WriteAheadLog.CreateIfMissing(path);
         var databaseOptions = EngineOptions
@@ -103,14 +104,15 @@ public sealed partial class DataEngine : IDataEngine
     public PinnedSnapshots Pins { get; }
 
     /// <summary>
-    /// Completes with the first write that fails or times out. From then on every write fails. The store has to close and reopen its
-    /// engines and recover every peer.
+    /// Completes with the first write that fails or times out. From then on every write fails. The store has to close
+    /// and reopen its engines and recover every peer.
     /// </summary>
     public Task<DataEngineFailedException> Failed => _failed.Task;
 
     /// <summary>
-    /// Completes with a description when a table file is found to be damaged, or at once if that was before the engine was opened. The
-    /// engine then compacts no more, so that it can still be written. Only reads of the damaged blocks fail.
+    /// Completes with a description when a table file is found to be damaged, or at once if that was before the engine
+    /// was opened. The engine then compacts no more, so that it can still be written. Only reads of the damaged blocks
+    /// fail.
     /// </summary>
     public Task<string> Damaged => _damage.Found;
 
@@ -123,7 +125,9 @@ public sealed partial class DataEngine : IDataEngine
     /// <summary>The number of times that <see cref="Sync"/> has synced the disk since the engine was opened.</summary>
     public long Syncs => Volatile.Read(ref _syncs);
 
-    /// <summary>Describes the first damage in the log when it was opened; null if the whole log could be read.</summary>
+    /// <summary>
+    /// Describes the first damage in the log when it was opened; null if the whole log could be read.
+    /// </summary>
     internal LogDamage? LogDamage { get; }
 
     internal string StagingFolder { get; }
@@ -132,11 +136,14 @@ public sealed partial class DataEngine : IDataEngine
 
     public FailPoints FailPoints => _failPoints;
 
-    /// <summary>Returns an empty batch for <see cref="Write"/>. Dispose it, or reuse it after <see cref="DataBatch.Clear"/>.</summary>
+    /// <summary>
+    /// Returns an empty batch for <see cref="Write"/>. Dispose it, or reuse it after <see cref="DataBatch.Clear"/>.
+    /// </summary>
     public DataBatch NewBatch() => new(this);
 
     /// <summary>
-    /// Writes the whole batch or nothing. The changes are visible at once, but durable only after the next <see cref="Sync"/>.
+    /// Writes the whole batch or nothing. The changes are visible at once, but durable only after the next
+    /// <see cref="Sync"/>.
     /// </summary>
     /// <exception cref="RocksDbException">The disk failed. The peer must stop.</exception>
     /// <exception cref="DataEngineFailedException">An earlier write failed.</exception>
@@ -155,7 +162,9 @@ public sealed partial class DataEngine : IDataEngine
         });
 
     /// <summary>Makes everything written before the call durable. Concurrent calls share one sync.</summary>
-    /// <exception cref="RocksDbException">The disk failed, and it is unknown what is durable. The peer must stop.</exception>
+    /// <exception cref="RocksDbException">
+    /// The disk failed, and it is unknown what is durable. The peer must stop.
+    /// </exception>
     /// <exception cref="DataEngineFailedException">An earlier write failed.</exception>
     public void Sync() =>
         Change(() =>
@@ -178,8 +187,8 @@ public sealed partial class DataEngine : IDataEngine
         });
 
     /// <summary>
-    /// Returns a snapshot of the current state, which later writes don't change. Dispose it soon: it keeps old values on the disk, and the
-    /// engine open.
+    /// Returns a snapshot of the current state, which later writes don't change. Dispose it soon: it keeps old values
+    /// on the disk, and the engine open.
     /// </summary>
     /// <param name="onlyMemory">
     /// Set it on threads that must not block: a read that would need the disk throws an exception instead.
@@ -215,7 +224,9 @@ public sealed partial class DataEngine : IDataEngine
 
     IRegionSnapshotReader IDataEngine.OpenRegionSnapshot(ulong regionId) => new RegionSnapshotReader(this, regionId);
 
-    /// <summary>Returns a RocksDB property such as rocksdb.stats or rocksdb.estimate-num-keys; null if RocksDB doesn't know it.</summary>
+    /// <summary>
+    /// Returns a RocksDB property such as rocksdb.stats or rocksdb.estimate-num-keys; null if RocksDB doesn't know it.
+    /// </summary>
     public string? GetProperty(string name, ColumnFamily family = ColumnFamily.Default)
     {
         _gate.Enter();
@@ -243,8 +254,9 @@ public sealed partial class DataEngine : IDataEngine
     internal string NameOf(ColumnFamily family) => $"{_path} ({ColumnFamilies.NameOf(family)})";
 
     /// <summary>
-    /// Ingests the rows of a table file in one step, over older rows. The file stays, so that this can be repeated after a crash. The time
-    /// limit for writes doesn't apply, because a large file takes long. Concurrent writes still detect a disk that hangs.
+    /// Ingests the rows of a table file in one step, over older rows. The file stays, so that this can be repeated
+    /// after a crash. The time limit for writes doesn't apply, because a large file takes long. Concurrent writes still
+    /// detect a disk that hangs.
     /// </summary>
     internal void Ingest(ColumnFamily family, string file) =>
         Change(() => _db.IngestExternalFiles([file], EngineOptions.IngestByLink, Handle(family)), isWatched: false);
@@ -317,8 +329,9 @@ public sealed partial class DataEngine : IDataEngine
         }
         catch (RocksDbException e) when (_damage.IsAboutTable(e) && !_damage.ExistedAtOpen)
         {
-            // A compaction has met the damage. Without compactions the engine works again once it is reopened, so the failure has no
-            // cause that would count as damage: that would end the store, and blame the replica that happens to write.
+            // A compaction has met the damage. Without compactions the engine works again once it is reopened, so the
+            // failure has no cause that would count as damage: that would end the store, and blame the replica that
+            // happens to write.
             _damage.Add(e, stopCompactions: () => { });
             var failure = new DataEngineFailedException(
                 $"a compaction of the data engine {_path} failed: {e.Message}",

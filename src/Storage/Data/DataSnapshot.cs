@@ -7,8 +7,8 @@ using TiKvActors.Storage.Engines;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// The state of the data engine at one moment. Get is thread-safe; a <see cref="RangeCursor"/> is not. Dispose the snapshot after all its
-/// cursors.
+/// The state of the data engine at one moment. Get is thread-safe; a <see cref="RangeCursor"/> is not. Dispose the
+/// snapshot after all its cursors.
 /// </summary>
 public sealed class DataSnapshot : IDataSnapshot
 {

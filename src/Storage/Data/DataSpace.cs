@@ -11,15 +11,20 @@ namespace TiKvActors.Storage.Data;
 public readonly record struct DeletedRange(ByteString Start, ByteString End, long Bytes);
 
 /// <summary>
-/// Finds and removes the garbage in the data engine's table files: rows that are deleted, overwritten or expired. Ranges are [start, end)
-/// in region keys, and an empty end means no upper bound. The methods block on the disk. Thread-safe.
+/// Finds and removes the garbage in the data engine's table files: rows that are deleted, overwritten or expired.
+/// Ranges are [start, end) in region keys, and an empty end means no upper bound. The methods block on the disk.
+/// Thread-safe.
 /// </summary>
 public sealed class DataSpace
 {
-    /// <summary>The most that a row takes in an uncompressed table file besides its key and value, including filter and index.</summary>
+    /// <summary>
+    /// The most that a row takes in an uncompressed table file besides its key and value, including filter and index.
+    /// </summary>
     private const int RowOverheadBytes = 16;
 
-    /// <summary>The most ranges kept for <see cref="TakeDeletedRanges"/>. A full list becomes one range that covers all keys.</summary>
+    /// <summary>
+    /// The most ranges kept for <see cref="TakeDeletedRanges"/>. A full list becomes one range that covers all keys.
+    /// </summary>
     private const int MaxDeletedRanges = 1 << 15;
 
     private readonly DataEngine _engine;
@@ -33,7 +38,9 @@ public sealed class DataSpace
         _filter = filter;
     }
 
-    /// <summary>The expired values that compactions drop, and that surveys count as garbage. At first there are none.</summary>
+    /// <summary>
+    /// The expired values that compactions drop, and that surveys count as garbage. At first there are none.
+    /// </summary>
     public ExpiryRule Expiry
     {
         get => _filter.Rule;
@@ -57,8 +64,8 @@ public sealed class DataSpace
 
     /// <summary>Reads all rows of a range.</summary>
     /// <param name="expectsCompression">
-    /// True to assume that the rows compress as well as the engine's rows on average. That finds more garbage, but also some that doesn't
-    /// exist. Otherwise only the space that the rows wouldn't need without compression counts.
+    /// True to assume that the rows compress as well as the engine's rows on average. That finds more garbage, but also
+    /// some that doesn't exist. Otherwise only the space that the rows wouldn't need without compression counts.
     /// </param>
     /// <exception cref="RocksDbException">The disk failed, or a file is damaged.</exception>
     /// <exception cref="OperationCanceledException"/>
@@ -95,7 +102,8 @@ public sealed class DataSpace
 
             var expansion = expectsCompression || expired > 0 ? Math.Max(1, _engine.ExpansionOf(family)) : 1;
             var needed = live.Size.Bytes - before.Bytes + ((live.Size.Rows - before.Rows) * RowOverheadBytes);
-            // Rows that are compressed, or still in a write buffer, need less. That must not hide the garbage of other families and ranges.
+            // Rows that are compressed, or still in a write buffer, need less. That must not hide the garbage of other
+            // families and ranges.
             var least = expired > 0 ? expired / expansion : -EngineOptions.BlockBytes;
             garbage += (long)Math.Max(least, stored - (needed / expansion));
             fileBytes += stored;
@@ -130,7 +138,9 @@ public sealed class DataSpace
             Compact(family, Keys.LocalStart, Keys.LocalEnd, mustStop)
         );
 
-    /// <summary>Returns a range with its size. Call it before the deletion: RocksDB may remove the rows at any time afterwards.</summary>
+    /// <summary>
+    /// Returns a range with its size. Call it before the deletion: RocksDB may remove the rows at any time afterwards.
+    /// </summary>
     internal DeletedRange Measure(ColumnFamily family, ByteString start, ByteString end) =>
         new(
             start,

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// The interface of a store's data engine. <see cref="DataEngine"/> implements it on a disk. The simulation has a model that loses unsynced
-/// writes. The members are documented in <see cref="DataEngine"/>.
+/// The interface of a store's data engine. <see cref="DataEngine"/> implements it on a disk. The simulation has a model
+/// that loses unsynced writes. The members are documented in <see cref="DataEngine"/>.
 /// </summary>
 public interface IDataEngine
 {
@@ -87,7 +87,9 @@ public interface IDataBatch : IDisposable
 /// <summary>Adds the deletion of a whole region to a batch.</summary>
 public static class DataBatchExtensions
 {
-    /// <summary>Deletes the rows in the region's range from all column families that hold rows of that region.</summary>
+    /// <summary>
+    /// Deletes the rows in the region's range from all column families that hold rows of that region.
+    /// </summary>
     public static void DeleteData(this IDataBatch batch, Protocol.Metapb.Region region)
     {
         foreach (var family in ColumnFamilies.Of(region.Id))

@@ -15,8 +15,8 @@ public interface IStagedSnapshot : IDisposable
     void Add(SnapshotChunk chunk);
 
     /// <summary>
-    /// Ingests all rows into the data engine, one column family after the other, over older rows. The staged files remain, so that this can
-    /// be repeated after a crash.
+    /// Ingests all rows into the data engine, one column family after the other, over older rows. The staged files
+    /// remain, so that this can be repeated after a crash.
     /// </summary>
     void Ingest();
 

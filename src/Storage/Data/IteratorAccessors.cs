@@ -4,8 +4,9 @@ using RocksDbSharp;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// Reads an iterator's position by calling RocksDB directly. Scans do that for every row, and RocksDbSharp's delegates would cost more than
-/// 5% of a scan (docs/internals/adr/0009-packages.md). These functions only return fields, so they need no GC transition.
+/// Reads an iterator's position by calling RocksDB directly. Scans do that for every row, and RocksDbSharp's delegates
+/// would cost more than 5% of a scan (docs/internals/adr/0009-packages.md). These functions only return fields, so they
+/// need no GC transition.
 /// </summary>
 internal static unsafe class IteratorAccessors
 {
@@ -34,7 +35,9 @@ internal static unsafe class IteratorAccessors
         return new ReadOnlySpan<byte>(value, checked((int)length));
     }
 
-    /// <summary>Returns the address of a function in the library that RocksDbSharp has chosen among those in its package.</summary>
+    /// <summary>
+    /// Returns the address of a function in the library that RocksDbSharp has chosen among those in its package.
+    /// </summary>
     private static nint Export(string name)
     {
         _ = Native.Instance;

@@ -1,8 +1,8 @@
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// Keeps snapshots between the requests of a client that reads one state in several pages. A reader takes its snapshot out, and puts it
-/// back for the next page. Snapshots whose client has gone are closed. Thread-safe.
+/// Keeps snapshots between the requests of a client that reads one state in several pages. A reader takes its snapshot
+/// out, and puts it back for the next page. Snapshots whose client has gone are closed. Thread-safe.
 /// </summary>
 public sealed class PinnedSnapshots(IDataEngine engine, TimeProvider time) : IDisposable
 {
@@ -15,7 +15,9 @@ public sealed class PinnedSnapshots(IDataEngine engine, TimeProvider time) : IDi
     private readonly Dictionary<ulong, (PinnedSnapshot Snapshot, ITimer Expiry)> _idle = [];
     private bool _isDisposed;
 
-    /// <summary>Returns a snapshot of the present, which the caller disposes of or passes to <see cref="Put"/>.</summary>
+    /// <summary>
+    /// Returns a snapshot of the present, which the caller disposes of or passes to <see cref="Put"/>.
+    /// </summary>
     public PinnedSnapshot Open(ulong regionId) => new(engine.NewSnapshot(), regionId);
 
     /// <returns>The snapshot, which now belongs to the caller; null if there is none.</returns>

@@ -3,8 +3,8 @@ using System.IO.Hashing;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// TiKV's checksum of a set of key-value pairs: the XOR of the CRC-64 of each key followed by its value, and the number and size of the
-/// pairs. It doesn't depend on the order, so the checksums of adjacent ranges can be added.
+/// TiKV's checksum of a set of key-value pairs: the XOR of the CRC-64 of each key followed by its value, and the number
+/// and size of the pairs. It doesn't depend on the order, so the checksums of adjacent ranges can be added.
 /// </summary>
 public record struct RangeChecksum(ulong Crc64Xor, ulong TotalKvs, ulong TotalBytes)
 {
@@ -34,8 +34,8 @@ public record struct RangeChecksum(ulong Crc64Xor, ulong TotalKvs, ulong TotalBy
     }
 
     /// <summary>
-    /// Returns the checksum of everything that a region's replicas must agree on at the same applied index: keys and values in [start, end)
-    /// in all column families that hold rows. Each key is preceded by the number of its family.
+    /// Returns the checksum of everything that a region's replicas must agree on at the same applied index: keys and
+    /// values in [start, end) in all column families that hold rows. Each key is preceded by the number of its family.
     /// </summary>
     public static RangeChecksum OfRegion(DataSnapshot snapshot, ReadOnlySpan<byte> start, ReadOnlySpan<byte> end)
     {

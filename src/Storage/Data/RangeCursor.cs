@@ -7,8 +7,8 @@ namespace TiKvActors.Storage.Data;
 
 /// <summary>
 /// Iterates over the keys of one column family in [start, end), in either direction:
-/// <c>for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())</c>. Keys are region keys. <see cref="Valid"/> throws if a read failed.
-/// Keeps the engine open until it is disposed. Not thread-safe.
+/// <c>for (cursor.SeekToFirst(); cursor.Valid; cursor.Next())</c>. Keys are region keys. <see cref="Valid"/> throws if
+/// a read failed. Keeps the engine open until it is disposed. Not thread-safe.
 /// </summary>
 public sealed unsafe class RangeCursor : IRangeCursor
 {
@@ -19,8 +19,8 @@ public sealed unsafe class RangeCursor : IRangeCursor
     private Iterator? _iterator;
     private bool _isAtKey;
 
-    // Points to the current key in RocksDB's memory, because scans look at each key several times. Null after every move, until the key is
-    // read.
+    // Points to the current key in RocksDB's memory, because scans look at each key several times. Null after every
+    // move, until the key is read.
     private byte* _key;
     private int _keyBytes;
 

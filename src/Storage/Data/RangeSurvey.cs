@@ -2,7 +2,9 @@ using System.Numerics;
 
 namespace TiKvActors.Storage.Data;
 
-/// <summary>What was found by reading all rows of a key range, and comparing them with the size of the table files there.</summary>
+/// <summary>
+/// What was found by reading all rows of a key range, and comparing them with the size of the table files there.
+/// </summary>
 public sealed record RangeSurvey
 {
     /// <summary>A survey is out of date when one in so many of its live bytes may be gone.</summary>
@@ -18,21 +20,27 @@ public sealed record RangeSurvey
     public long FileBytes { get; init; }
 
     /// <summary>
-    /// The estimated bytes that a compaction would free. The error is about a block in either direction, so the number can be negative.
-    /// Sums over many small ranges are right.
+    /// The estimated bytes that a compaction would free. The error is about a block in either direction, so the number
+    /// can be negative. Sums over many small ranges are right.
     /// </summary>
     public long GarbageBytes { get; init; }
 
     /// <summary>The fewest rows that make up one of the <see cref="Parts"/> of the live bytes.</summary>
     public long RowsOfPart { get; init; }
 
-    /// <summary>When the first live row expires, in milliseconds since 1970 UTC; <see cref="long.MaxValue"/> if none does.</summary>
+    /// <summary>
+    /// When the first live row expires, in milliseconds since 1970 UTC; <see cref="long.MaxValue"/> if none does.
+    /// </summary>
     public long FirstExpiry { get; init; } = long.MaxValue;
 
-    /// <summary>When one of the <see cref="Parts"/> of the live bytes has expired, or else the last row that expires.</summary>
+    /// <summary>
+    /// When one of the <see cref="Parts"/> of the live bytes has expired, or else the last row that expires.
+    /// </summary>
     public long PartExpiry { get; init; } = long.MaxValue;
 
-    /// <summary>RocksDB's sequence number after the survey. Snapshots from before it may keep the garbage on the disk.</summary>
+    /// <summary>
+    /// RocksDB's sequence number after the survey. Snapshots from before it may keep the garbage on the disk.
+    /// </summary>
     public ulong Sequence { get; init; }
 }
 

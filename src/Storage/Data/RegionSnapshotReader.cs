@@ -9,9 +9,9 @@ namespace TiKvActors.Storage.Data;
 public sealed record SnapshotChunk(ulong Index, ColumnFamily Family, IReadOnlyList<KeyValue> Rows, bool Last);
 
 /// <summary>
-/// Reads a region's snapshot on the sending side: state, applied index and rows as of one moment. The rows are read in bounded chunks when
-/// the receiver requests them. Holds a RocksDB snapshot, so dispose it even if the receiver stops responding. Not thread-safe; blocks on
-/// the disk.
+/// Reads a region's snapshot on the sending side: state, applied index and rows as of one moment. The rows are read in
+/// bounded chunks when the receiver requests them. Holds a RocksDB snapshot, so dispose it even if the receiver stops
+/// responding. Not thread-safe; blocks on the disk.
 /// </summary>
 public sealed class RegionSnapshotReader : IRegionSnapshotReader
 {
@@ -62,9 +62,12 @@ public sealed class RegionSnapshotReader : IRegionSnapshotReader
     public RaftApplyState ApplyState { get; }
 
     /// <summary>
-    /// Returns the next chunk. Returns the latest chunk again if it is requested once more, because the receiver may not have received it.
+    /// Returns the next chunk. Returns the latest chunk again if it is requested once more, because the receiver may
+    /// not have received it.
     /// </summary>
-    /// <exception cref="ArgumentOutOfRangeException">The index is neither that of the next chunk nor that of the latest one.</exception>
+    /// <exception cref="ArgumentOutOfRangeException">
+    /// The index is neither that of the next chunk nor that of the latest one.
+    /// </exception>
     public SnapshotChunk ReadChunk(ulong index)
     {
         if (_latest is not null && index == _latest.Index)

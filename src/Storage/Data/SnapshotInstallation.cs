@@ -6,21 +6,22 @@ using PeerState = TiKvActors.Protocol.RaftServerpb.PeerState;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// Replaces a region's rows by a staged snapshot. The installation changes both engines, so its progress is recorded in the region's state:
+/// Replaces a region's rows by a staged snapshot. The installation changes both engines, so its progress is recorded in
+/// the region's state:
 /// <code>
 /// Record   in one batch: state Applying, hard state and (index, term) of the snapshot, deletion of the old rows; then sync
 ///          - the peer resets its journal -
 /// Finish   delete the rows in the new range; ingest the staged files; in one batch: state Normal and applied index; then sync;
 ///          delete the staged files
 /// </code>
-/// If the store crashes in between, the region is in state Applying when it restarts: reset the journal and call <see cref="Finish"/>
-/// again. Both calls block on the disk, so run them on a suitable thread.
+/// If the store crashes in between, the region is in state Applying when it restarts: reset the journal and call
+/// <see cref="Finish"/> again. Both calls block on the disk, so run them on a suitable thread.
 /// </summary>
 public static class SnapshotInstallation
 {
     /// <summary>
-    /// Records the installation and deletes the peer's old rows. The old rows have to go now, because later nothing tells that the peer's
-    /// range was once larger.
+    /// Records the installation and deletes the peer's old rows. The old rows have to go now, because later nothing
+    /// tells that the peer's range was once larger.
     /// </summary>
     /// <param name="region">The region as described in the snapshot.</param>
     public static void Record(IDataEngine engine, Protocol.Metapb.Region region, ApplyingSnapshot record)
@@ -40,10 +41,16 @@ public static class SnapshotInstallation
         engine.FailPoints.Hit(FailPoints.SnapshotRecorded);
     }
 
-    /// <summary>Replaces the rows of the region's range by the staged ones, and sets the region's state to Normal.</summary>
+    /// <summary>
+    /// Replaces the rows of the region's range by the staged ones, and sets the region's state to Normal.
+    /// </summary>
     /// <param name="staged">The snapshot's rows; all of them must be staged.</param>
-    /// <exception cref="InvalidOperationException">The region is not in state Applying, or the staged rows are not complete.</exception>
-    /// <exception cref="RocksDbException">The disk failed. The peer must stop; the installation continues after a restart.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// The region is not in state Applying, or the staged rows are not complete.
+    /// </exception>
+    /// <exception cref="RocksDbException">
+    /// The disk failed. The peer must stop; the installation continues after a restart.
+    /// </exception>
     public static void Finish(IDataEngine engine, ulong regionId, IStagedSnapshot staged)
     {
         if (
@@ -79,8 +86,8 @@ public static class SnapshotInstallation
     }
 
     /// <summary>
-    /// Deletes the region's range in the column families that have rows there. Usually none has. RocksDB would have to flush a needless
-    /// deletion before the ingestion, and then merge the ingested file with it.
+    /// Deletes the region's range in the column families that have rows there. Usually none has. RocksDB would have to
+    /// flush a needless deletion before the ingestion, and then merge the ingested file with it.
     /// </summary>
     private static void DeleteRows(IDataEngine engine, Protocol.Metapb.Region region, IDataBatch batch)
     {

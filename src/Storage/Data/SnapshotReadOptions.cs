@@ -4,15 +4,19 @@ using RocksDbSharp;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// The options for reading a snapshot, which unlike their base class can be disposed. Every read request needs options, and leaving them to
-/// the finalizer would cost about a microsecond each.
+/// The options for reading a snapshot, which unlike their base class can be disposed. Every read request needs options,
+/// and leaving them to the finalizer would cost about a microsecond each.
 /// </summary>
 internal sealed unsafe class SnapshotReadOptions : ReadOptions, IDisposable
 {
-    /// <summary>RocksDB's <c>kBlockCacheTier</c>: a read fails if it needs more than the write buffers and the block cache.</summary>
+    /// <summary>
+    /// RocksDB's <c>kBlockCacheTier</c>: a read fails if it needs more than the write buffers and the block cache.
+    /// </summary>
     private const int BlockCacheTier = 1;
 
-    /// <summary>The number of deleted rows that a cursor may skip in one step, on threads that must not block.</summary>
+    /// <summary>
+    /// The number of deleted rows that a cursor may skip in one step, on threads that must not block.
+    /// </summary>
     private const ulong MaxSkipped = 1000;
 
     // RocksDB doesn't copy the bounds, and only the finalizer of the base class would free the copies that it makes.

@@ -5,9 +5,9 @@ using TiKvActors.Storage.Engines;
 namespace TiKvActors.Storage.Data;
 
 /// <summary>
-/// Stores the rows of a received snapshot before the region is changed. A folder in staging/ has a table file for each column family, and a
-/// file 'complete' once all rows are durable. The folder's name contains region, term and index, so that the snapshot is found again after
-/// a restart. Not thread-safe; blocks on the disk.
+/// Stores the rows of a received snapshot before the region is changed. A folder in staging/ has a table file for each
+/// column family, and a file 'complete' once all rows are durable. The folder's name contains region, term and index,
+/// so that the snapshot is found again after a restart. Not thread-safe; blocks on the disk.
 /// </summary>
 public sealed class StagedSnapshot : IStagedSnapshot
 {
@@ -45,7 +45,9 @@ public sealed class StagedSnapshot : IStagedSnapshot
         return new StagedSnapshot(engine, regionId, folder, complete: false);
     }
 
-    /// <summary>Returns a snapshot that was staged completely, possibly before a restart; null if there is none.</summary>
+    /// <summary>
+    /// Returns a snapshot that was staged completely, possibly before a restart; null if there is none.
+    /// </summary>
     public static StagedSnapshot? Find(DataEngine engine, ulong regionId, ulong index, ulong term)
     {
         var folder = FolderOf(engine, regionId, index, term);
@@ -53,7 +55,8 @@ public sealed class StagedSnapshot : IStagedSnapshot
     }
 
     /// <summary>
-    /// Deletes everything that is staged for regions other than the given ones. After a restart nothing else refers to these files.
+    /// Deletes everything that is staged for regions other than the given ones. After a restart nothing else refers to
+    /// these files.
     /// </summary>
     public static void DeleteAllExcept(DataEngine engine, IReadOnlySet<ulong> regionIds)
     {

@@ -13,7 +13,8 @@ internal sealed class CallWatch : IDisposable
     private long _last;
 
     /// <param name="stuck">
-    /// Called with the age of the oldest call, on a timer's thread. Called repeatedly while a call is older than the limit.
+    /// Called with the age of the oldest call, on a timer's thread. Called repeatedly while a call is older than the
+    /// limit.
     /// </param>
     public CallWatch(TimeSpan limit, TimeProvider time, Action<TimeSpan> stuck)
     {

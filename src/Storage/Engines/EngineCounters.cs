@@ -3,7 +3,9 @@ using RocksDbSharp;
 
 namespace TiKvActors.Storage.Engines;
 
-/// <summary>Reads RocksDB's figures about one engine. Thread-safe, also while the engine closes and afterwards.</summary>
+/// <summary>
+/// Reads RocksDB's figures about one engine. Thread-safe, also while the engine closes and afterwards.
+/// </summary>
 public sealed class EngineCounters
 {
     private readonly RocksDb _db;
@@ -56,13 +58,16 @@ public sealed class EngineCounters
                 (tables.Name, tables.Value + buffers.Value)
             );
 
-    /// <summary>Returns RocksDB's counters with these names, such as <c>rocksdb.stall.micros</c>. They start at 0.</summary>
+    /// <summary>
+    /// Returns RocksDB's counters with these names, such as <c>rocksdb.stall.micros</c>. They start at 0.
+    /// </summary>
     /// <exception cref="ArgumentException">RocksDB has no such ticker.</exception>
     public long[] ReadTickers(params string[] names)
     {
         // RocksDB's numbers for the tickers change between its versions, so they are found by name.
         var statistics = _options.GetStatisticsString() ?? "";
-        // The engine may be closed and unreachable by now. The finalizer of the options must not free the statistics during the call.
+        // The engine may be closed and unreachable by now. The finalizer of the options must not free the statistics
+        // during the call.
         GC.KeepAlive(_options);
         return Array.ConvertAll(names, name =>
         {

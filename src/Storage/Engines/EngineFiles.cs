@@ -4,12 +4,14 @@ using RocksDbSharp;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>
-/// The files of one engine: how large they are, and the flushes and compactions that make them smaller. All members block on the disk.
-/// Thread-safe, but only one compaction may run at a time.
+/// The files of one engine: how large they are, and the flushes and compactions that make them smaller. All members
+/// block on the disk. Thread-safe, but only one compaction may run at a time.
 /// </summary>
 public sealed class EngineFiles
 {
-    /// <summary>RocksDB's <c>kForceOptimized</c>: rewrites the lowest level, too, except for files that the same call has made.</summary>
+    /// <summary>
+    /// RocksDB's <c>kForceOptimized</c>: rewrites the lowest level, too, except for files that the same call has made.
+    /// </summary>
     private const byte RewriteBottommostLevel = 3;
 
     private static readonly TimeSpan _stopCheckInterval = TimeSpan.FromMilliseconds(20);
@@ -88,8 +90,8 @@ public sealed class EngineFiles
     }
 
     /// <summary>
-    /// Rewrites the table files that have keys between two bounds, without the rows that are deleted or overwritten. The new files are
-    /// written before the old ones are deleted. Rows that a snapshot can see stay.
+    /// Rewrites the table files that have keys between two bounds, without the rows that are deleted or overwritten.
+    /// The new files are written before the old ones are deleted. Rows that a snapshot can see stay.
     /// </summary>
     /// <param name="mustStop">Called on the caller's thread, many times a second. True ends the compaction.</param>
     /// <returns>False if the compaction was stopped.</returns>

@@ -32,7 +32,8 @@ internal static class EngineOptions
     public static WriteOptions SyncedWrite { get; } = new WriteOptions().SetSync(true);
 
     /// <summary>
-    /// Makes the database take a hard link to an ingested file, or else a copy. The file may be deleted afterwards, but never changed.
+    /// Makes the database take a hard link to an ingested file, or else a copy. The file may be deleted afterwards, but
+    /// never changed.
     /// </summary>
     public static IngestExternalFileOptions IngestByLink { get; } = NewIngestByLink();
 
@@ -45,14 +46,15 @@ internal static class EngineOptions
             .SetMaxBackgroundCompactions(settings.MaxBackgroundCompactions)
             .SetMaxBackgroundFlushes(settings.MaxBackgroundFlushes)
             .SetMaxOpenFiles(settings.MaxOpenFiles)
-            // RocksDB rounds the limit up for each shard. With its 64 shards, it would keep far more files open than a low limit allows.
+            // RocksDB rounds the limit up for each shard. With its 64 shards, it would keep far more files open than a
+            // low limit allows.
             .SetTableCacheNumShardbits(settings.MaxOpenFiles is > 0 and < 1024 ? 2 : 6)
             .SetMaxTotalWalSize((ulong)settings.MaxWalBytes)
             .SetBytesPerSync(BytesPerSync)
             .SetKeepLogFileNum(4)
             .SetMaxLogFileSize(8 << 20)
-            // Errors go to our own log. If a RocksDB built with assertions has failed to write a log line because the disk was full, it ends
-            // the process at the next one.
+            // Errors go to our own log. If a RocksDB built with assertions has failed to write a log line because the
+            // disk was full, it ends the process at the next one.
             .SetInfoLogLevel(InfoLogLevel.Fatal)
             .SkipStatsUpdateOnOpen(true);
 
@@ -69,8 +71,8 @@ internal static class EngineOptions
             .SetCompressionPerLevel(_compressionPerLevel, (ulong)_compressionPerLevel.Length);
 
     /// <summary>
-    /// Makes each log record the length of the previous one. Without that, recovery doesn't notice if an older log has lost whole records
-    /// at its end, and goes on with the newer log.
+    /// Makes each log record the length of the previous one. Without that, recovery doesn't notice if an older log has
+    /// lost whole records at its end, and goes on with the newer log.
     /// </summary>
     public static DbOptions TrackAndVerifyWals(this DbOptions options)
     {
@@ -79,8 +81,8 @@ internal static class EngineOptions
     }
 
     /// <summary>
-    /// Keeps RocksDB from reserving space for a file in advance. It would reserve more than a write buffer for each log, and 70 MiB for the
-    /// output of each compaction, which takes the last space of a full disk.
+    /// Keeps RocksDB from reserving space for a file in advance. It would reserve more than a write buffer for each
+    /// log, and 70 MiB for the output of each compaction, which takes the last space of a full disk.
     /// </summary>
     public static DbOptions WithoutPreallocation(this DbOptions options)
     {
@@ -89,8 +91,8 @@ internal static class EngineOptions
     }
 
     /// <summary>
-    /// Makes the MANIFEST record the size of each log that is complete and synced, so that RocksDB refuses to open without it.
-    /// <see cref="Watermark"/> covers only the end of the logs.
+    /// Makes the MANIFEST record the size of each log that is complete and synced, so that RocksDB refuses to open
+    /// without it. <see cref="Watermark"/> covers only the end of the logs.
     /// </summary>
     private static DbOptions TrackClosedWals(this DbOptions options)
     {
@@ -98,7 +100,9 @@ internal static class EngineOptions
         return options;
     }
 
-    /// <summary>Makes RocksDB count for <see cref="EngineCounters"/>, but without histograms and timers, which cost much more.</summary>
+    /// <summary>
+    /// Makes RocksDB count for <see cref="EngineCounters"/>, but without histograms and timers, which cost much more.
+    /// </summary>
     private static DbOptions CountTickers(this DbOptions options)
     {
         Native.Instance.rocksdb_options_set_statistics_level(
@@ -109,12 +113,15 @@ internal static class EngineOptions
     }
 
     /// <summary>
-    /// Makes write buffers remember the last insertion for each prefix of this length, and search for the next one's place from there.
+    /// Makes write buffers remember the last insertion for each prefix of this length, and search for the next one's
+    /// place from there.
     /// </summary>
     public static ColumnFamilyOptions SetInsertHintPrefix(this ColumnFamilyOptions options, int bytes) =>
         options.Set($"memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.{bytes}");
 
-    /// <summary>Gives each write buffer a Bloom filter, so that a get doesn't search the buffers for a key in a table file.</summary>
+    /// <summary>
+    /// Gives each write buffer a Bloom filter, so that a get doesn't search the buffers for a key in a table file.
+    /// </summary>
     public static ColumnFamilyOptions FilterWriteBuffers(this ColumnFamilyOptions options) =>
         options.Set("memtable_whole_key_filtering=true;memtable_prefix_bloom_size_ratio=0.01");
 
@@ -146,7 +153,8 @@ internal static class EngineOptions
         foreach (var name in families)
             descriptors.Add(name, familyOptions);
         var db = RocksDb.Open(options, path, descriptors);
-        // An engine that is never closed stays open. The finalizer would close it in spite of its snapshots and cursors, and crash.
+        // An engine that is never closed stays open. The finalizer would close it in spite of its snapshots and
+        // cursors, and crash.
         GC.SuppressFinalize(db);
         return db;
     }

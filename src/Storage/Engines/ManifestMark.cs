@@ -5,13 +5,16 @@ using TiKvActors.Protocol.Common;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>
-/// Notices that an engine's MANIFEST was truncated. RocksDB takes that for a write that a power failure has interrupted, and opens without
-/// the table files of the lost records. If these belong to other column families, the <see cref="Watermark"/> is still right. So a file
-/// beside the engine's directory records how much of the MANIFEST is durable. Blocks on the disk.
+/// Notices that an engine's MANIFEST was truncated. RocksDB takes that for a write that a power failure has
+/// interrupted, and opens without the table files of the lost records. If these belong to other column families, the
+/// <see cref="Watermark"/> is still right. So a file beside the engine's directory records how much of the MANIFEST is
+/// durable. Blocks on the disk.
 /// </summary>
 internal static class ManifestMark
 {
-    /// <summary>Records the present length of an open engine's MANIFEST; durable on return. Not for concurrent calls.</summary>
+    /// <summary>
+    /// Records the present length of an open engine's MANIFEST; durable on return. Not for concurrent calls.
+    /// </summary>
     /// <param name="path">The engine's directory.</param>
     /// <exception cref="IOException"/>
     public static void Raise(string path)
@@ -56,7 +59,9 @@ internal static class ManifestMark
 
     private static string CurrentName(string path) => File.ReadAllText(Path.Combine(path, "CURRENT")).TrimEnd('\n');
 
-    /// <returns>0 if nothing is recorded for this MANIFEST. RocksDB begins a new one each time that it is opened.</returns>
+    /// <returns>
+    /// 0 if nothing is recorded for this MANIFEST. RocksDB begins a new one each time that it is opened.
+    /// </returns>
     private static long DurableLength(string path, string name) =>
         File.Exists(FileOf(path))
         && File.ReadAllText(FileOf(path)).Split(' ') is [var marked, var text]

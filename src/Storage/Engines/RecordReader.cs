@@ -5,7 +5,8 @@ using TiKvActors.Protocol.Serialization;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>
-/// Parses a record in RocksDB's memory, without copying it. Throws a <see cref="CorruptionException"/> with file and key if that fails.
+/// Parses a record in RocksDB's memory, without copying it. Throws a <see cref="CorruptionException"/> with file and
+/// key if that fails.
 /// </summary>
 internal sealed class RecordReader<T>(string file, byte[] key, MessageParser<T> parser) : ISpanDeserializer<T>
     where T : class, IMessage<T>, new()

@@ -8,8 +8,8 @@ internal static class RocksDbExtensions
 {
     /// <summary>Returns an iterator over the keys in [start, end).</summary>
     /// <remarks>
-    /// Only a field of the iterator keeps the options and their bounds alive. If this method were inlined, the JIT could allocate the
-    /// iterator on the stack and drop that field.
+    /// Only a field of the iterator keeps the options and their bounds alive. If this method were inlined, the JIT
+    /// could allocate the iterator on the stack and drop that field.
     /// </remarks>
     [MethodImpl(MethodImplOptions.NoInlining)]
     public static Iterator NewRangeIterator(
@@ -20,8 +20,8 @@ internal static class RocksDbExtensions
     ) => db.NewIterator(family, new ReadOptions().SetIterateLowerBound(start).SetIterateUpperBound(end));
 
     /// <summary>
-    /// Returns true if the iterator is at a key. Use it instead of <see cref="Iterator.Valid"/>, which takes a failed read for the end of
-    /// the range.
+    /// Returns true if the iterator is at a key. Use it instead of <see cref="Iterator.Valid"/>, which takes a failed
+    /// read for the end of the range.
     /// </summary>
     /// <exception cref="RocksDbException">The last move failed.</exception>
     public static bool ValidOrThrow(this Iterator iterator)
@@ -45,8 +45,8 @@ internal static class RocksDbExtensions
     public static void SyncWal(this RocksDb db) => Native.Instance.rocksdb_flush_wal(db.Handle, sync: 1);
 
     /// <summary>
-    /// Estimates the size of the rows in [start, end) from the indexes of the table files, or from samples of the memtables. Doesn't read
-    /// the rows.
+    /// Estimates the size of the rows in [start, end) from the indexes of the table files, or from samples of the
+    /// memtables. Doesn't read the rows.
     /// </summary>
     /// <returns>The size in bytes. Table files count as they are on disk, which means compressed.</returns>
     /// <exception cref="RocksDbException"/>

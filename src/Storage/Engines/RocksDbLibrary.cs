@@ -5,12 +5,15 @@ using RocksDbSharp;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>
-/// Loads RocksDB's native library. RocksDbSharp looks for it in the working directory first, where another user may have left a file, and
-/// has no setting against that.
+/// Loads RocksDB's native library. RocksDbSharp looks for it in the working directory first, where another user may
+/// have left a file, and has no setting against that.
 /// </summary>
 public static class RocksDbLibrary
 {
-    /// <summary>Loads the program's own library. This changes the working directory for a moment, so no other thread may run yet.</summary>
+    /// <summary>
+    /// Loads the program's own library. This changes the working directory for a moment, so no other thread may run
+    /// yet.
+    /// </summary>
     public static void LoadAtProgramStart()
     {
         string working;

@@ -12,11 +12,14 @@ public sealed partial class SharedBlockCache(long capacityBytes)
 
     internal Cache Cache { get; } = Create(capacityBytes);
 
-    /// <summary>Frees all blocks that are not in use, and caches no new ones. Otherwise only a finalizer frees them.</summary>
+    /// <summary>
+    /// Frees all blocks that are not in use, and caches no new ones. Otherwise only a finalizer frees them.
+    /// </summary>
     public void Release()
     {
         Cache.SetCapacity(0);
-        // glibc keeps freed memory for the threads that have allocated it. Other threads would fill the next cache with new memory.
+        // glibc keeps freed memory for the threads that have allocated it. Other threads would fill the next cache with
+        // new memory.
         if (
             OperatingSystem.IsLinux()
             && NativeLibrary.TryGetExport(NativeLibrary.GetMainProgramHandle(), "malloc_trim", out _)

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>
-/// The identity that a directory must have to be opened; null accepts any value. A new directory has no identity yet and is always
-/// accepted.
+/// The identity that a directory must have to be opened; null accepts any value. A new directory has no identity yet
+/// and is always accepted.
 /// </summary>
 public sealed record ExpectedIdentity(ulong? ClusterId = null, ulong? StoreId = null, APIVersion? ApiVersion = null);
 

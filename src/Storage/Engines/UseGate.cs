@@ -3,8 +3,8 @@ using RocksDbSharp;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>
-/// Counts the users of an engine, and admits no new ones once the engine is closing. RocksDB must not be closed while a call is running or
-/// a snapshot or iterator exists.
+/// Counts the users of an engine, and admits no new ones once the engine is closing. RocksDB must not be closed while a
+/// call is running or a snapshot or iterator exists.
 /// </summary>
 internal sealed class UseGate(string name)
 {
@@ -50,8 +50,8 @@ internal sealed class UseGate(string name)
     }
 
     /// <summary>
-    /// Turns off RocksDB's performance counters on the current thread. They count every comparison of keys, which took 5 % of a store's
-    /// CPU, and nothing reads them.
+    /// Turns off RocksDB's performance counters on the current thread. They count every comparison of keys, which took
+    /// 5 % of a store's CPU, and nothing reads them.
     /// </summary>
     private static void DisablePerfCounters()
     {
@@ -60,7 +60,9 @@ internal sealed class UseGate(string name)
     }
 
     /// <returns>False if the gate was already closed.</returns>
-    /// <exception cref="StorageException">The engine was still in use when the time was over. It stays open.</exception>
+    /// <exception cref="StorageException">
+    /// The engine was still in use when the time was over. It stays open.
+    /// </exception>
     public bool Close(TimeSpan timeout)
     {
         int users;

@@ -5,11 +5,13 @@ using RocksDbSharp;
 namespace TiKvActors.Storage.Engines;
 
 /// <summary>
-/// Notices that an engine has lost durable writes. RocksDB can't: a write-ahead log that was deleted or truncated looks like one with fewer
-/// writes, and an older copy of its directory is intact. So every sync gets a number, which is written to a row before the sync, and to a
-/// file beside the engine's directory after it. An engine whose row is behind that file has lost writes.
+/// Notices that an engine has lost durable writes. RocksDB can't: a write-ahead log that was deleted or truncated looks
+/// like one with fewer writes, and an older copy of its directory is intact. So every sync gets a number, which is
+/// written to a row before the sync, and to a file beside the engine's directory after it. An engine whose row is
+/// behind that file has lost writes.
 /// <para>
-/// The file isn't synced. After a power failure it may be behind or unreadable, which only hides a loss. Not thread-safe.
+/// The file isn't synced. After a power failure it may be behind or unreadable, which only hides a loss. Not
+/// thread-safe.
 /// </para>
 /// </summary>
 internal sealed class Watermark : IDisposable
@@ -31,7 +33,8 @@ internal sealed class Watermark : IDisposable
     public ulong Number { get; private set; }
 
     /// <summary>
-    /// Checks a closed engine without changing it. So a log that was moved away can still be put back after the refusal.
+    /// Checks a closed engine without changing it. So a log that was moved away can still be put back after the
+    /// refusal.
     /// </summary>
     /// <exception cref="CorruptionException">The engine has lost writes.</exception>
     /// <exception cref="RocksDbException"/>
@@ -56,7 +59,9 @@ internal sealed class Watermark : IDisposable
         }
     }
 
-    /// <summary>Adds the number of the next sync to a batch. Call <see cref="Raise"/> once the batch is durable.</summary>
+    /// <summary>
+    /// Adds the number of the next sync to a batch. Call <see cref="Raise"/> once the batch is durable.
+    /// </summary>
     public void Stamp(WriteBatch batch)
     {
         Span<byte> row = stackalloc byte[sizeof(ulong)];

@@ -22,10 +22,11 @@ internal sealed record LogDamage(
 );
 
 /// <summary>
-/// Reads RocksDB's write-ahead logs, and its MANIFEST, which has the same format, to distinguish a torn end from damage. RocksDB's recovery
-/// modes can't do that: one takes garbage at the end for damage, another takes damage for the end. A file consists of blocks of 32 KiB, and
-/// a block of fragments: masked CRC-32C (4 bytes), length (2), type (1), payload. A record is either one Full fragment, or a First one, any
-/// number of Middle ones and a Last one. If less than a header fits at the end of a block, it is filled with zeros.
+/// Reads RocksDB's write-ahead logs, and its MANIFEST, which has the same format, to distinguish a torn end from
+/// damage. RocksDB's recovery modes can't do that: one takes garbage at the end for damage, another takes damage for
+/// the end. A file consists of blocks of 32 KiB, and a block of fragments: masked CRC-32C (4 bytes), length (2), type
+/// (1), payload. A record is either one Full fragment, or a First one, any number of Middle ones and a Last one. If
+/// less than a header fits at the end of a block, it is filled with zeros.
 /// </summary>
 internal static class WriteAheadLog
 {
@@ -34,7 +35,9 @@ internal static class WriteAheadLog
     private const uint Polynomial = 0x82f63b78;
     private const uint Mask = 0xa282ead8;
 
-    /// <summary>The fewest zero bytes at the end of a MANIFEST that count as a torn write. An intact record may end in a zero.</summary>
+    /// <summary>
+    /// The fewest zero bytes at the end of a MANIFEST that count as a torn write. An intact record may end in a zero.
+    /// </summary>
     private const int MinZeroedBytes = 8;
 
     private enum Fragment : byte
@@ -50,10 +53,11 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
-    /// Cuts the torn end off a log in which every write was synced before the next one began; the cut is durable. In such a log, only the
-    /// last record of the newest file can come from a write that a power failure has interrupted, and that write was never acknowledged.
-    /// Anything else that can't be read may have been acknowledged, and so may a last record that was written completely. A last record
-    /// with more than one wrong bit can't be distinguished from an interrupted write.
+    /// Cuts the torn end off a log in which every write was synced before the next one began; the cut is durable. In
+    /// such a log, only the last record of the newest file can come from a write that a power failure has interrupted,
+    /// and that write was never acknowledged. Anything else that can't be read may have been acknowledged, and so may a
+    /// last record that was written completely. A last record with more than one wrong bit can't be distinguished from
+    /// an interrupted write.
     /// </summary>
     /// <returns>The part that was cut off; null if the log was complete.</returns>
     /// <exception cref="CorruptionException"/>
@@ -80,22 +84,24 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
-    /// Cuts everything from the first damage off each log of a directory, for RocksDB's point-in-time recovery; the cuts are durable.
-    /// RocksDB must not see the damage itself: it skips zeros, and it never returns from some garbage (<see cref="HangsRocksDb"/>).
+    /// Cuts everything from the first damage off each log of a directory, for RocksDB's point-in-time recovery; the
+    /// cuts are durable. RocksDB must not see the damage itself: it skips zeros, and it never returns from some garbage
+    /// (<see cref="HangsRocksDb"/>).
     /// </summary>
     /// <returns>The damage in the oldest log that had any; null if all logs were complete.</returns>
     public static LogDamage? CutAtDamage(string directory)
     {
         var damages = FilesOf(directory).Select(Check).OfType<LogDamage>().ToList();
-        // One byte of the record stays. RocksDB then sees that the log is incomplete, and does not go on with a newer one.
+        // One byte of the record stays. RocksDB then sees that the log is incomplete, and does not go on with a newer
+        // one.
         foreach (var damage in damages)
             DurableFile.Cut(damage.File, damage.Offset + 1);
         return damages.FirstOrDefault();
     }
 
     /// <summary>
-    /// Gives an existing database an empty log if it has none, as after a crash in its first start. RocksDB refuses such a database if it
-    /// verifies logs (<see cref="EngineOptions.TrackAndVerifyWals"/>).
+    /// Gives an existing database an empty log if it has none, as after a crash in its first start. RocksDB refuses
+    /// such a database if it verifies logs (<see cref="EngineOptions.TrackAndVerifyWals"/>).
     /// </summary>
     public static void CreateIfMissing(string directory)
     {
@@ -104,9 +110,9 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
-    /// Checks the MANIFEST for damage that RocksDB doesn't detect. RocksDB takes a record with a wrong length for the last one, and opens
-    /// the database in its state before that record. Only the last record may be torn: RocksDB handles that, because nothing depends on
-    /// that record yet. Zeros at the end of the file are cut off first.
+    /// Checks the MANIFEST for damage that RocksDB doesn't detect. RocksDB takes a record with a wrong length for the
+    /// last one, and opens the database in its state before that record. Only the last record may be torn: RocksDB
+    /// handles that, because nothing depends on that record yet. Zeros at the end of the file are cut off first.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public static void CheckManifest(string directory)
@@ -132,8 +138,8 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
-    /// Cuts off the zeros that a power failure leaves if a file has grown, but its last pages were not written. RocksDB accepts a last
-    /// record that is cut short, but refuses one that ends in these zeros.
+    /// Cuts off the zeros that a power failure leaves if a file has grown, but its last pages were not written. RocksDB
+    /// accepts a last record that is cut short, but refuses one that ends in these zeros.
     /// </summary>
     private static void CutZeroedEnd(string manifest)
     {
@@ -240,8 +246,8 @@ internal static class WriteAheadLog
         };
 
     /// <summary>
-    /// Returns the position of the next intact record; null if there is none. Lengths can't be trusted after damage, so the search tries
-    /// every byte as the start of a record and checks the checksum.
+    /// Returns the position of the next intact record; null if there is none. Lengths can't be trusted after damage, so
+    /// the search tries every byte as the start of a record and checks the checksum.
     /// </summary>
     private static long? NextRecord(byte[] bytes, long from)
     {
@@ -259,8 +265,8 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
-    /// Returns true if exactly one bit of the fragment is wrong. An interrupted write looks like that about as rarely as it has the right
-    /// checksum by chance.
+    /// Returns true if exactly one bit of the fragment is wrong. An interrupted write looks like that about as rarely
+    /// as it has the right checksum by chance.
     /// </summary>
     private static bool HasFlippedBit(byte[] bytes, long at)
     {
@@ -283,8 +289,8 @@ internal static class WriteAheadLog
         var crc = Crc32C(covered);
         if (BitOperations.IsPow2(stored ^ Masked(crc)))
             return true;
-        // A wrong bit changes the checksum independently of all other bits. One position further from the end, the change is shifted by one
-        // more step of the CRC.
+        // A wrong bit changes the checksum independently of all other bits. One position further from the end, the
+        // change is shifted by one more step of the CRC.
         var difference = crc ^ BitOperations.RotateLeft(stored - Mask, 15);
         var effect = 1u;
         for (var bit = 0; bit < covered.Length * 8; bit++)
@@ -298,8 +304,8 @@ internal static class WriteAheadLog
     }
 
     /// <summary>
-    /// Returns true if the fragment has one of the types of recycled logs. In any other log, RocksDB 11.12 reads such a header again and
-    /// again (<c>ReadPhysicalRecord</c> in db/log_reader.cc).
+    /// Returns true if the fragment has one of the types of recycled logs. In any other log, RocksDB 11.12 reads such a
+    /// header again and again (<c>ReadPhysicalRecord</c> in db/log_reader.cc).
     /// </summary>
     private static bool HangsRocksDb(byte[] bytes, long at) =>
         bytes.Length - at >= HeaderBytes && bytes[at + 6] is (>= 5 and <= 8) or 11 or 131;

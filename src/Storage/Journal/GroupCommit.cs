@@ -3,10 +3,12 @@ using RocksDbSharp;
 namespace TiKvActors.Storage.Journal;
 
 /// <summary>
-/// Writes and syncs the changes of many callers together. Callers add their changes to the current batch. A writer thread takes the batch,
-/// writes and syncs it, while the next batch fills. There is no artificial delay: the batches grow with the load.
+/// Writes and syncs the changes of many callers together. Callers add their changes to the current batch. A writer
+/// thread takes the batch, writes and syncs it, while the next batch fills. There is no artificial delay: the batches
+/// grow with the load.
 /// <para>
-/// After the first failed write, all further writes are refused, because it is unknown whether the failed batch is on disk.
+/// After the first failed write, all further writes are refused, because it is unknown whether the failed batch is on
+/// disk.
 /// </para>
 /// </summary>
 internal sealed class GroupCommit : IDisposable
@@ -86,7 +88,9 @@ internal sealed class GroupCommit : IDisposable
         }
     }
 
-    /// <summary>Completes when everything submitted before is durable, and fails if those writes fail. Writes nothing itself.</summary>
+    /// <summary>
+    /// Completes when everything submitted before is durable, and fails if those writes fail. Writes nothing itself.
+    /// </summary>
     public Task WhenDurable()
     {
         lock (_gate)
@@ -100,7 +104,8 @@ internal sealed class GroupCommit : IDisposable
     }
 
     /// <summary>
-    /// Writes everything that was submitted, then ends the writer thread. Returns false if a write is still running after the timeout.
+    /// Writes everything that was submitted, then ends the writer thread. Returns false if a write is still running
+    /// after the timeout.
     /// </summary>
     public bool Close(TimeSpan timeout)
     {

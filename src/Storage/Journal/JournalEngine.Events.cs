@@ -6,16 +6,17 @@ namespace TiKvActors.Storage.Journal;
 public sealed partial class JournalEngine
 {
     /// <summary>
-    /// Returns durable events of a persistence id in ascending order. Both bounds are inclusive. Stops early at <paramref name="maxBytes"/>
-    /// of payload, but returns at least one event if there is one. Does not wait for pending writes. Peers read old Raft entries with it.
+    /// Returns durable events of a persistence id in ascending order. Both bounds are inclusive. Stops early at
+    /// <paramref name="maxBytes"/> of payload, but returns at least one event if there is one. Does not wait for
+    /// pending writes. Peers read old Raft entries with it.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public IReadOnlyList<StoredEvent> ReadEvents(string persistenceId, long from, long to, long maxBytes) =>
         ReadEvents(persistenceId, from, to, maxBytes, int.MaxValue);
 
     /// <summary>
-    /// Removes a persistence id with all its events and snapshots. Only for a destroyed peer whose Tombstone is durable, because the id
-    /// must never be used again. Durable when the task completes.
+    /// Removes a persistence id with all its events and snapshots. Only for a destroyed peer whose Tombstone is
+    /// durable, because the id must never be used again. Durable when the task completes.
     /// </summary>
     public Task PurgeAsync(string persistenceId)
     {
@@ -75,8 +76,8 @@ public sealed partial class JournalEngine
         });
 
     /// <summary>
-    /// Appends events in order, all with the same sync; they are durable when the task completes. The caller encodes the records, so that
-    /// this method can't fail half-way.
+    /// Appends events in order, all with the same sync; they are durable when the task completes. The caller encodes
+    /// the records, so that this method can't fail half-way.
     /// </summary>
     internal Task AppendAsync(List<(string PersistenceId, long SequenceNr, byte[] Record)> events)
     {
@@ -96,8 +97,8 @@ public sealed partial class JournalEngine
     }
 
     /// <summary>
-    /// Returns the highest sequence number ever stored for the id, or 0 for an unknown id. Sees only durable events: await
-    /// <see cref="WhenDurable"/> first.
+    /// Returns the highest sequence number ever stored for the id, or 0 for an unknown id. Sees only durable events:
+    /// await <see cref="WhenDurable"/> first.
     /// </summary>
     internal long ReadHighestSequenceNr(string persistenceId) =>
         Use(() =>
@@ -115,8 +116,8 @@ public sealed partial class JournalEngine
         });
 
     /// <summary>
-    /// Deletes all events up to and including <paramref name="toSequenceNr"/>, but remembers the highest sequence number. Await
-    /// <see cref="WhenDurable"/> first.
+    /// Deletes all events up to and including <paramref name="toSequenceNr"/>, but remembers the highest sequence
+    /// number. Await <see cref="WhenDurable"/> first.
     /// </summary>
     internal Task DeleteEventsToAsync(string persistenceId, long toSequenceNr)
     {
@@ -131,7 +132,8 @@ public sealed partial class JournalEngine
             (Engine: this, persistenceId, number, head),
             static (batch, s) =>
             {
-                // Don't write the head of a purged number: it would hide the first events of the next id that gets the same number.
+                // Don't write the head of a purged number: it would hide the first events of the next id that gets the
+                // same number.
                 if (!s.Engine.StillHasNumber(s.persistenceId, s.number))
                     return;
                 var merged = s.Engine._heads.AddOrUpdate(s.number, s.head, (_, known) => known.Merge(s.head));
@@ -144,15 +146,16 @@ public sealed partial class JournalEngine
     }
 
     /// <summary>
-    /// Returns the number of a persistence id, and registers the id if it is new. Call it only under the lock of the group commit.
+    /// Returns the number of a persistence id, and registers the id if it is new. Call it only under the lock of the
+    /// group commit.
     /// </summary>
     private ulong Register(string persistenceId, WriteBatch batch)
     {
         if (_numbers.TryGetValue(persistenceId, out var number))
             return number;
         number = ++_lastNumber;
-        // Delete an old head: earlier versions could leave the head of a purged id behind, and after reopening, the largest number is given
-        // out again if its id was purged.
+        // Delete an old head: earlier versions could leave the head of a purged id behind, and after reopening, the
+        // largest number is given out again if its id was purged.
         batch.Delete(Keys.Head(number));
         _heads[number] = default;
         batch.Put(Keys.PersistenceId(persistenceId), JournalRecords.EncodeNumber(number));
@@ -160,12 +163,15 @@ public sealed partial class JournalEngine
     }
 
     /// <summary>
-    /// Returns false if the id was purged after the caller looked up its number. Call it only under the lock of the group commit.
+    /// Returns false if the id was purged after the caller looked up its number. Call it only under the lock of the
+    /// group commit.
     /// </summary>
     private bool StillHasNumber(string persistenceId, ulong number) =>
         _numbers.TryGetValue(persistenceId, out var now) && now == number;
 
-    /// <summary>Returns the head of a persistence id's events. May read the database, so call it only inside the gate.</summary>
+    /// <summary>
+    /// Returns the head of a persistence id's events. May read the database, so call it only inside the gate.
+    /// </summary>
     private JournalHead HeadOf(ulong number) =>
         _heads.GetOrAdd(
             number,

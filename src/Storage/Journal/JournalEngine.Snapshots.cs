@@ -4,7 +4,9 @@ namespace TiKvActors.Storage.Journal;
 
 public sealed partial class JournalEngine
 {
-    /// <summary>Saves a snapshot; it is durable when the task completes. Replaces a snapshot with the same sequence number.</summary>
+    /// <summary>
+    /// Saves a snapshot; it is durable when the task completes. Replaces a snapshot with the same sequence number.
+    /// </summary>
     internal Task SaveSnapshotAsync(string persistenceId, long sequenceNr, byte[] record) =>
         _commits.Submit(
             (Engine: this, persistenceId, sequenceNr, record),
@@ -18,8 +20,8 @@ public sealed partial class JournalEngine
         );
 
     /// <summary>
-    /// Returns the newest snapshot for which <paramref name="fits"/> is true, with a sequence number within the inclusive bounds; null if
-    /// there is none. Await <see cref="WhenDurable"/> first.
+    /// Returns the newest snapshot for which <paramref name="fits"/> is true, with a sequence number within the
+    /// inclusive bounds; null if there is none. Await <see cref="WhenDurable"/> first.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     internal StoredSnapshot? ReadSnapshot(
@@ -36,8 +38,8 @@ public sealed partial class JournalEngine
     }
 
     /// <summary>
-    /// Deletes the snapshots for which <paramref name="fits"/> is true, with a sequence number within the inclusive bounds. Await
-    /// <see cref="WhenDurable"/> first.
+    /// Deletes the snapshots for which <paramref name="fits"/> is true, with a sequence number within the inclusive
+    /// bounds. Await <see cref="WhenDurable"/> first.
     /// </summary>
     internal Task DeleteSnapshotsAsync(
         string persistenceId,

@@ -8,15 +8,17 @@ using TiKvActors.Storage.Engines;
 namespace TiKvActors.Storage.Journal;
 
 /// <summary>
-/// The journal of a store: the events and snapshots of all its persistent actors, in the RocksDB instance under raft/. Every write is
-/// synced, and concurrent writes share one sync (<see cref="GroupCommit"/>). Thread-safe. Reads may block on the disk.
+/// The journal of a store: the events and snapshots of all its persistent actors, in the RocksDB instance under raft/.
+/// Every write is synced, and concurrent writes share one sync (<see cref="GroupCommit"/>). Thread-safe. Reads may
+/// block on the disk.
 /// </summary>
 [SuppressMessage("Design", "CA1001", Justification = "The store that opened it closes it, with a time limit: Close.")]
 public sealed partial class JournalEngine
 {
     /// <summary>
-    /// The fail point after a batch is durable, before its callers or other nodes can learn of it. A test that simulates a crash in a
-    /// running process holds the writer here. The simulation has no such moment, so it is not among the <see cref="FailPoints"/>.
+    /// The fail point after a batch is durable, before its callers or other nodes can learn of it. A test that
+    /// simulates a crash in a running process holds the writer here. The simulation has no such moment, so it is not
+    /// among the <see cref="FailPoints"/>.
     /// </summary>
     private const string WrittenFailPoint = "journal-written";
 
@@ -44,11 +46,12 @@ public sealed partial class JournalEngine
         _failPoints = options.FailPoints;
         _gate = new UseGate($"journal {path}");
         var settings = options.Settings.Raft;
-        // Every write was synced, so only the last record can be torn. Damage before it is an error, and must not be taken for the end of
-        // the log.
+        // Every write was synced, so only the last record can be torn. Damage before it is an error, and must not be
+        // taken for the end of the log.
         LogDamage = WriteAheadLog.CutTornEnd(path);
         var databaseOptions = EngineOptions.Database(settings).SetWalRecoveryMode(Recovery.AbsoluteConsistency);
-        // An event belongs right after the last one of its persistence id, so the write buffer need not search for its place.
+        // An event belongs right after the last one of its persistence id, so the write buffer need not search for its
+        // place.
         var familyOptions = EngineOptions.Family(settings, cache).SetInsertHintPrefix(Keys.JournalPrefixBytes);
         // A compaction reserves the space for a whole file in advance, also on a disk that is almost full.
         familyOptions.SetTargetFileSizeBase((ulong)settings.WriteBufferBytes);
@@ -88,8 +91,8 @@ public sealed partial class JournalEngine
     internal JournalHistory History { get; }
 
     /// <summary>
-    /// Completes with the first write that fails or times out. From then on every write fails. The store has to close and reopen its
-    /// engines and recover every peer.
+    /// Completes with the first write that fails or times out. From then on every write fails. The store has to close
+    /// and reopen its engines and recover every peer.
     /// </summary>
     public Task<JournalFailedException> Failed => _failed.Task;
 
@@ -117,7 +120,9 @@ public sealed partial class JournalEngine
 
     public EngineCounters Counters { get; }
 
-    /// <summary>Describes the torn end that was cut off the log when it was opened; null if the log was complete.</summary>
+    /// <summary>
+    /// Describes the torn end that was cut off the log when it was opened; null if the log was complete.
+    /// </summary>
     internal LogDamage? LogDamage { get; }
 
     internal int ReplayChunkEvents { get; }
@@ -126,8 +131,8 @@ public sealed partial class JournalEngine
     public Task WhenDurable() => _commits.WhenDurable();
 
     /// <summary>
-    /// Estimates the bytes that deleted events take in table files. Counts only the persistence ids that were used since the engine was
-    /// opened. Blocks on the disk. Not for concurrent calls.
+    /// Estimates the bytes that deleted events take in table files. Counts only the persistence ids that were used
+    /// since the engine was opened. Blocks on the disk. Not for concurrent calls.
     /// </summary>
     public long EstimateGarbage()
     {

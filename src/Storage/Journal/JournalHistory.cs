@@ -3,10 +3,13 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Storage.Journal;
 
 /// <summary>
-/// Knows which writes a journal contains. Every opening of the journal begins an incarnation. A journal that was replaced by an older copy
-/// uses the numbers of its lost writes again, but in another incarnation. Does no I/O. Thread-safe.
+/// Knows which writes a journal contains. Every opening of the journal begins an incarnation. A journal that was
+/// replaced by an older copy uses the numbers of its lost writes again, but in another incarnation. Does no I/O.
+/// Thread-safe.
 /// </summary>
-/// <param name="firstWrites">The first write of each incarnation, ascending. The last one is that of the current incarnation.</param>
+/// <param name="firstWrites">
+/// The first write of each incarnation, ascending. The last one is that of the current incarnation.
+/// </param>
 internal sealed class JournalHistory(IReadOnlyList<JournalPosition> firstWrites)
 {
     private volatile JournalPosition _position = firstWrites[^1];

@@ -5,7 +5,9 @@ using System.Text;
 namespace TiKvActors.Storage.Journal;
 
 /// <summary>A persisted event as it is stored, with a payload that is still serialized.</summary>
-/// <param name="SerializerManifest">The string that the serializer needs to read the payload: its manifest, a type name, or empty.</param>
+/// <param name="SerializerManifest">
+/// The string that the serializer needs to read the payload: its manifest, a type name, or empty.
+/// </param>
 /// <param name="EventManifest">The manifest of the event adapter; usually empty.</param>
 /// <param name="WriterGuid">Identifies the instance of the actor that wrote the event.</param>
 public readonly record struct StoredEvent(
@@ -29,7 +31,9 @@ internal readonly record struct StoredSnapshot(
 );
 
 /// <summary>The record that remains when events of a persistence id are deleted.</summary>
-/// <param name="Highest">The highest sequence number at the time of the deletion, whether its event still exists or not.</param>
+/// <param name="Highest">
+/// The highest sequence number at the time of the deletion, whether its event still exists or not.
+/// </param>
 /// <param name="DeletedTo">All events up to and including this sequence number are deleted.</param>
 internal readonly record struct JournalHead(long Highest, long DeletedTo)
 {
@@ -38,8 +42,8 @@ internal readonly record struct JournalHead(long Highest, long DeletedTo)
 }
 
 /// <summary>
-/// The formats of the values in raft/. Each value starts with a version byte. Numbers are unsigned LEB128 unless a size is given. Strings
-/// are UTF-8, preceded by their length in bytes. The payload takes the rest of the value:
+/// The formats of the values in raft/. Each value starts with a version byte. Numbers are unsigned LEB128 unless a size
+/// is given. Strings are UTF-8, preceded by their length in bytes. The payload takes the rest of the value:
 /// <code>
 /// event      01 serializer id, serializer manifest, event manifest, writer, timestamp, payload
 /// snapshot   01 serializer id, serializer manifest, timestamp, payload

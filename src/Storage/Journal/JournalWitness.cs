@@ -3,10 +3,10 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Storage.Journal;
 
 /// <summary>
-/// Lets nodes notice a loss that a directory doesn't show by itself, such as its replacement by an older copy. Each node remembers how far
-/// the journals of the other nodes have come, and tells them with every batch of Raft messages. A node whose journal lacks that write has
-/// forgotten votes or entries. It learns this before it handles the batch, so it never forms a majority with a node that knows better.
-/// Does no I/O. Thread-safe.
+/// Lets nodes notice a loss that a directory doesn't show by itself, such as its replacement by an older copy. Each
+/// node remembers how far the journals of the other nodes have come, and tells them with every batch of Raft messages.
+/// A node whose journal lacks that write has forgotten votes or entries. It learns this before it handles the batch, so
+/// it never forms a majority with a node that knows better. Does no I/O. Thread-safe.
 /// </summary>
 public sealed class JournalWitness
 {
@@ -18,7 +18,9 @@ public sealed class JournalWitness
     /// <summary>The last position of each other node's journal.</summary>
     private readonly Dictionary<string, JournalPosition> _seen;
 
-    /// <summary>The position that each other node has last seen of this journal, and that the journal contains.</summary>
+    /// <summary>
+    /// The position that each other node has last seen of this journal, and that the journal contains.
+    /// </summary>
     private readonly Dictionary<string, JournalPosition> _confirmed = [];
 
     internal JournalWitness(JournalHistory history, WitnessedPositions saved)
@@ -42,8 +44,12 @@ public sealed class JournalWitness
         }
     }
 
-    /// <summary>Takes the report in a batch from another node. Call it before the batch's messages are handled.</summary>
-    /// <returns>False if this journal has lost a write that the other node has seen. This node must then stop for good.</returns>
+    /// <summary>
+    /// Takes the report in a batch from another node. Call it before the batch's messages are handled.
+    /// </summary>
+    /// <returns>
+    /// False if this journal has lost a write that the other node has seen. This node must then stop for good.
+    /// </returns>
     public bool Accept(string node, JournalReport report)
     {
         if (report.Seen is not null && !_history.Contains(report.Seen))
@@ -69,8 +75,9 @@ public sealed class JournalWitness
     }
 
     /// <summary>
-    /// A new incarnation has to confirm the position of the old one first, or the evidence of its loss would be overwritten. A process on a
-    /// copy of the other node's directory can't do that, because reports go to the original.
+    /// A new incarnation has to confirm the position of the old one first, or the evidence of its loss would be
+    /// overwritten. A process on a copy of the other node's directory can't do that, because reports go to the
+    /// original.
     /// </summary>
     private static bool Replaces(JournalPosition position, JournalPosition seen, JournalPosition? confirmed) =>
         position.Incarnation == seen.Incarnation ? position.Number > seen.Number : seen.Equals(confirmed);

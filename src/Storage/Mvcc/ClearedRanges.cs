@@ -1,17 +1,18 @@
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>
-/// Remembers ranges of a region whose keys have no value, although their records remain until garbage collection: the front of a queue, for
-/// example. Scans skip these ranges. A scan that has passed many such keys adds their range; a write to a key removes the key from its
-/// range. Thread-safe.
+/// Remembers ranges of a region whose keys have no value, although their records remain until garbage collection: the
+/// front of a queue, for example. Scans skip these ranges. A scan that has passed many such keys adds their range; a
+/// write to a key removes the key from its range. Thread-safe.
 /// </summary>
 /// <remarks>
-/// Call <see cref="Written"/> for every write before readers can see it. A scan may use an older snapshot than the scan that found a range,
-/// so its snapshot may lack some deletions at or below its own timestamp. The snapshot then still has the locks of these deletions, and
-/// scans also look for locks in the ranges that they skip.
+/// Call <see cref="Written"/> for every write before readers can see it. A scan may use an older snapshot than the scan
+/// that found a range, so its snapshot may lack some deletions at or below its own timestamp. The snapshot then still
+/// has the locks of these deletions, and scans also look for locks in the ranges that they skip.
 /// </remarks>
 /// <param name="minKeys">
-/// The minimum number of keys in a range. Passing fewer keys costs no more than looking up a range and seeking to its end.
+/// The minimum number of keys in a range. Passing fewer keys costs no more than looking up a range and seeking to its
+/// end.
 /// </param>
 public sealed class ClearedRanges(int minKeys = 64)
 {
@@ -24,21 +25,25 @@ public sealed class ClearedRanges(int minKeys = 64)
     private readonly List<Range> _ranges = [];
     private readonly List<Search> _searches = [];
 
-    /// <summary>The latest written keys, with the index of the log entry that wrote them. Null until the first search.</summary>
+    /// <summary>
+    /// The latest written keys, with the index of the log entry that wrote them. Null until the first search.
+    /// </summary>
     private Queue<(ulong Index, byte[] Key)>? _recent;
 
     /// <summary><see cref="_recent"/> contains all writes of the log entries after this index.</summary>
     private ulong _forgottenIndex;
 
     /// <summary>
-    /// The region has had no locks since the log entry with this index. <see cref="ulong.MaxValue"/> if it has locks, or if that is
-    /// unknown.
+    /// The region has had no locks since the log entry with this index. <see cref="ulong.MaxValue"/> if it has locks,
+    /// or if that is unknown.
     /// </summary>
     private ulong _locklessSince = ulong.MaxValue;
 
     public int MinKeys => minKeys;
 
-    /// <param name="Newest">The timestamp of the newest record. The keys have no value for readers at or above it.</param>
+    /// <param name="Newest">
+    /// The timestamp of the newest record. The keys have no value for readers at or above it.
+    /// </param>
     /// <param name="Keys">The approximate number of keys.</param>
     private readonly record struct Range(byte[] Start, byte[] End, ulong Newest, long Keys)
     {
@@ -92,7 +97,8 @@ public sealed class ClearedRanges(int minKeys = 64)
     }
 
     /// <summary>
-    /// Forgets all ranges, because the log entry at <paramref name="index"/> has added rows without calling <see cref="Written"/>.
+    /// Forgets all ranges, because the log entry at <paramref name="index"/> has added rows without calling
+    /// <see cref="Written"/>.
     /// </summary>
     public void Clear(ulong index)
     {
@@ -116,16 +122,18 @@ public sealed class ClearedRanges(int minKeys = 64)
     }
 
     /// <summary>
-    /// Returns true if the snapshot certainly has no locks in the region. A scan then need not look for locks, and saves the time to pass
-    /// the deleted ones.
+    /// Returns true if the snapshot certainly has no locks in the region. A scan then need not look for locks, and
+    /// saves the time to pass the deleted ones.
     /// </summary>
-    /// <param name="appliedIndex">The region's applied index in the snapshot. The snapshot must have been taken before this call.</param>
+    /// <param name="appliedIndex">
+    /// The region's applied index in the snapshot. The snapshot must have been taken before this call.
+    /// </param>
     public bool HasNoLocks(ulong appliedIndex) => Volatile.Read(ref _locklessSince) <= appliedIndex;
 
     /// <summary>Finds the end of the cleared range that contains the key.</summary>
     /// <returns>
-    /// The exclusive end of the range in which no key has a value for readers at the timestamp; null if <paramref name="key"/> is in no
-    /// such range.
+    /// The exclusive end of the range in which no key has a value for readers at the timestamp; null if
+    /// <paramref name="key"/> is in no such range.
     /// </returns>
     public byte[]? FindEnd(ReadOnlySpan<byte> key, ulong timestamp)
     {
@@ -143,7 +151,8 @@ public sealed class ClearedRanges(int minKeys = 64)
     }
 
     /// <summary>
-    /// Starts to record a range, when a scan has passed keys without a value. The scan must call <see cref="End"/> later.
+    /// Starts to record a range, when a scan has passed keys without a value. The scan must call <see cref="End"/>
+    /// later.
     /// </summary>
     /// <param name="appliedIndex">The region's applied index in the scan's snapshot.</param>
     /// <returns>Null if there were too many writes since the snapshot.</returns>
@@ -191,8 +200,9 @@ public sealed class ClearedRanges(int minKeys = 64)
     }
 
     /// <summary>
-    /// Merges a range with the adjacent ranges before it that are not larger. This keeps the number of ranges small, and the large ranges
-    /// old: a scan whose timestamp is slightly below the newest record can still skip the old ranges.
+    /// Merges a range with the adjacent ranges before it that are not larger. This keeps the number of ranges small,
+    /// and the large ranges old: a scan whose timestamp is slightly below the newest record can still skip the old
+    /// ranges.
     /// </summary>
     private void Merge(int at)
     {

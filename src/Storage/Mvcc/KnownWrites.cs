@@ -3,8 +3,9 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>
-/// Remembers the timestamps of the newest write records, of any kind, that the peers of a store have proposed. Keys are hashed to a fixed
-/// number of slots, so the timestamp returned for a key may be too high, but never too low. Thread-safe.
+/// Remembers the timestamps of the newest write records, of any kind, that the peers of a store have proposed. Keys are
+/// hashed to a fixed number of slots, so the timestamp returned for a key may be too high, but never too low.
+/// Thread-safe.
 /// </summary>
 public sealed class ProposedWrites(int slots)
 {
@@ -33,12 +34,13 @@ public sealed class ProposedWrites(int slots)
 }
 
 /// <summary>
-/// Tells a region's leader whether a key has new write records, without a read from disk. The records that this leader has proposed are in
-/// <paramref name="proposed"/>, where they are added before they can be applied. All others were proposed before it was elected.
+/// Tells a region's leader whether a key has new write records, without a read from disk. The records that this leader
+/// has proposed are in <paramref name="proposed"/>, where they are added before they can be applied. All others were
+/// proposed before it was elected.
 /// </summary>
 /// <param name="highestTs">
-/// An upper limit for the timestamps of the records from before the election. PD had issued them by then, except for commit timestamps that
-/// had to be above a read whose timestamp was ahead of PD's.
+/// An upper limit for the timestamps of the records from before the election. PD had issued them by then, except for
+/// commit timestamps that had to be above a read whose timestamp was ahead of PD's.
 /// </param>
 public sealed class KnownWrites(ProposedWrites proposed, ulong highestTs)
 {

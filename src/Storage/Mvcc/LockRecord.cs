@@ -15,8 +15,8 @@ public enum LockKind : byte
 }
 
 /// <summary>
-/// The record in column family lock while a transaction has locked a key. It has TiKV's format: kind, primary key, start timestamp and TTL,
-/// then tagged fields in a fixed order. Decoding stops at an unknown tag.
+/// The record in column family lock while a transaction has locked a key. It has TiKV's format: kind, primary key,
+/// start timestamp and TTL, then tagged fields in a fixed order. Decoding stops at an unknown tag.
 /// </summary>
 public sealed record LockRecord
 {
@@ -88,7 +88,8 @@ public sealed record LockRecord
     public ulong TtlMs { get; init; }
 
     /// <summary>
-    /// The value, if it has at most <see cref="WriteRecord.MaxShortValueBytes"/>. Longer values are already in column family default.
+    /// The value, if it has at most <see cref="WriteRecord.MaxShortValueBytes"/>. Longer values are already in column
+    /// family default.
     /// </summary>
     public ByteString? ShortValue { get; init; }
 
@@ -106,8 +107,8 @@ public sealed record LockRecord
     public IReadOnlyList<ByteString> Secondaries { get; init; } = [];
 
     /// <summary>
-    /// Start timestamps of transactions that were rolled back while this lock existed. If this transaction commits at one of them, its
-    /// commit record takes the place of that transaction's rollback record.
+    /// Start timestamps of transactions that were rolled back while this lock existed. If this transaction commits at
+    /// one of them, its commit record takes the place of that transaction's rollback record.
     /// </summary>
     public IReadOnlyList<ulong> RollbackTs { get; init; } = [];
 
@@ -116,7 +117,8 @@ public sealed record LockRecord
     public ulong TxnSource { get; init; }
 
     /// <summary>
-    /// True for a pessimistic lock that was acquired although the key has a version newer than the request's for-update timestamp.
+    /// True for a pessimistic lock that was acquired although the key has a version newer than the request's for-update
+    /// timestamp.
     /// </summary>
     public bool IsLockedWithConflict { get; init; }
 

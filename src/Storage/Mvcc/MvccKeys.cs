@@ -4,7 +4,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>
-/// The keys of transactional rows, without the engine's <c>z</c> prefix. All of them begin with the region key: memcomparable(user key).
+/// The keys of transactional rows, without the engine's <c>z</c> prefix. All of them begin with the region key:
+/// memcomparable(user key).
 /// <code>
 /// column family   key                             value
 /// lock            region key                      <see cref="LockRecord"/>

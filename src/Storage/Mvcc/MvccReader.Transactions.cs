@@ -7,8 +7,8 @@ namespace TiKvActors.Storage.Mvcc;
 public enum TxnFate
 {
     /// <summary>
-    /// There is no record of the transaction. It may be undecided, it may not have written this key, or its rollback record was collapsed
-    /// into a newer one.
+    /// There is no record of the transaction. It may be undecided, it may not have written this key, or its rollback
+    /// record was collapsed into a newer one.
     /// </summary>
     Unknown,
     Committed,
@@ -17,7 +17,8 @@ public enum TxnFate
 
 /// <param name="CommitTs">The commit timestamp, if the transaction is committed.</param>
 /// <param name="Overlapped">
-/// If the outcome is unknown: another transaction's record in the place where the rollback record would have to be written.
+/// If the outcome is unknown: another transaction's record in the place where the rollback record would have to be
+/// written.
 /// </param>
 /// <param name="NewerChangeTs">
 /// The commit timestamp of the next put or delete after <paramref name="Overlapped"/>; 0 if there is none.
@@ -33,8 +34,8 @@ public readonly record struct TxnRecord(
 public sealed partial class MvccReader
 {
     /// <summary>
-    /// Finds the transaction's own record of the key. Goes from the newest record back to <paramref name="startTs"/>, because there are
-    /// few.
+    /// Finds the transaction's own record of the key. Goes from the newest record back to <paramref name="startTs"/>,
+    /// because there are few.
     /// </summary>
     public TxnRecord FindTransaction(ReadOnlySpan<byte> key, ulong startTs)
     {
@@ -60,10 +61,12 @@ public sealed partial class MvccReader
     }
 
     /// <summary>
-    /// Returns the put that is the key's value at <paramref name="maxCommitTs"/>; null if the key has no value at that timestamp.
+    /// Returns the put that is the key's value at <paramref name="maxCommitTs"/>; null if the key has no value at that
+    /// timestamp.
     /// </summary>
     /// <param name="readTs">
-    /// The timestamp of the read. The key must have no put or delete between <paramref name="maxCommitTs"/> and this timestamp.
+    /// The timestamp of the read. The key must have no put or delete between <paramref name="maxCommitTs"/> and this
+    /// timestamp.
     /// </param>
     public CommittedWrite? FindPut(ReadOnlySpan<byte> key, ulong maxCommitTs, ulong readTs)
     {
@@ -73,7 +76,9 @@ public sealed partial class MvccReader
             : null;
     }
 
-    /// <summary>Returns the hint for a new record that is written after <paramref name="newest"/>, the key's newest record.</summary>
+    /// <summary>
+    /// Returns the hint for a new record that is written after <paramref name="newest"/>, the key's newest record.
+    /// </summary>
     public LastChange LastChangeAfter(ReadOnlySpan<byte> key, CommittedWrite newest)
     {
         CommittedWrite? found = newest;
@@ -89,15 +94,21 @@ public sealed partial class MvccReader
         return LastChange.None;
     }
 
-    /// <summary>Returns whether any key from <paramref name="first"/> to <paramref name="last"/> has a record of any kind.</summary>
+    /// <summary>
+    /// Returns whether any key from <paramref name="first"/> to <paramref name="last"/> has a record of any kind.
+    /// </summary>
     public bool AnyWrites(ReadOnlySpan<byte> first, ReadOnlySpan<byte> last)
     {
         var writes = Seek(first, ulong.MaxValue);
         return writes.Valid && MvccKeys.RegionKeyOf(writes.Key).SequenceCompareTo(last) <= 0;
     }
 
-    /// <summary>Finds keys in [start, end) with garbage: records that no reader at or above the safe point sees.</summary>
-    /// <param name="limit">Stops when the found keys have this many records in total. The last key may have more.</param>
+    /// <summary>
+    /// Finds keys in [start, end) with garbage: records that no reader at or above the safe point sees.
+    /// </summary>
+    /// <param name="limit">
+    /// Stops when the found keys have this many records in total. The last key may have more.
+    /// </param>
     /// <param name="moreLater">True if these or other keys will have more garbage when the safe point rises.</param>
     /// <inheritdoc cref="FindKeys"/>
     public (List<ByteString> Keys, ByteString? Last) FindGarbage(
@@ -125,7 +136,9 @@ public sealed partial class MvccReader
         }
     }
 
-    /// <summary>Finds keys in [start, end) whose newest record has a timestamp between the two given ones, both exclusive.</summary>
+    /// <summary>
+    /// Finds keys in [start, end) whose newest record has a timestamp between the two given ones, both exclusive.
+    /// </summary>
     /// <inheritdoc cref="FindKeys"/>
     public (List<ByteString> Keys, ByteString? Last) FindChanged(
         ByteString start,
@@ -146,11 +159,13 @@ public sealed partial class MvccReader
     }
 
     /// <param name="count">
-    /// Returns how much a key adds to the total that is limited; 0 if the key is not wanted. May move the cursor, at most to the next key.
+    /// Returns how much a key adds to the total that is limited; 0 if the key is not wanted. May move the cursor, at
+    /// most to the next key.
     /// </param>
     /// <param name="maxLooks">The maximum number of keys to look at.</param>
     /// <returns>
-    /// The keys found, and the last key that was looked at; null instead of the latter if the end of the range was reached.
+    /// The keys found, and the last key that was looked at; null instead of the latter if the end of the range was
+    /// reached.
     /// </returns>
     private (List<ByteString> Keys, ByteString? Last) FindKeys(
         ByteString start,
@@ -178,12 +193,15 @@ public sealed partial class MvccReader
         return (keys, null);
     }
 
-    /// <summary>Returns whether the key has garbage. Leaves the cursor on one of the key's records, or after them.</summary>
+    /// <summary>
+    /// Returns whether the key has garbage. Leaves the cursor on one of the key's records, or after them.
+    /// </summary>
     private static bool HasGarbage(IRangeCursor cursor, byte[] key, ulong safePoint, ref bool moreLater)
     {
         if (MvccKeys.TimestampOf(cursor.Key) > safePoint)
         {
-            // A single put is the key's value. Any other record either hides older ones or changes no data, so it becomes garbage later.
+            // A single put is the key's value. Any other record either hides older ones or changes no data, so it
+            // becomes garbage later.
             moreLater |= Current(cursor, key) is not { Write.Kind: WriteKind.Put };
             cursor.Next();
             if (!VersionSearch.IsAt(cursor, key))
@@ -194,7 +212,8 @@ public sealed partial class MvccReader
         }
         if (Current(cursor, key) is not var (commitTs, write))
             return false;
-        // The record exactly at the safe point is kept for now: it may be the rollback of a transaction that could otherwise still write.
+        // The record exactly at the safe point is kept for now: it may be the rollback of a transaction that could
+        // otherwise still write.
         moreLater |= commitTs == safePoint && write.Kind != WriteKind.Put;
         if (write.Kind != WriteKind.Put || !write.IsNewestFor(safePoint))
             return true;
@@ -203,7 +222,8 @@ public sealed partial class MvccReader
     }
 
     /// <summary>
-    /// Returns the next older record of the key, after the one that this method or <see cref="SeekWrite"/> returned last.
+    /// Returns the next older record of the key, after the one that this method or <see cref="SeekWrite"/> returned
+    /// last.
     /// </summary>
     public CommittedWrite? NextWrite(ReadOnlySpan<byte> key)
     {

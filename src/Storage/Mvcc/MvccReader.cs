@@ -9,10 +9,12 @@ namespace TiKvActors.Storage.Mvcc;
 public readonly record struct CommittedWrite(ulong CommitTs, WriteRecord Write);
 
 /// <summary>
-/// Reads the records of single keys from a snapshot. All keys are region keys. Not thread-safe. Dispose it before its snapshot.
+/// Reads the records of single keys from a snapshot. All keys are region keys. Not thread-safe. Dispose it before its
+/// snapshot.
 /// </summary>
 /// <param name="memoryLocks">
-/// The pessimistic locks that the region's leader has in memory, by region key. The dictionary must not change while the reader is in use.
+/// The pessimistic locks that the region's leader has in memory, by region key. The dictionary must not change while
+/// the reader is in use.
 /// </param>
 public sealed partial class MvccReader(
     IDataSnapshot snapshot,
@@ -22,8 +24,8 @@ public sealed partial class MvccReader(
     private IRangeCursor? _writes;
 
     /// <summary>
-    /// The first and last key that the caller will read; null if unknown. With bounds, the reader never passes rows after the last key,
-    /// such as many deleted ones.
+    /// The first and last key that the caller will read; null if unknown. With bounds, the reader never passes rows
+    /// after the last key, such as many deleted ones.
     /// </summary>
     public (ByteString First, ByteString Last)? Bounds { get; init; }
 
@@ -42,7 +44,9 @@ public sealed partial class MvccReader(
         return snapshot.Get(ColumnFamily.Lock, key) is { } stored ? LockRecord.Decode(key, stored) : null;
     }
 
-    /// <summary>Returns the locks on keys in [start, end) in ascending order. An empty end means no upper bound.</summary>
+    /// <summary>
+    /// Returns the locks on keys in [start, end) in ascending order. An empty end means no upper bound.
+    /// </summary>
     public IEnumerable<(ByteString Key, LockRecord Lock)> ReadLocks(ByteString start, ByteString end)
     {
         var held = new Queue<KeyValuePair<ByteString, LockRecord>>(
@@ -74,7 +78,8 @@ public sealed partial class MvccReader(
     }
 
     /// <summary>
-    /// Returns the newest record of the key, of any kind, with a commit timestamp of at most <paramref name="maxCommitTs"/>.
+    /// Returns the newest record of the key, of any kind, with a commit timestamp of at most
+    /// <paramref name="maxCommitTs"/>.
     /// </summary>
     public CommittedWrite? SeekWrite(ReadOnlySpan<byte> key, ulong maxCommitTs) => Current(Seek(key, maxCommitTs), key);
 
@@ -104,14 +109,18 @@ public sealed partial class MvccReader(
     }
 
     /// <summary>Returns the value that a put has written.</summary>
-    /// <exception cref="CorruptionException">The value is neither in the record nor in column family default.</exception>
+    /// <exception cref="CorruptionException">
+    /// The value is neither in the record nor in column family default.
+    /// </exception>
     public ByteString ReadValue(ReadOnlySpan<byte> key, WriteRecord put) =>
         put.ShortValue ?? ReadLongValue(snapshot, key, put.StartTs);
 
     internal static ByteString ReadValue(IDataSnapshot snapshot, ReadOnlySpan<byte> key, WriteRef put) =>
         put.IsValueInDefault ? ReadLongValue(snapshot, key, put.StartTs) : ByteString.CopyFrom(put.ShortValue);
 
-    /// <summary>Returns the value that the lock's transaction has put; null if the transaction deletes the key.</summary>
+    /// <summary>
+    /// Returns the value that the lock's transaction has put; null if the transaction deletes the key.
+    /// </summary>
     internal static ByteString? ReadLockedValue(IDataSnapshot snapshot, ReadOnlySpan<byte> key, LockRecord found) =>
         found.Kind == LockKind.Put ? found.ShortValue ?? ReadLongValue(snapshot, key, found.StartTs) : null;
 

@@ -10,14 +10,18 @@ public enum LockEffect
     /// <summary>The reader ignores the lock and reads the committed data.</summary>
     None,
 
-    /// <summary>The lock's transaction is committed below the reader's timestamp, so the reader takes the value from the lock.</summary>
+    /// <summary>
+    /// The lock's transaction is committed below the reader's timestamp, so the reader takes the value from the lock.
+    /// </summary>
     ReadThrough,
 
     /// <summary>The lock's transaction may still commit below the reader's timestamp, so the read fails.</summary>
     Blocks,
 }
 
-/// <summary>The timestamp and isolation level of a reader, and the transactions whose outcome it knows. Immutable.</summary>
+/// <summary>
+/// The timestamp and isolation level of a reader, and the transactions whose outcome it knows. Immutable.
+/// </summary>
 public sealed class ReadView
 {
     /// <summary>The timestamp for reading the newest committed version.</summary>
@@ -29,8 +33,8 @@ public sealed class ReadView
 
     /// <param name="context">Contains the isolation level, and the transactions whose outcome the reader knows.</param>
     /// <param name="needsCommitTs">
-    /// Whether the reader needs the commit timestamps of the values. Locks don't contain them, so such a reader never takes a value from
-    /// a lock.
+    /// Whether the reader needs the commit timestamps of the values. Locks don't contain them, so such a reader never
+    /// takes a value from a lock.
     /// </param>
     public ReadView(ulong timestamp, Context? context = null, bool needsCommitTs = false)
     {
@@ -48,8 +52,8 @@ public sealed class ReadView
     public IsolationLevel Isolation { get; }
 
     /// <summary>
-    /// False if the reader ignores all locks. Isolation level RC always does. So does a stale read, because the transactions that hold
-    /// locks commit above its timestamp.
+    /// False if the reader ignores all locks. Isolation level RC always does. So does a stale read, because the
+    /// transactions that hold locks commit above its timestamp.
     /// </summary>
     public bool SeesLocks => Isolation != IsolationLevel.Rc && !_isStale;
 
@@ -65,8 +69,8 @@ public sealed class ReadView
         {
             if (found.StartTs > Timestamp || found.MinCommitTs > Timestamp)
                 return LockEffect.None;
-            // A read of the newest version ignores a lock on its transaction's primary key: while that lock exists, the transaction isn't
-            // committed.
+            // A read of the newest version ignores a lock on its transaction's primary key: while that lock exists, the
+            // transaction isn't committed.
             if (
                 Timestamp == Latest
                 && !found.UseAsyncCommit
@@ -83,7 +87,9 @@ public sealed class ReadView
             ? NewerVersion(regionKey, new WriteConflict { ConflictTs = found.StartTs, Primary = found.Primary })
             : new KeyError { Locked = found.ToLockInfo(regionKey) };
 
-    /// <summary>Returns the error for a reader with isolation level RCCheckTS when the key has a version above its timestamp.</summary>
+    /// <summary>
+    /// Returns the error for a reader with isolation level RCCheckTS when the key has a version above its timestamp.
+    /// </summary>
     public KeyError NewerVersionError(ReadOnlySpan<byte> regionKey, ulong commitTs) =>
         NewerVersion(regionKey, new WriteConflict { ConflictCommitTs = commitTs });
 

@@ -85,7 +85,8 @@ internal ref struct RecordParser(ReadOnlySpan<byte> record, string file, ReadOnl
     public ReadOnlySpan<byte> ReadShort() => Take(ReadByte());
 
     /// <summary>
-    /// Reads the number of items in a list, and checks that the record has at least <paramref name="itemBytes"/> for each of them.
+    /// Reads the number of items in a list, and checks that the record has at least <paramref name="itemBytes"/> for
+    /// each of them.
     /// </summary>
     public int ReadCount(int itemBytes)
     {

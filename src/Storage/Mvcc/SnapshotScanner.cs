@@ -5,12 +5,13 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>
-/// Scans the keys in [start, end) in either direction, as a reader with the given view sees them. Returns the keys that have a value and
-/// those whose read fails. Bounds are region keys; an empty end means no upper bound. Not thread-safe. Dispose it before its snapshot.
+/// Scans the keys in [start, end) in either direction, as a reader with the given view sees them. Returns the keys that
+/// have a value and those whose read fails. Bounds are region keys; an empty end means no upper bound. Not thread-safe.
+/// Dispose it before its snapshot.
 /// </summary>
 /// <remarks>
-/// Column family lock has few rows, but many tombstones, which a cursor has to pass on its way to the next lock. So the scanner first reads
-/// a window of keys from column family write, and then looks for locks only within that window.
+/// Column family lock has few rows, but many tombstones, which a cursor has to pass on its way to the next lock. So the
+/// scanner first reads a window of keys from column family write, and then looks for locks only within that window.
 /// </remarks>
 public sealed class SnapshotScanner : IDisposable
 {
@@ -60,9 +61,13 @@ public sealed class SnapshotScanner : IDisposable
     /// <summary>True if the next key may be in a cleared range.</summary>
     private bool _maySkip = true;
 
-    /// <param name="expectedKeys">The number of keys to read at first. Keys that the caller doesn't take are read unnecessarily.</param>
+    /// <param name="expectedKeys">
+    /// The number of keys to read at first. Keys that the caller doesn't take are read unnecessarily.
+    /// </param>
     /// <param name="cleared">The cleared ranges of the region; null if there are none to use.</param>
-    /// <param name="appliedIndex">The region's applied index in the snapshot. Only used with <paramref name="cleared"/>.</param>
+    /// <param name="appliedIndex">
+    /// The region's applied index in the snapshot. Only used with <paramref name="cleared"/>.
+    /// </param>
     public SnapshotScanner(
         IDataSnapshot snapshot,
         ReadView view,
@@ -83,8 +88,8 @@ public sealed class SnapshotScanner : IDisposable
         _fillCache = fillCache;
         _appliedIndex = appliedIndex;
         _looksForLocks = view.SeesLocks && cleared?.HasNoLocks(appliedIndex) != true;
-        // Other reads must not skip cleared ranges, because they don't stop at the locks that stand for deletions missing in their
-        // snapshot.
+        // Other reads must not skip cleared ranges, because they don't stop at the locks that stand for deletions
+        // missing in their snapshot.
         if (view is { Isolation: IsolationLevel.Si, SeesLocks: true, Timestamp: not ReadView.Latest } && !isReverse)
             _cleared = cleared;
         _start = start.ToArray();
@@ -189,7 +194,9 @@ public sealed class SnapshotScanner : IDisposable
             SeekLocks();
     }
 
-    /// <summary>Moves the cursor to the end of the cleared range that contains the key. Returns false if there is no such range.</summary>
+    /// <summary>
+    /// Moves the cursor to the end of the cleared range that contains the key. Returns false if there is no such range.
+    /// </summary>
     private bool TrySkip(ReadOnlySpan<byte> key)
     {
         if (_cleared!.FindEnd(key, _view.Timestamp) is not { } end)
@@ -232,8 +239,8 @@ public sealed class SnapshotScanner : IDisposable
     private void SeekLocks()
     {
         _locks?.Dispose();
-        // The border between two windows: the first key of the next window in a forward scan, the last key of this window in a reverse
-        // scan.
+        // The border between two windows: the first key of the next window in a forward scan, the last key of this
+        // window in a reverse scan.
         byte[]? border = null;
         if (!_isLastWindow)
             border = _isReverse ? Key.ToArray() : MvccKeys.RegionKeyOf(_writes.Key).ToArray();
@@ -289,8 +296,9 @@ public sealed class SnapshotScanner : IDisposable
             : SnapshotRow.Nothing;
 
     /// <summary>
-    /// Reads the current key in a reverse scan, where the cursor meets the key's oldest record first. Steps through the records and
-    /// remembers the last change. If there are so many records that a seek is cheaper, seeks to the newest one instead.
+    /// Reads the current key in a reverse scan, where the cursor meets the key's oldest record first. Steps through the
+    /// records and remembers the last change. If there are so many records that a seek is cheaper, seeks to the newest
+    /// one instead.
     /// </summary>
     private SnapshotRow ReadWritesFromOldest()
     {

@@ -29,7 +29,9 @@ internal static class VersionSearch
         return true;
     }
 
-    /// <summary>Moves from a record that is not above the timestamp to the put that readers at the timestamp see.</summary>
+    /// <summary>
+    /// Moves from a record that is not above the timestamp to the put that readers at the timestamp see.
+    /// </summary>
     /// <param name="put">Valid until the cursor moves.</param>
     /// <returns>False if these readers see no value.</returns>
     public static bool MoveToPut(IRangeCursor writes, ReadOnlySpan<byte> key, ulong timestamp, out WriteRef put)
@@ -52,7 +54,9 @@ internal static class VersionSearch
         return false;
     }
 
-    /// <summary>Moves from any of the key's records, or from just after them, to the newest record of the next key.</summary>
+    /// <summary>
+    /// Moves from any of the key's records, or from just after them, to the newest record of the next key.
+    /// </summary>
     public static void MoveToNextKey(IRangeCursor writes, ReadOnlySpan<byte> key)
     {
         for (var steps = 0; IsAt(writes, key); steps++)
@@ -65,7 +69,9 @@ internal static class VersionSearch
         }
     }
 
-    /// <summary>Moves from any of the key's records, or from just before them, to the oldest record of the previous key.</summary>
+    /// <summary>
+    /// Moves from any of the key's records, or from just before them, to the oldest record of the previous key.
+    /// </summary>
     public static void MoveToPreviousKey(IRangeCursor writes, ReadOnlySpan<byte> key)
     {
         for (var steps = 0; IsAt(writes, key); steps++)

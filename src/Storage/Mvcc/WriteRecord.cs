@@ -14,8 +14,9 @@ public enum WriteKind : byte
 }
 
 /// <summary>
-/// The record of a committed or rolled back transaction in column family write. It has TiKV's format: kind and start timestamp, then tagged
-/// fields in a fixed order. Decoding stops at an unknown tag. The commit timestamp is in the key.
+/// The record of a committed or rolled back transaction in column family write. It has TiKV's format: kind and start
+/// timestamp, then tagged fields in a fixed order. Decoding stops at an unknown tag. The commit timestamp is in the
+/// key.
 /// </summary>
 public sealed record WriteRecord
 {
@@ -31,19 +32,21 @@ public sealed record WriteRecord
     public required ulong StartTs { get; init; }
 
     /// <summary>
-    /// The value of a put, or null if the value is in column family default. In a rollback: see <see cref="IsProtected"/>.
+    /// The value of a put, or null if the value is in column family default. In a rollback: see
+    /// <see cref="IsProtected"/>.
     /// </summary>
     public ByteString? ShortValue { get; init; }
 
     /// <summary>
-    /// True if this record also stands for a rollback: that of the transaction whose start timestamp equals this record's commit timestamp.
+    /// True if this record also stands for a rollback: that of the transaction whose start timestamp equals this
+    /// record's commit timestamp.
     /// </summary>
     public bool HasOverlappedRollback { get; init; }
 
     /// <summary>
-    /// Set when the record was rewritten to add an overlapped rollback; null otherwise. Contains the commit timestamp of the next newer
-    /// record at that time, or 0 if there was none. If GC has removed that newer record since, this one may be a version that GC had
-    /// removed too and that the rewrite brought back.
+    /// Set when the record was rewritten to add an overlapped rollback; null otherwise. Contains the commit timestamp
+    /// of the next newer record at that time, or 0 if there was none. If GC has removed that newer record since, this
+    /// one may be a version that GC had removed too and that the rewrite brought back.
     /// </summary>
     public ulong? GcFence { get; init; }
 
@@ -52,7 +55,8 @@ public sealed record WriteRecord
     public ulong TxnSource { get; init; }
 
     /// <summary>
-    /// True for a rollback record that must not be collapsed, because its transaction could otherwise still be committed.
+    /// True for a rollback record that must not be collapsed, because its transaction could otherwise still be
+    /// committed.
     /// </summary>
     public bool IsProtected => Kind == WriteKind.Rollback && ShortValue is { Length: > 0 };
 
@@ -67,8 +71,9 @@ public sealed record WriteRecord
         };
 
     /// <summary>
-    /// Returns false if readers at the timestamp must ignore this record although it is the newest that they find. GC has then removed a
-    /// newer record (see <see cref="GcFence"/>) together with all older ones, so these readers see no value.
+    /// Returns false if readers at the timestamp must ignore this record although it is the newest that they find. GC
+    /// has then removed a newer record (see <see cref="GcFence"/>) together with all older ones, so these readers see
+    /// no value.
     /// </summary>
     public bool IsNewestFor(ulong timestamp) => IsNewestFor(GcFence, timestamp);
 

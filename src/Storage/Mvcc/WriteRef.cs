@@ -3,7 +3,8 @@ using Google.Protobuf;
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>
-/// A <see cref="WriteRecord"/> that refers to the engine's memory instead of copying it, for readers that look at many records.
+/// A <see cref="WriteRecord"/> that refers to the engine's memory instead of copying it, for readers that look at many
+/// records.
 /// </summary>
 internal readonly ref struct WriteRef
 {

@@ -11,7 +11,8 @@ namespace TiKvActors.Storage.Raw;
 public readonly record struct ExpiryRule(APIVersion Mode, long Before)
 {
     /// <summary>
-    /// Returns <see cref="RawValue.LivesUntil"/> of a row. Rows that are no raw values never expire, nor do those that can't be decoded.
+    /// Returns <see cref="RawValue.LivesUntil"/> of a row. Rows that are no raw values never expire, nor do those that
+    /// can't be decoded.
     /// </summary>
     public long LivesUntil(ReadOnlySpan<byte> regionKey, ReadOnlySpan<byte> stored) =>
         (Mode != APIVersion.V2 || regionKey is [RawKeySpace.RawPrefix, ..])
@@ -25,10 +26,12 @@ public readonly record struct ExpiryRule(APIVersion Mode, long Before)
 }
 
 /// <summary>
-/// A compaction filter that drops expired raw values. RocksDB calls it on its own threads, for every row that it compacts. Each replica
-/// drops a value at another time, which no read can tell. Thread-safe.
+/// A compaction filter that drops expired raw values. RocksDB calls it on its own threads, for every row that it
+/// compacts. Each replica drops a value at another time, which no read can tell. Thread-safe.
 /// </summary>
-/// <remarks>RocksDbSharp's own filter class needs a delegate for each callback, and can't be created anew for each compaction.</remarks>
+/// <remarks>
+/// RocksDbSharp's own filter class needs a delegate for each callback, and can't be created anew for each compaction.
+/// </remarks>
 internal sealed unsafe class ExpiryFilter
 {
     private readonly Lock _gate = new();

@@ -4,16 +4,16 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Storage.Raw;
 
 /// <summary>
-/// The stored form of a raw value. The time of expiry is absolute, and is fixed when the write is proposed, so that all replicas store the
-/// same.
+/// The stored form of a raw value. The time of expiry is absolute, and is fixed when the write is proposed, so that all
+/// replicas store the same.
 /// <code>
 /// V1      value
 /// V1TTL   value  expiry(8, big-endian; 0 = never)
 /// V2      value  [expiry(8, big-endian)]  flags(1): bit 0 an expiry precedes, bit 1 deleted
 /// </code>
-/// If the highest bit of the expiry is set, the other bits are the last millisecond of the value's life. Otherwise they are the first
-/// second after it, as TiKV and earlier versions store it. Both count from 1970 UTC.
-/// TiKV's V2 keys also end with a timestamp. Ours don't, because a new value replaces the old one in place.
+/// If the highest bit of the expiry is set, the other bits are the last millisecond of the value's life. Otherwise they
+/// are the first second after it, as TiKV and earlier versions store it. Both count from 1970 UTC. TiKV's V2 keys also
+/// end with a timestamp. Ours don't, because a new value replaces the old one in place.
 /// </summary>
 public readonly ref struct RawValue
 {
@@ -22,7 +22,9 @@ public readonly ref struct RawValue
     private const int ExpiryBytes = 8;
     private const ulong InMilliseconds = 1ul << 63;
 
-    /// <summary>How long a value must have been expired, by a store's own clock, before the store may drop it.</summary>
+    /// <summary>
+    /// How long a value must have been expired, by a store's own clock, before the store may drop it.
+    /// </summary>
     public static readonly TimeSpan ExpiryGrace = TimeSpan.FromSeconds(30);
 
     private RawValue(ReadOnlySpan<byte> userValue, ulong expiresAt)
@@ -36,7 +38,9 @@ public readonly ref struct RawValue
     /// <summary>The expiry as it is stored; 0 if the value never expires.</summary>
     public ulong ExpiresAt { get; }
 
-    /// <summary>The last millisecond of the value's life, since 1970 UTC; <see cref="long.MaxValue"/> if it never expires.</summary>
+    /// <summary>
+    /// The last millisecond of the value's life, since 1970 UTC; <see cref="long.MaxValue"/> if it never expires.
+    /// </summary>
     public long LivesUntil =>
         ExpiresAt switch
         {
@@ -57,8 +61,8 @@ public readonly ref struct RawValue
     public bool IsExpiredAt(long unixMilliseconds) => LivesUntil < unixMilliseconds;
 
     /// <summary>
-    /// Returns the remaining seconds; 0 for a value that never expires. They are rounded up, so that a copy with this TTL doesn't expire
-    /// before the original. The value must not have expired yet.
+    /// Returns the remaining seconds; 0 for a value that never expires. They are rounded up, so that a copy with this
+    /// TTL doesn't expire before the original. The value must not have expired yet.
     /// </summary>
     public ulong TtlAt(long unixMilliseconds) =>
         ExpiresAt == 0 ? 0 : Math.Max(1, ((ulong)(LivesUntil - unixMilliseconds) + 999) / 1000);
@@ -74,7 +78,8 @@ public readonly ref struct RawValue
 
     /// <param name="expiresAt">The result of <see cref="ExpiryAfter"/>; 0 = never.</param>
     /// <exception cref="ArgumentException">
-    /// The mode is V1, which has no expiry, and <paramref name="expiresAt"/> is set. Callers should refuse such a request earlier.
+    /// The mode is V1, which has no expiry, and <paramref name="expiresAt"/> is set. Callers should refuse such a
+    /// request earlier.
     /// </exception>
     public static byte[] Encode(APIVersion mode, ReadOnlySpan<byte> userValue, ulong expiresAt)
     {

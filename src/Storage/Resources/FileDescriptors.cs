@@ -3,7 +3,9 @@ using System.Runtime.InteropServices;
 
 namespace TiKvActors.Storage.Resources;
 
-/// <summary>The kinds of incoming connections, in the order in which they are refused when file descriptors run short.</summary>
+/// <summary>
+/// The kinds of incoming connections, in the order in which they are refused when file descriptors run short.
+/// </summary>
 public enum ConnectionKind
 {
     Client,
@@ -12,9 +14,10 @@ public enum ConnectionKind
 }
 
 /// <summary>
-/// Keeps incoming connections from taking the file descriptors that the engines and .NET need. The system always hands out the lowest
-/// free number. So a connection with a high number is closed at once, and the high numbers remain for files. This needs no counting, and
-/// takes account of other nodes in the process, of the application, and of a limit that changes. Thread-safe.
+/// Keeps incoming connections from taking the file descriptors that the engines and .NET need. The system always hands
+/// out the lowest free number. So a connection with a high number is closed at once, and the high numbers remain for
+/// files. This needs no counting, and takes account of other nodes in the process, of the application, and of a limit
+/// that changes. Thread-safe.
 /// </summary>
 public static partial class FileDescriptors
 {
@@ -39,7 +42,9 @@ public static partial class FileDescriptors
     /// <summary>The number of connections that the process has refused.</summary>
     public static long RefusedConnections => Volatile.Read(ref _refusedConnections);
 
-    /// <summary>Returns the number of the process's open files and connections; 0 if the system doesn't list them.</summary>
+    /// <summary>
+    /// Returns the number of the process's open files and connections; 0 if the system doesn't list them.
+    /// </summary>
     public static long CountOpen()
     {
         var folder = OperatingSystem.IsLinux() ? "/proc/self/fd" : "/dev/fd";

@@ -1,8 +1,8 @@
 namespace TiKvActors.Storage.Resources;
 
 /// <summary>
-/// Tells whether .NET's heap is nearly full. Quotas keep a node's own data far below that. This catches what they don't count: the
-/// application's objects, other nodes of the process, and messages for nodes that hang. Thread-safe.
+/// Tells whether .NET's heap is nearly full. Quotas keep a node's own data far below that. This catches what they don't
+/// count: the application's objects, other nodes of the process, and messages for nodes that hang. Thread-safe.
 /// </summary>
 /// <param name="usedBytes">Returns the size of all objects, including garbage.</param>
 /// <param name="collect">Collects all garbage.</param>
@@ -34,7 +34,9 @@ public sealed class HeapWatch(long limitBytes, Func<long> usedBytes, Action coll
     public string Description { get; } =
         $"the process uses more than {NearlyFull * 100} % of its heap limit of {limitBytes >> 20} MiB";
 
-    /// <summary>Returns whether the heap is nearly full. If it seems so, the call first collects garbage, unless it just has.</summary>
+    /// <summary>
+    /// Returns whether the heap is nearly full. If it seems so, the call first collects garbage, unless it just has.
+    /// </summary>
     public bool IsNearlyFull()
     {
         if (time.GetTimestamp() < Volatile.Read(ref _nextSample) || !_gate.TryEnter())

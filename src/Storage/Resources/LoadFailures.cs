@@ -3,14 +3,16 @@ using System.Runtime.ExceptionServices;
 namespace TiKvActors.Storage.Resources;
 
 /// <summary>
-/// Notices when .NET fails to load code because no file descriptor is free. .NET reports that as a missing file, and never tries again:
-/// whatever needs the code fails until the process ends. Thread-safe.
+/// Notices when .NET fails to load code because no file descriptor is free. .NET reports that as a missing file, and
+/// never tries again: whatever needs the code fails until the process ends. Thread-safe.
 /// </summary>
 public static class LoadFailures
 {
     private static readonly TaskCompletionSource<string> _first = Watch();
 
-    /// <summary>Completes with the reason and the remedy at the first such failure after this property was first read.</summary>
+    /// <summary>
+    /// Completes with the reason and the remedy at the first such failure after this property was first read.
+    /// </summary>
     public static Task<string> First => _first.Task;
 
     private static TaskCompletionSource<string> Watch()

@@ -1,8 +1,9 @@
 namespace TiKvActors.Storage.Resources;
 
 /// <summary>
-/// Tracks how much of a <see cref="MemoryQuota"/> one user has reserved. The user is a gRPC call or the gateway. Disposing of the account
-/// releases whatever is still reserved, so a call that ends early doesn't use up the quota. Thread-safe.
+/// Tracks how much of a <see cref="MemoryQuota"/> one user has reserved. The user is a gRPC call or the gateway.
+/// Disposing of the account releases whatever is still reserved, so a call that ends early doesn't use up the quota.
+/// Thread-safe.
 /// </summary>
 public sealed class MemoryAccount(MemoryQuota quota) : IDisposable
 {

@@ -9,7 +9,8 @@ public sealed record ProcessLimits(long MemoryBytes, long HeapBytes, long Descri
     /// <summary>Returns the limits of this process.</summary>
     public static ProcessLimits Read()
     {
-        // .NET has read the limit of the cgroup. It regards memory as short from 90 % of that limit, or of the machine's memory.
+        // .NET has read the limit of the cgroup. It regards memory as short from 90 % of that limit, or of the
+        // machine's memory.
         var memory = GC.GetGCMemoryInfo();
         return new ProcessLimits(
             memory.HighMemoryLoadThresholdBytes,

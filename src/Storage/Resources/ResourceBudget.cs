@@ -1,8 +1,8 @@
 namespace TiKvActors.Storage.Resources;
 
 /// <summary>
-/// Divides a node's memory and file descriptors among its caches and queues: see "Memory" in docs/operating/operations.md. The properties
-/// are the values of settings that say <c>auto</c>.
+/// Divides a node's memory and file descriptors among its caches and queues: see "Memory" in
+/// docs/operating/operations.md. The properties are the values of settings that say <c>auto</c>.
 /// </summary>
 /// <param name="MemoryBytes">All memory of the node. RocksDB gets about 30 % of it.</param>
 /// <param name="HeapBytes">The part of it for .NET's heap.</param>
@@ -34,7 +34,9 @@ public sealed record ResourceBudget(long MemoryBytes, long HeapBytes, long Table
     /// <summary>The requests that have partly arrived.</summary>
     public long ReceivingBytes => Math.Max(HeapBytes / 8, 32 * MiB);
 
-    /// <summary>The requests in progress. A write is copied several times on its way to the journal and the followers.</summary>
+    /// <summary>
+    /// The requests in progress. A write is copied several times on its way to the journal and the followers.
+    /// </summary>
     public long RequestBytes => Math.Min(HeapBytes / 16, 256 * MiB);
 
     /// <summary>The responses that clients have not received yet. Each is copied once more when it is sent.</summary>

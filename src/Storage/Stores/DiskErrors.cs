@@ -10,13 +10,14 @@ public static class DiskErrors
     public const string Remedy = "Check the disk (space, health, permissions), then start the store again.";
 
     /// <summary>
-    /// Returns true if files are damaged, or can't be read or written. Other exceptions are bugs or temporary conditions.
+    /// Returns true if files are damaged, or can't be read or written. Other exceptions are bugs or temporary
+    /// conditions.
     /// </summary>
     public static bool Is(Exception e) => e is RocksDbException or CorruptionException;
 
     /// <summary>
-    /// Returns true if another store may be able to answer the read. That isn't so if the content of a row makes no sense, because all
-    /// replicas have written the same.
+    /// Returns true if another store may be able to answer the read. That isn't so if the content of a row makes no
+    /// sense, because all replicas have written the same.
     /// </summary>
     public static bool IsLocal(Exception e) => e is RocksDbException;
 
@@ -32,7 +33,9 @@ public static class DiskErrors
     public static bool IsLocalDamage(Exception? e) =>
         e is not null && ((e is RocksDbException && IsDamage(e.Message)) || IsLocalDamage(e.InnerException));
 
-    /// <summary>Opens a part of a store, and turns disk errors into exceptions that say what they mean for the store.</summary>
+    /// <summary>
+    /// Opens a part of a store, and turns disk errors into exceptions that say what they mean for the store.
+    /// </summary>
     /// <param name="place">The directory, in case the error's message names no file.</param>
     /// <exception cref="CorruptionException">A file is damaged or missing.</exception>
     /// <exception cref="StorageException">The disk has another error.</exception>

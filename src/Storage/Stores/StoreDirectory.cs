@@ -88,7 +88,8 @@ internal sealed class StoreDirectory : IDisposable
     public StoreIdentity? ReadIdentity() => ReadIdentity(Root);
 
     /// <summary>
-    /// Returns the identity in a directory; null if there is none. Needs no lock, because the file is only ever replaced as a whole.
+    /// Returns the identity in a directory; null if there is none. Needs no lock, because the file is only ever
+    /// replaced as a whole.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public static StoreIdentity? ReadIdentity(string root)
@@ -113,8 +114,8 @@ internal sealed class StoreDirectory : IDisposable
     public MetaMembership? ReadMeta() => ReadMeta(Root);
 
     /// <summary>
-    /// Returns the membership in the meta group; null if the directory doesn't belong to a member. Needs no lock, because the file is only
-    /// ever replaced as a whole.
+    /// Returns the membership in the meta group; null if the directory doesn't belong to a member. Needs no lock,
+    /// because the file is only ever replaced as a whole.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public static MetaMembership? ReadMeta(string root)

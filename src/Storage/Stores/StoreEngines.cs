@@ -8,15 +8,15 @@ using TiKvActors.Storage.Journal;
 namespace TiKvActors.Storage.Stores;
 
 /// <summary>
-/// The two engines in a store's directory, <see cref="Data"/> and <see cref="Journal"/>, which are opened and closed together. Thread-safe.
-/// Most members block on the disk, so don't call them from actors on a shared dispatcher.
+/// The two engines in a store's directory, <see cref="Data"/> and <see cref="Journal"/>, which are opened and closed
+/// together. Thread-safe. Most members block on the disk, so don't call them from actors on a shared dispatcher.
 /// </summary>
 public sealed class StoreEngines : IDisposable
 {
     /// <summary>
-    /// The format version of directories that this program writes. It can also read all lower versions. Since version 2 the identity may
-    /// say which keys the store has, raw or transactional. Since version 3 it has a <see cref="ClusterVersion"/>, which covers all later
-    /// changes of formats.
+    /// The format version of directories that this program writes. It can also read all lower versions. Since version 2
+    /// the identity may say which keys the store has, raw or transactional. Since version 3 it has a
+    /// <see cref="ClusterVersion"/>, which covers all later changes of formats.
     /// </summary>
     public const uint FormatVersion = 3;
 
@@ -58,8 +58,8 @@ public sealed class StoreEngines : IDisposable
     public string Directory => _directory.Root;
 
     /// <summary>
-    /// Describes the ends of logs that could not be read when the engines were opened. A power failure or a bad disk leaves them. No
-    /// acknowledged write is lost.
+    /// Describes the ends of logs that could not be read when the engines were opened. A power failure or a bad disk
+    /// leaves them. No acknowledged write is lost.
     /// </summary>
     public IReadOnlyList<string> LogDamages =>
         new[]
@@ -84,14 +84,20 @@ public sealed class StoreEngines : IDisposable
 
     public JournalEngine Journal { get; }
 
-    /// <summary>What this node has seen of other nodes' journals. A restart finds it as of the last <see cref="SaveEvidence"/>.</summary>
+    /// <summary>
+    /// What this node has seen of other nodes' journals. A restart finds it as of the last <see cref="SaveEvidence"/>.
+    /// </summary>
     public JournalWitness Witness => _witness.Witness;
 
-    /// <summary>The bytes in both engines' table files and write buffers. The buffers stand for the write-ahead logs.</summary>
+    /// <summary>
+    /// The bytes in both engines' table files and write buffers. The buffers stand for the write-ahead logs.
+    /// </summary>
     public long UsedBytes =>
         Data.Files.TableBytes + Data.Files.BufferedBytes + Journal.Files.TableBytes + Journal.Files.BufferedBytes;
 
-    /// <summary>A copy of the identity of the store that owns the directory; null until <see cref="SetIdent"/>.</summary>
+    /// <summary>
+    /// A copy of the identity of the store that owns the directory; null until <see cref="SetIdent"/>.
+    /// </summary>
     public StoreIdent? Ident
     {
         get
@@ -105,14 +111,15 @@ public sealed class StoreEngines : IDisposable
     public static bool Exist(string path) => StoreDirectory.HasIdentity(path);
 
     /// <summary>
-    /// Returns the identity of the store that owns a directory, without opening it. Null if the directory is missing or has no owner yet.
+    /// Returns the identity of the store that owns a directory, without opening it. Null if the directory is missing or
+    /// has no owner yet.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public static StoreIdent? PeekIdent(string path) => StoreDirectory.ReadIdentity(path)?.Ident;
 
     /// <summary>
-    /// Returns the meta group membership in a directory, without opening it. Null if the directory is missing or doesn't belong to a
-    /// member.
+    /// Returns the meta group membership in a directory, without opening it. Null if the directory is missing or
+    /// doesn't belong to a member.
     /// </summary>
     /// <exception cref="CorruptionException"/>
     public static MetaMembership? PeekMetaMembership(string path) => StoreDirectory.ReadMeta(path);
@@ -138,8 +145,8 @@ public sealed class StoreEngines : IDisposable
             var identity = ReadOrCreateIdentity(directory, options.Program);
             Check(directory.Root, identity.Ident, options.Expected);
             engines = new StoreEngines(directory, identity, options);
-            // Make the directories' names durable, so that a power failure can't remove them with the writes that are acknowledged from now
-            // on.
+            // Make the directories' names durable, so that a power failure can't remove them with the writes that are
+            // acknowledged from now on.
             DurableFile.SyncDirectory(directory.Root);
             engines.CheckCopies();
             // From now on programs that know no cluster versions refuse the directory.
@@ -154,7 +161,9 @@ public sealed class StoreEngines : IDisposable
         }
     }
 
-    /// <summary>Assigns the directory to a store, durably. Calling it again with the same identity changes nothing.</summary>
+    /// <summary>
+    /// Assigns the directory to a store, durably. Calling it again with the same identity changes nothing.
+    /// </summary>
     /// <exception cref="IdentityMismatchException">The directory already belongs to another store.</exception>
     public void SetIdent(StoreIdent ident)
     {
@@ -174,7 +183,8 @@ public sealed class StoreEngines : IDisposable
                 );
                 return;
             }
-            // Write the copies in the engines first: once the identity file names a store, both engines must agree with it.
+            // Write the copies in the engines first: once the identity file names a store, both engines must agree with
+            // it.
             var identity = new StoreIdentity(_identity) { Ident = ident.Clone() };
             Data.WriteIdentity(identity);
             Journal.WriteIdentity(identity);
@@ -184,7 +194,8 @@ public sealed class StoreEngines : IDisposable
     }
 
     /// <summary>
-    /// The kind of keys in the cluster, raw or transactional. Known only in API mode V1, after the store has learned of the first write.
+    /// The kind of keys in the cluster, raw or transactional. Known only in API mode V1, after the store has learned of
+    /// the first write.
     /// </summary>
     public KeyKind KeyKind
     {
@@ -205,14 +216,17 @@ public sealed class StoreEngines : IDisposable
                 return;
             if (_identity.KeyKind != KeyKind.Unknown)
                 throw new IdentityMismatchException(Directory, "kind of keys", NameOf(_identity.KeyKind), NameOf(kind));
-            // Only the identity file contains the kind of keys. The copies in the engines only say which store owns them.
+            // Only the identity file contains the kind of keys. The copies in the engines only say which store owns
+            // them.
             var identity = new StoreIdentity(_identity) { KeyKind = kind };
             _directory.WriteIdentity(identity);
             _identity = identity;
         }
     }
 
-    /// <summary>The cluster version that a program must support to open the directory; 0 if none is known yet.</summary>
+    /// <summary>
+    /// The cluster version that a program must support to open the directory; 0 if none is known yet.
+    /// </summary>
     public uint ClusterVersion
     {
         get
@@ -236,14 +250,18 @@ public sealed class StoreEngines : IDisposable
         }
     }
 
-    /// <summary>The directory's membership in the meta group; null if it doesn't belong to a member. Blocks on the disk.</summary>
+    /// <summary>
+    /// The directory's membership in the meta group; null if it doesn't belong to a member. Blocks on the disk.
+    /// </summary>
     /// <exception cref="CorruptionException"/>
     public MetaMembership? MetaMembership => _directory.ReadMeta();
 
     /// <summary>Stores the membership in the meta group; durable on return.</summary>
     public void SetMetaMembership(MetaMembership membership) => _directory.WriteMeta(membership);
 
-    /// <summary>Stores what <see cref="Witness"/> has seen, and the lengths of both MANIFESTs; durable on return.</summary>
+    /// <summary>
+    /// Stores what <see cref="Witness"/> has seen, and the lengths of both MANIFESTs; durable on return.
+    /// </summary>
     /// <exception cref="IOException"/>
     public void SaveEvidence()
     {
@@ -259,13 +277,17 @@ public sealed class StoreEngines : IDisposable
     /// <exception cref="IOException"/>
     public void MarkStale(StaleDirectoryException reason) => _directory.MarkStale(reason.Message);
 
-    /// <summary>Waits for running reads and writes, then closes the engines. If it throws, it may be called again.</summary>
-    /// <exception cref="StorageException">A read or a write has not ended in time. The directory stays locked.</exception>
+    /// <summary>
+    /// Waits for running reads and writes, then closes the engines. If it throws, it may be called again.
+    /// </summary>
+    /// <exception cref="StorageException">
+    /// A read or a write has not ended in time. The directory stays locked.
+    /// </exception>
     public void Dispose() => Close(Settings.CloseTimeout);
 
     /// <summary>
-    /// Closes like <see cref="Dispose"/>, for a caller that will not retry. If a read or a write does not end in time, a background thread
-    /// waits for it. The directory can be opened again as soon as that read or write has ended.
+    /// Closes like <see cref="Dispose"/>, for a caller that will not retry. If a read or a write does not end in time,
+    /// a background thread waits for it. The directory can be opened again as soon as that read or write has ended.
     /// </summary>
     public void CloseEventually()
     {

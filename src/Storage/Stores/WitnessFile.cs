@@ -7,8 +7,8 @@ using TiKvActors.Storage.Journal;
 namespace TiKvActors.Storage.Stores;
 
 /// <summary>
-/// Keeps what a <see cref="JournalWitness"/> has seen across restarts. The file has a checksum, because one wrong bit would make this node
-/// accuse a healthy one. Not thread-safe.
+/// Keeps what a <see cref="JournalWitness"/> has seen across restarts. The file has a checksum, because one wrong bit
+/// would make this node accuse a healthy one. Not thread-safe.
 /// </summary>
 internal sealed class WitnessFile
 {

@@ -4,7 +4,9 @@ using TiKvActors.WebConsole.Web;
 
 namespace TiKvActors.WebConsole.Actions;
 
-/// <summary>The actions on grants and limits. A grant has the parameters <c>user</c>, <c>privilege</c> and <c>keyspace</c>.</summary>
+/// <summary>
+/// The actions on grants and limits. A grant has the parameters <c>user</c>, <c>privilege</c> and <c>keyspace</c>.
+/// </summary>
 internal static class AccessChanges
 {
     public static Task<Change> GrantAsync(Visit visit)
@@ -56,7 +58,9 @@ internal static class AccessChanges
             access => access.SetEnabledAsync(false)
         );
 
-    /// <summary>Takes <c>keyspace</c>, <c>requests</c> and <c>mebibytes</c>. A limit that is left out stays, and 0 lifts it.</summary>
+    /// <summary>
+    /// Takes <c>keyspace</c>, <c>requests</c> and <c>mebibytes</c>. A limit that is left out stays, and 0 lifts it.
+    /// </summary>
     public static Task<Change> LimitAsync(Visit visit)
     {
         var keyspace = visit.Query.Text("keyspace") ?? throw Query.Missing("keyspace");
@@ -88,7 +92,9 @@ internal static class AccessChanges
             visit.Query.Text("keyspace")
         );
 
-    /// <summary>PD sees the node's certificate, not the user's, so the console itself must keep its user from being locked out.</summary>
+    /// <summary>
+    /// PD sees the node's certificate, not the user's, so the console itself must keep its user from being locked out.
+    /// </summary>
     private static UserGrant? OwnAdminGrant(Visit visit) =>
         visit.Options.UserOf(visit.Http) is { } user ? new(user, Privilege.Admin) : null;
 

@@ -5,8 +5,8 @@ using TiKvActors.WebConsole.Web;
 namespace TiKvActors.WebConsole.Actions;
 
 /// <summary>
-/// The console's actions by name. <c>GET /actions/NAME</c> describes a change, and <c>POST</c> to the same URL makes it. Both check it in
-/// the same way.
+/// The console's actions by name. <c>GET /actions/NAME</c> describes a change, and <c>POST</c> to the same URL makes
+/// it. Both check it in the same way.
 /// </summary>
 internal static class ChangeCatalog
 {
@@ -40,7 +40,9 @@ internal static class ChangeCatalog
     public static string Url(string name, params (string Name, object? Value)[] parameters) =>
         Query.Url(Prefix + name, parameters);
 
-    /// <exception cref="RefusalException">The action is unknown, not allowed, or not possible with these parameters.</exception>
+    /// <exception cref="RefusalException">
+    /// The action is unknown, not allowed, or not possible with these parameters.
+    /// </exception>
     public static async Task<Change> PrepareAsync(string name, Visit visit)
     {
         if (_ofCluster.TryGetValue(name, out var prepare))

@@ -3,7 +3,9 @@ using TiKvActors.WebConsole.Web;
 
 namespace TiKvActors.WebConsole.Actions;
 
-/// <summary>The actions on members of the Akka cluster. Each takes the parameter <c>node</c>, and works without PD.</summary>
+/// <summary>
+/// The actions on members of the Akka cluster. Each takes the parameter <c>node</c>, and works without PD.
+/// </summary>
 internal static class MemberChanges
 {
     public static async Task<Change> LeaveAsync(Visit visit)

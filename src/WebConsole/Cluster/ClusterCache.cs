@@ -2,7 +2,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.WebConsole.Cluster;
 
-/// <summary>What PD has said last. It spares PD work, and is shown while PD is away. Thread-safe: each value is replaced whole.</summary>
+/// <summary>
+/// What PD has said last. It spares PD work, and is shown while PD is away. Thread-safe: each value is replaced whole.
+/// </summary>
 internal sealed class ClusterCache
 {
     public KeyNames Keys { get; set; } = KeyNames.Unknown;

@@ -10,7 +10,9 @@ using TiKvActors.WebConsole.Web;
 namespace TiKvActors.WebConsole.Cluster;
 
 /// <summary>A key as an application knows it.</summary>
-/// <param name="Keyspace">The name of its keyspace; null if the cluster has none, or if the key lies between keyspaces.</param>
+/// <param name="Keyspace">
+/// The name of its keyspace; null if the cluster has none, or if the key lies between keyspaces.
+/// </param>
 internal sealed record UserKey(string? Keyspace, KeyKind Kind, byte[] Key)
 {
     /// <summary>The keyspace and kind, such as "shop · raw"; empty without a keyspace.</summary>
@@ -19,7 +21,9 @@ internal sealed record UserKey(string? Keyspace, KeyKind Kind, byte[] Key)
     public string Url => Query.Url("/key", ("keyspace", Keyspace), ("kind", Kind), ("key", Key));
 }
 
-/// <summary>Converts between the keys of applications and those of requests and regions (see <see cref="KeySpace"/>). Immutable.</summary>
+/// <summary>
+/// Converts between the keys of applications and those of requests and regions (see <see cref="KeySpace"/>). Immutable.
+/// </summary>
 /// <param name="kind">The only kind of keys in a cluster without keyspaces.</param>
 internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<KeyspaceMeta> keyspaces)
 {
@@ -87,7 +91,9 @@ internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<Keys
             : OfRequestKey(key.Span);
 
     /// <summary>Describes a range of region keys.</summary>
-    /// <returns>The place of the range, and its bounds. The place is empty if the range is not inside one keyspace.</returns>
+    /// <returns>
+    /// The place of the range, and its bounds. The place is empty if the range is not inside one keyspace.
+    /// </returns>
     public (string Place, string Start, string End) Describe(ByteString start, ByteString end)
     {
         var first = OfRegionKey(start);

@@ -19,7 +19,9 @@ internal sealed record LiveState(
     string? Error
 );
 
-/// <summary>Runs the watches that browsers look at. A watch ends when no browser has asked for it for a while. Thread-safe.</summary>
+/// <summary>
+/// Runs the watches that browsers look at. A watch ends when no browser has asked for it for a while. Thread-safe.
+/// </summary>
 internal sealed class LiveViews
 {
     public const int MaxChanges = 100;
@@ -30,7 +32,9 @@ internal sealed class LiveViews
 
     private readonly Dictionary<string, View> _views = [];
 
-    /// <summary>Returns what the watch of a prefix has seen, and starts it if necessary. An error is returned once.</summary>
+    /// <summary>
+    /// Returns what the watch of a prefix has seen, and starts it if necessary. An error is returned once.
+    /// </summary>
     /// <exception cref="RefusalException">There are too many watches.</exception>
     public LiveState Read(UserKey prefix, TikvClientOptions options)
     {

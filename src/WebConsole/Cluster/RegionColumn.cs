@@ -3,7 +3,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.WebConsole.Cluster;
 
-/// <summary>A column of the map of regions: one region, or several adjacent ones if the map has no room for each.</summary>
+/// <summary>
+/// A column of the map of regions: one region, or several adjacent ones if the map has no room for each.
+/// </summary>
 internal sealed class RegionColumn(RegionStatus[] regions)
 {
     private const int MaxColumns = 96;
@@ -35,7 +37,9 @@ internal sealed class RegionColumn(RegionStatus[] regions)
 
     public int LeadersOn(ulong storeId) => _leaders.GetValueOrDefault(storeId);
 
-    /// <summary>Returns whether an operator is bringing a replica or the leadership of one of the regions to a store.</summary>
+    /// <summary>
+    /// Returns whether an operator is bringing a replica or the leadership of one of the regions to a store.
+    /// </summary>
     public bool MovesTo(ulong storeId) =>
         regions.Any(region =>
             region.Operator is { } move

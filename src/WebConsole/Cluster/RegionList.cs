@@ -13,7 +13,9 @@ internal sealed record RegionList(IReadOnlyList<RegionStatus> Regions, bool IsCo
     /// <summary>A page is small, so that PD's timestamps never wait long behind it.</summary>
     private const int PageSize = 1000;
 
-    /// <summary>Whether the list can still be shown. A long list is read less often, because PD has to describe each region.</summary>
+    /// <summary>
+    /// Whether the list can still be shown. A long list is read less often, because PD has to describe each region.
+    /// </summary>
     public bool IsFresh => DateTimeOffset.UtcNow - ReadAt < TimeSpan.FromMilliseconds(Math.Max(500, Regions.Count));
 
     /// <exception cref="TikvException">PD does not answer.</exception>

@@ -6,8 +6,8 @@ using TiKvActors.WebConsole.Web;
 namespace TiKvActors.WebConsole.Cluster;
 
 /// <summary>
-/// One HTTP request's way to the cluster. It has clients of its own, so an idle console holds no connection, and always uses the node's
-/// current certificate. Not thread-safe.
+/// One HTTP request's way to the cluster. It has clients of its own, so an idle console holds no connection, and always
+/// uses the node's current certificate. Not thread-safe.
 /// </summary>
 public sealed class Visit : IAsyncDisposable
 {

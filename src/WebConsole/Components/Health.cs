@@ -39,7 +39,9 @@ internal static class Health
         return (Tone.Good, "Up");
     }
 
-    /// <summary>Names the state of a store. Its node's silence counts at once, although PD waits for some heartbeats.</summary>
+    /// <summary>
+    /// Names the state of a store. Its node's silence counts at once, although PD waits for some heartbeats.
+    /// </summary>
     public static (Tone Tone, string Text) Of(StoreStatus store, NodeReport? node) =>
         store.Condition switch
         {

@@ -12,7 +12,9 @@ internal static class EmbeddedFiles
     private static readonly string _build = $"{typeof(EmbeddedFiles).Module.ModuleVersionId:N}"[..12];
     private static readonly ConcurrentDictionary<string, byte[]> _compressed = new();
 
-    /// <summary>Returns an asset's URL. It changes with each build, so that browsers can keep the asset for good.</summary>
+    /// <summary>
+    /// Returns an asset's URL. It changes with each build, so that browsers can keep the asset for good.
+    /// </summary>
     public static string Url(string name) => $"{Prefix}{name}?{_build}";
 
     /// <exception cref="RefusalException">There is no such asset.</exception>

@@ -49,7 +49,9 @@ internal static class Format
     public static string Sentence(string text) =>
         text.Length == 0 ? "" : char.ToUpperInvariant(text[0]) + text[1..] + (text[^1] is '.' or '?' ? "" : ".");
 
-    /// <summary>Escapes the first bytes of a key or value. Spaces at its ends are escaped too, because they would be invisible.</summary>
+    /// <summary>
+    /// Escapes the first bytes of a key or value. Spaces at its ends are escaped too, because they would be invisible.
+    /// </summary>
     public static string Preview(ReadOnlySpan<byte> bytes, int limit = 96)
     {
         var text = bytes.Length <= limit ? KeyText.Escape(bytes) : $"{KeyText.Escape(bytes[..limit])}…";

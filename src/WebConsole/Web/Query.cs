@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.WebConsole.Web;
 
 /// <summary>
-/// The parameters of a URL or a form. An empty parameter counts as absent. Each method throws a <see cref="RefusalException"/> for a value
-/// that is malformed. Not thread-safe.
+/// The parameters of a URL or a form. An empty parameter counts as absent. Each method throws a
+/// <see cref="RefusalException"/> for a value that is malformed. Not thread-safe.
 /// </summary>
 internal sealed class Query
 {

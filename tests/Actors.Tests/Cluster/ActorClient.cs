@@ -12,8 +12,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Connects the client library to nodes of this process that have no gRPC ports. It sends requests directly to the nodes' actors, as the
-/// gRPC services do.
+/// Connects the client library to nodes of this process that have no gRPC ports. It sends requests directly to the
+/// nodes' actors, as the gRPC services do.
 /// </summary>
 internal sealed class ActorClient : ITransport
 {
@@ -37,7 +37,9 @@ internal sealed class ActorClient : ITransport
 
     public static void Started(int port, ActorSystem system) => _nodes[$"127.0.0.1:{port}"] = system;
 
-    /// <summary>Records that the node takes no new requests. Requests that it already has fail when it has stopped.</summary>
+    /// <summary>
+    /// Records that the node takes no new requests. Requests that it already has fail when it has stopped.
+    /// </summary>
     public static void Stopping(ActorSystem system)
     {
         foreach (var node in _nodes.Where(n => n.Value == system))

@@ -4,7 +4,9 @@ public sealed class BlockCacheTests
 {
     private const int ValueBytes = 100_000;
 
-    /// <summary>A node replaces its actor system after a long partition. Each former one kept an eighth of the node's memory.</summary>
+    /// <summary>
+    /// A node replaces its actor system after a long partition. Each former one kept an eighth of the node's memory.
+    /// </summary>
     [Fact]
     public async Task Terminated_actor_system_frees_its_block_cache()
     {

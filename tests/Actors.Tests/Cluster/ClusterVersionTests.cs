@@ -5,7 +5,9 @@ using TiKvActors.Protocol.Tikvpb;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
-/// <summary>Tests the check of the cluster version in messages between stores, which needs neither PD nor the Akka cluster.</summary>
+/// <summary>
+/// Tests the check of the cluster version in messages between stores, which needs neither PD nor the Akka cluster.
+/// </summary>
 [Trait("Tier", "Full")]
 public sealed class ClusterVersionTests
 {
@@ -19,7 +21,8 @@ public sealed class ClusterVersionTests
         var gate = ClusterVersionGate.Get(node.System);
         var store = cluster.Client.Selection(node, "store");
 
-        // The peer takes the term of a heartbeat, and then elects itself again. The store processes the batches in order.
+        // The peer takes the term of a heartbeat, and then elects itself again. The store processes the batches in
+        // order.
         store.Tell(Heartbeat(term: 2000, ClusterVersions.Newest + 1));
         store.Tell(Heartbeat(term: 1000, ClusterVersions.Newest));
         await Eventually.TrueAsync(

@@ -1,9 +1,9 @@
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Simulates the crash of a node at a fail point. The first of the given nodes that reaches the fail point crashes: its directory is copied
-/// as it is, and from then on every fail point throws on that node, so that it writes, sends, reads and answers nothing more.
-/// <see cref="RestartAsync"/> starts the node again with the copy.
+/// Simulates the crash of a node at a fail point. The first of the given nodes that reaches the fail point crashes: its
+/// directory is copied as it is, and from then on every fail point throws on that node, so that it writes, sends, reads
+/// and answers nothing more. <see cref="RestartAsync"/> starts the node again with the copy.
 /// </summary>
 internal sealed class Crash
 {

@@ -33,7 +33,9 @@ internal enum Trouble
 
     Split,
 
-    /// <summary>A region is split, and one of its peers fails after it has applied the split, but before it has told its store.</summary>
+    /// <summary>
+    /// A region is split, and one of its peers fails after it has applied the split, but before it has told its store.
+    /// </summary>
     SplitWhosePeerFails,
 
     /// <summary>A region gets a peer on another store and loses one.</summary>
@@ -44,12 +46,13 @@ internal enum Trouble
 }
 
 /// <summary>
-/// A cluster of four nodes, with three replicas of each region. Every node may crash, except the first one, which runs PD.
+/// A cluster of four nodes, with three replicas of each region. Every node may crash, except the first one, which runs
+/// PD.
 /// </summary>
 public sealed class CrashCluster : IAsyncLifetime
 {
-    // Tests in which a follower is away or a peer moves write to the region of these keys. Tests of splits use SplitLetters,
-    // in another region.
+    // Tests in which a follower is away or a peer moves write to the region of these keys. Tests of splits use
+    // SplitLetters, in another region.
     private const string Letters = "abc";
     private const string SplitLetters = "mn";
 
@@ -80,7 +83,9 @@ public sealed class CrashCluster : IAsyncLifetime
 
     public async Task DisposeAsync() => await _cluster.DisposeAsync();
 
-    /// <summary>Crashes a node at one fail point, and at another one while it restarts, if <paramref name="second"/> names one.</summary>
+    /// <summary>
+    /// Crashes a node at one fail point, and at another one while it restarts, if <paramref name="second"/> names one.
+    /// </summary>
     internal async Task CrashAsync(string first, string? second)
     {
         var trouble = CrashPoints.All[first];
@@ -210,7 +215,8 @@ public sealed class CrashCluster : IAsyncLifetime
     }
 
     /// <summary>
-    /// Checks that all replicas of a region have the same data at the same applied index, and that no other store has any of it.
+    /// Checks that all replicas of a region have the same data at the same applied index, and that no other store has
+    /// any of it.
     /// </summary>
     private async Task EveryReplicaIsEqualAsync()
     {

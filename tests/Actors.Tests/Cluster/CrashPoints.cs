@@ -89,8 +89,8 @@ internal static class CrashPoints
         };
 
     /// <summary>
-    /// The fail points of the second crash, each with the fail point of the first one, which leaves the region in the state Applying
-    /// or Tombstone.
+    /// The fail points of the second crash, each with the fail point of the first one, which leaves the region in the
+    /// state Applying or Tombstone.
     /// </summary>
     public static IReadOnlyDictionary<string, string> Second { get; } =
         new Dictionary<string, string>
@@ -114,8 +114,8 @@ internal static class CrashPoints
         };
 
     /// <summary>
-    /// Fail points that are not reached here: messages would have to overtake each other in ways that a test with real nodes cannot order.
-    /// The simulation reaches them.
+    /// Fail points that are not reached here: messages would have to overtake each other in ways that a test with real
+    /// nodes cannot order. The simulation reaches them.
     /// </summary>
     public static IReadOnlyList<string> Elsewhere { get; } =
     [

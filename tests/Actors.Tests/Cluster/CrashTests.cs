@@ -5,9 +5,9 @@ using TiKvActors.Storage;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Crashes a node at every fail point, under load, and in some tests again while it restarts (<see cref="CrashPoints"/>). Afterwards, all
-/// acknowledged writes must exist, the replicas must be equal, and no data of removed replicas may be left. The tests of a class use the
-/// same cluster, one after the other.
+/// Crashes a node at every fail point, under load, and in some tests again while it restarts
+/// (<see cref="CrashPoints"/>). Afterwards, all acknowledged writes must exist, the replicas must be equal, and no data
+/// of removed replicas may be left. The tests of a class use the same cluster, one after the other.
 /// </summary>
 public sealed class CrashTests(CrashCluster cluster) : IClassFixture<CrashCluster>
 {
@@ -66,7 +66,9 @@ public sealed class CrashDuringMoveTests(CrashCluster cluster) : IClassFixture<C
         cluster.CrashAsync(first, second);
 }
 
-/// <summary>This test needs a cluster of its own, because the first region is created only once in the life of a cluster.</summary>
+/// <summary>
+/// This test needs a cluster of its own, because the first region is created only once in the life of a cluster.
+/// </summary>
 public sealed class BootstrapCrashTests
 {
     [Fact]

@@ -63,7 +63,9 @@ public sealed class DamageTests
         await load.ProgressAsync(100);
     }
 
-    /// <summary>Otherwise, the region's peer on this store would be down until an operator restarted the node.</summary>
+    /// <summary>
+    /// Otherwise, the region's peer on this store would be down until an operator restarted the node.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Store_reopens_its_engines_when_it_cannot_read_the_state_of_a_failed_peer()
@@ -198,8 +200,8 @@ public sealed class DamageTests
         var acknowledgedBefore = cluster.Nodes.Sum(n => n.Tikv.Counters.AcknowledgedWrites);
 
         await using var load = new WriteLoad(cluster.Client, writers: writers);
-        // Each sync lasts until every writer waits for a put. So the number of puts that share a sync does not depend on the speed of this
-        // machine's disk.
+        // Each sync lasts until every writer waits for a put. So the number of puts that share a sync does not depend
+        // on the speed of this machine's disk.
         foreach (var node in cluster.Nodes)
             node.Tikv.FailPoints.Set(FailPoints.JournalCommit, () =>
                 SpinWait.SpinUntil(() => load.Waiting == writers || load.IsStopping)
@@ -225,7 +227,9 @@ public sealed class DamageTests
         }
     }
 
-    /// <summary>A read returns everything that was acknowledged before it began, even while the leader changes.</summary>
+    /// <summary>
+    /// A read returns everything that was acknowledged before it began, even while the leader changes.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Reads_are_never_stale_while_the_leadership_moves()

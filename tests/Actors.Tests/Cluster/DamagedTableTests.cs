@@ -159,8 +159,8 @@ public sealed class DamagedTableTests
             node.Tikv.Engines.Data.Write(batch);
         }
 
-        // Otherwise RocksDB may compact the files just after the start. It would find the damage first, and the node would reopen the
-        // engines in the middle of the requests.
+        // Otherwise RocksDB may compact the files just after the start. It would find the damage first, and the node
+        // would reopen the engines in the middle of the requests.
         Assert.True(node.Tikv.Engines.Data.Space.Compact(ByteString.Empty, ByteString.Empty, mustStop: () => false));
 
         // RocksDB writes its log to table files when it is opened.

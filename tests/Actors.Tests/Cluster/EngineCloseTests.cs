@@ -6,8 +6,8 @@ namespace TiKvActors.Actors.Tests.Cluster;
 public sealed class EngineCloseTests
 {
     /// <summary>
-    /// This happens, for example, if a process was paused so long that the Akka cluster has removed its node. Then the actor system
-    /// restarts while the disk still hangs.
+    /// This happens, for example, if a process was paused so long that the Akka cluster has removed its node. Then the
+    /// actor system restarts while the disk still hangs.
     /// </summary>
     [Fact]
     public async Task Node_opens_its_store_again_after_a_write_outlasted_the_close_timeout()

@@ -31,7 +31,8 @@ public sealed class FailoverTests
     }
 
     /// <summary>
-    /// When the node has stopped, the regions that it led have other leaders already, so no request waits for an election timeout.
+    /// When the node has stopped, the regions that it led have other leaders already, so no request waits for an
+    /// election timeout.
     /// </summary>
     [Fact]
     public async Task Node_transfers_its_leaderships_before_it_shuts_down()
@@ -109,7 +110,8 @@ public sealed class FailoverTests
     }
 
     /// <summary>
-    /// An attempt may take as long as the whole request, so a request that waits for a stopped node has no time left to try another one.
+    /// An attempt may take as long as the whole request, so a request that waits for a stopped node has no time left to
+    /// try another one.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]

@@ -6,16 +6,17 @@ using TiKvActors.Storage;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Garbage collection on real nodes. With the settings in <see cref="ByHand"/>, the tests decide when the safe point advances: the life
-/// time is too long for PD to advance it by itself, so PD only finishes the collections that a test has started.
+/// Garbage collection on real nodes. With the settings in <see cref="ByHand"/>, the tests decide when the safe point
+/// advances: the life time is too long for PD to advance it by itself, so PD only finishes the collections that a test
+/// has started.
 /// </summary>
 public sealed class GarbageCollectionTests
 {
     private const int Keys = 30;
     private const string ByHand = "tikv.gc { life-time = 1h, run-interval = 1s, lock-check-interval = 1h }";
 
-    // If a transaction sets a lock later than the life time after its start, the last run may miss that lock. Then only the stores' own
-    // search for locks would find it, which doesn't run during these tests.
+    // If a transaction sets a lock later than the life time after its start, the last run may miss that lock. Then only
+    // the stores' own search for locks would find it, which doesn't run during these tests.
     private const string Quick = "tikv.gc { life-time = 5s, run-interval = 300ms, lock-check-interval = 1h }";
 
     private static readonly TikvClientOptions _registersSoon = new() { RegisterAfter = TimeSpan.FromMilliseconds(100) };
@@ -161,7 +162,9 @@ public sealed class GarbageCollectionTests
         await Eventually.TrueAsync(async () => (await admin.ListOldestLocksAsync(10)).Count == 0, "the locks are gone");
     }
 
-    /// <summary>Without a majority, locks cannot be scanned, so the collection cannot end before the new PD starts.</summary>
+    /// <summary>
+    /// Without a majority, locks cannot be scanned, so the collection cannot end before the new PD starts.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task New_PD_finishes_the_garbage_collection_that_its_predecessor_began()
@@ -177,7 +180,8 @@ public sealed class GarbageCollectionTests
         await cluster.Node(1).StopAsync();
         foreach (var node in cluster.Nodes)
             node.Start();
-        // Wait for the end of the run before counting the versions, because the last writes may not be applied on any store yet.
+        // Wait for the end of the run before counting the versions, because the last writes may not be applied on any
+        // store yet.
         await Eventually.TrueAsync(
             async () => (await admin.GetGcStateAsync()).GcSafePoint == begun,
             "the new PD has ended the run"
@@ -196,7 +200,8 @@ public sealed class GarbageCollectionTests
         var client = tikv.Transactions;
         var admin = tikv.Admin;
         await WriteAsync(client, "1");
-        // The first runs search every region, and its log is compacted once more. Repeat until a run leaves all regions hibernated.
+        // The first runs search every region, and its log is compacted once more. Repeat until a run leaves all regions
+        // hibernated.
         for (var runs = 1; ; runs++)
         {
             await Eventually.TrueAsync(async () => await AwakeAsync(cluster) == 0, "all regions hibernate");

@@ -10,8 +10,8 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Starts a node on a directory that a released version left behind after a crash. <c>GoldenDirectory</c> in tests/Storage.Tests describes
-/// the contents. The tests there also read the directory record by record.
+/// Starts a node on a directory that a released version left behind after a crash. <c>GoldenDirectory</c> in
+/// tests/Storage.Tests describes the contents. The tests there also read the directory record by record.
 /// </summary>
 public sealed class GoldenNodeTests
 {
@@ -70,8 +70,8 @@ public sealed class GoldenNodeTests
     }
 
     /// <summary>
-    /// Copies PD's events from the node's own journal to the meta group. They are in that journal because the golden directories are older
-    /// than the meta group.
+    /// Copies PD's events from the node's own journal to the meta group. They are in that journal because the golden
+    /// directories are older than the meta group.
     /// </summary>
     private static async Task GivePdItsEventsAsync(TestNode node)
     {
@@ -94,8 +94,8 @@ public sealed class GoldenNodeTests
     }
 
     /// <summary>
-    /// Checks that the node has finished the snapshot installation and the peer destruction that the crash interrupted, and that PD has
-    /// kept its data.
+    /// Checks that the node has finished the snapshot installation and the peer destruction that the crash interrupted,
+    /// and that PD has kept its data.
     /// </summary>
     private static async Task IsAsLeftAsync(TestNode node)
     {

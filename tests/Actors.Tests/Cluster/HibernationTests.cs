@@ -5,7 +5,9 @@ namespace TiKvActors.Actors.Tests.Cluster;
 
 public sealed class HibernationTests
 {
-    /// <summary>The nodes don't form an Akka cluster here, so the stores themselves have to notice that a node has stopped.</summary>
+    /// <summary>
+    /// The nodes don't form an Akka cluster here, so the stores themselves have to notice that a node has stopped.
+    /// </summary>
     [Fact]
     public async Task Hibernated_region_elects_a_new_leader_when_its_leaders_node_stops()
     {

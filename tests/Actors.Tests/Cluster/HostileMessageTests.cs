@@ -5,7 +5,9 @@ using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
-/// <summary>Messages with which an attacker who reaches the port of the actor protocol tries to make a node create objects.</summary>
+/// <summary>
+/// Messages with which an attacker who reaches the port of the actor protocol tries to make a node create objects.
+/// </summary>
 [Collection(nameof(OneNode))]
 public sealed class HostileMessageTests(OneNode shared)
 {

@@ -71,7 +71,9 @@ public sealed class HostilePortTests
         return garbage;
     }
 
-    /// <summary>Sends bytes to a port. If <paramref name="kind"/> is odd, waits until the node answers or closes the connection.</summary>
+    /// <summary>
+    /// Sends bytes to a port. If <paramref name="kind"/> is odd, waits until the node answers or closes the connection.
+    /// </summary>
     private static async Task ScreamAsync(int port, byte[] garbage, int kind)
     {
         using var socket = new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
@@ -93,8 +95,8 @@ public sealed class HostilePortTests
     }
 
     /// <summary>
-    /// Returns messages of every type: empty, with random contents, and damaged. It also returns batches for the store in which only the
-    /// header is valid.
+    /// Returns messages of every type: empty, with random contents, and damaged. It also returns batches for the store
+    /// in which only the header is valid.
     /// </summary>
     private static IEnumerable<Stranger.Spoken> Nonsense(Random random, ulong clusterId, ulong storeId)
     {

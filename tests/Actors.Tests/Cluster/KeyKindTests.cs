@@ -6,15 +6,17 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// A cluster of API mode v1 has either raw or transactional keys. The first write decides which, permanently and for all stores.
+/// A cluster of API mode v1 has either raw or transactional keys. The first write decides which, permanently and for
+/// all stores.
 /// </summary>
 public sealed class KeyKindTests
 {
     private static readonly ByteString _key = ByteString.CopyFromUtf8("key");
 
     /// <summary>
-    /// Two followers get the first writes, one with a raw key and one with a transactional key. Only one of them can decide the kind of
-    /// keys. That write is then refused with NotLeader, because a follower got it, and the other one because of its kind of keys.
+    /// Two followers get the first writes, one with a raw key and one with a transactional key. Only one of them can
+    /// decide the kind of keys. That write is then refused with NotLeader, because a follower got it, and the other one
+    /// because of its kind of keys.
     /// </summary>
     [Fact]
     public async Task First_write_decides_between_raw_and_transactional_keys_when_two_clients_race()
@@ -45,7 +47,8 @@ public sealed class KeyKindTests
     }
 
     /// <summary>
-    /// Once stores have heard of the first write elsewhere, they refuse reads of the other kind, even if they have no data yet.
+    /// Once stores have heard of the first write elsewhere, they refuse reads of the other kind, even if they have no
+    /// data yet.
     /// </summary>
     [Fact]
     public async Task Cluster_with_transactional_keys_refuses_raw_requests_and_splits_at_transactional_keys()

@@ -10,8 +10,8 @@ namespace TiKvActors.Actors.Tests.Cluster;
 internal static class LeadershipExtensions
 {
     /// <summary>
-    /// Moves the leadership of a key's region to the peer on <paramref name="to"/>, or to any other peer if it is null. Completes when that
-    /// peer leads.
+    /// Moves the leadership of a key's region to the peer on <paramref name="to"/>, or to any other peer if it is null.
+    /// Completes when that peer leads.
     /// </summary>
     public static Task<TestCluster.Leadership> MoveLeadershipAsync(
         this TestCluster cluster,
@@ -36,7 +36,8 @@ internal static class LeadershipExtensions
                 var now = await cluster.LeaderOfAsync(regionKey);
                 if (now.Status.Self.Id == target.Id)
                     return now;
-                // Request the transfer again each time. An accepted transfer has only begun, and it times out if the target lags or restarts.
+                // Request the transfer again each time. An accepted transfer has only begun, and it times out if the
+                // target lags or restarts.
                 now.AskToTransfer(target);
                 return null;
             },

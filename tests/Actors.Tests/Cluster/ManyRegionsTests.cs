@@ -24,8 +24,9 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
     private static readonly TimeSpan _longestSilence = TimeSpan.FromSeconds(10);
 
     /// <summary>
-    /// Each region has only one voter, so every idle peer also elects itself when it has recovered. For each of them, this costs a
-    /// persisted vote, a persisted and applied entry, and a report to PD. Peers whose leader is on another store don't need any of that.
+    /// Each region has only one voter, so every idle peer also elects itself when it has recovered. For each of them,
+    /// this costs a persisted vote, a persisted and applied entry, and a report to PD. Peers whose leader is on another
+    /// store don't need any of that.
     /// </summary>
     [Fact]
     public async Task Loaded_region_serves_while_ten_thousand_idle_peers_recover()
@@ -144,8 +145,8 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
     }
 
     /// <summary>
-    /// Returns whether the loaded region accepts a write. The request is sent from within the node, so that the time in which a client
-    /// reconnects doesn't count.
+    /// Returns whether the loaded region accepts a write. The request is sent from within the node, so that the time in
+    /// which a client reconnects doesn't count.
     /// </summary>
     private static async Task<bool> ServesAsync(TestNode node)
     {
@@ -236,8 +237,8 @@ public sealed class ManyRegionsTests(ITestOutputHelper output)
     }
 
     /// <summary>
-    /// Stands for other actors on the node that have to respond in time, for example to heartbeats. Measures the longest time between two
-    /// of its messages.
+    /// Stands for other actors on the node that have to respond in time, for example to heartbeats. Measures the
+    /// longest time between two of its messages.
     /// </summary>
     private sealed class Probe : ReceiveActor, IWithTimers
     {

@@ -101,7 +101,9 @@ public sealed class MergeTests
         await cluster.AllReplicasAreEqualAsync();
     }
 
-    /// <summary>Sends the step that PD would send. It may be refused, for example because a replica is behind.</summary>
+    /// <summary>
+    /// Sends the step that PD would send. It may be refused, for example because a replica is behind.
+    /// </summary>
     private static void AskToMerge(TestCluster.Leadership source, Protocol.Metapb.Region target)
     {
         var services = source.Node.Tikv.Node!.Services!;

@@ -6,8 +6,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Random faults and administrative operations under load. Counters are raised by compare-and-swap, so each acknowledged swap must show
-/// exactly once, and an unknown one at most once.
+/// Random faults and administrative operations under load. Counters are raised by compare-and-swap, so each
+/// acknowledged swap must show exactly once, and an unknown one at most once.
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class NemesisTests
@@ -52,8 +52,8 @@ public sealed class NemesisTests
                     var node = cluster.Node(random.Next(1, 4));
                     story.Add($"node {node.Number} stops and returns");
                     await node.StopAsync();
-                    // Write so much that the node needs a snapshot. Don't wait for writes while node 1 is stopped: it runs PD, and a client
-                    // that has to look up the regions again waits for PD.
+                    // Write so much that the node needs a snapshot. Don't wait for writes while node 1 is stopped: it
+                    // runs PD, and a client that has to look up the regions again waits for PD.
                     if (node.Number != 1)
                         await ProgressAsync(150);
                     node.Start();

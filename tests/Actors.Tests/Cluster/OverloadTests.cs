@@ -9,8 +9,8 @@ using TiKvActors.Tests.Shared;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Sends more requests than a node accepts. The node must answer every request, and refuse excess ones with a back-off. No acknowledged
-/// write may be lost, and queues and memory must stay bounded.
+/// Sends more requests than a node accepts. The node must answer every request, and refuse excess ones with a back-off.
+/// No acknowledged write may be lost, and queues and memory must stay bounded.
 /// </summary>
 [Collection(AloneCollection.Name)]
 public sealed class OverloadTests
@@ -156,7 +156,8 @@ public sealed class OverloadTests
     }
 
     /// <summary>
-    /// Hundreds of callers repeat refused requests without a pause. The managed heap must not grow over many thousands of requests.
+    /// Hundreds of callers repeat refused requests without a pause. The managed heap must not grow over many thousands
+    /// of requests.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -250,12 +251,13 @@ public sealed class OverloadTests
             Assert.InRange(state.RoutedRequests.Peak, 0, MaxRouted);
             if (state.Services is not { } services)
                 continue;
-            // A read is still counted here for a moment after its response has made room for the next request at the gateway.
+            // A read is still counted here for a moment after its response has made room for the next request at the
+            // gateway.
             Assert.InRange(services.Queues.Reading.Most, 0, 2 * MaxRequests);
             // Raft limits the messages in flight to each of the two followers. Each message may have a response.
             Assert.InRange(services.Queues.Linking.Most, 0, 4 * services.PeerConfig.Raft.MaxInflightMessages);
-            // A peer has one journal write at a time, and log compaction adds a snapshot and a deletion. On PD's node, PD writes to the
-            // journal, too.
+            // A peer has one journal write at a time, and log compaction adds a snapshot and a deletion. On PD's node,
+            // PD writes to the journal, too.
             Assert.InRange(services.Engines.Journal.Statistics.LargestBatch, 0, 32);
             foreach (var peer in await node.PeersAsync())
             {

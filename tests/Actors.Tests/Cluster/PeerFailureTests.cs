@@ -9,8 +9,9 @@ using TiKvActors.Regions;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// A failure of one peer stops only that peer. The store keeps its engines and its other peers, which serve under load. It logs the reason,
-/// and restarts the peer after a growing pause. <see cref="DamageTests"/> tests the same for a peer that cannot write its rows.
+/// A failure of one peer stops only that peer. The store keeps its engines and its other peers, which serve under load.
+/// It logs the reason, and restarts the peer after a growing pause. <see cref="DamageTests"/> tests the same for a peer
+/// that cannot write its rows.
 /// </summary>
 public sealed partial class PeerFailureTests
 {
@@ -115,8 +116,8 @@ public sealed partial class PeerFailureTests
         );
 
     /// <summary>
-    /// Splits the first region at "m". Node 2 becomes the leader of the second part, and of the first part if <paramref name="leads"/>
-    /// is true.
+    /// Splits the first region at "m". Node 2 becomes the leader of the second part, and of the first part if
+    /// <paramref name="leads"/> is true.
     /// </summary>
     /// <returns>The leader of the second part.</returns>
     private static async Task<TestCluster.Leadership> PrepareAsync(TestCluster cluster, bool leads)

@@ -6,8 +6,9 @@ using Xunit.Abstractions;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// What one put of one client costs in a cluster of three nodes: see "The budget of a put" in docs/internals/performance.md. The stores get
-/// no ticks meanwhile, and each count is the median over all puts, so that other timers and the machine's speed don't change it.
+/// What one put of one client costs in a cluster of three nodes: see "The budget of a put" in
+/// docs/internals/performance.md. The stores get no ticks meanwhile, and each count is the median over all puts, so
+/// that other timers and the machine's speed don't change it.
 /// </summary>
 [Collection(AloneCollection.Name)]
 public sealed class PutBudgetTests(ITestOutputHelper output)

@@ -9,8 +9,8 @@ namespace TiKvActors.Actors.Tests.Cluster;
 public sealed class RawClientTests
 {
     /// <summary>
-    /// A write with an undetermined result may still take effect later. Here it is in the leader's log, but waits for the followers' disks.
-    /// Until it is committed, reads return the old value.
+    /// A write with an undetermined result may still take effect later. Here it is in the leader's log, but waits for
+    /// the followers' disks. Until it is committed, reads return the old value.
     /// </summary>
     [Fact]
     public async Task Undetermined_swap_may_take_effect_after_a_read_that_did_not_show_it()

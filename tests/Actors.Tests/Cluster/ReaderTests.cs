@@ -158,7 +158,9 @@ public sealed class ReaderTests
         public override void FailRead(string why) => _failure = new Error { Message = why };
     }
 
-    /// <summary>A transaction command that still searches for its keys. It blocks its reader until the test releases it.</summary>
+    /// <summary>
+    /// A transaction command that still searches for its keys. It blocks its reader until the test releases it.
+    /// </summary>
     private sealed class HeldSearch(PeerStatus leader, ManualResetEventSlim release)
         : LatchedRequest(
             new Context

@@ -15,8 +15,8 @@ public sealed class RegionSplitTests
     private const string Config = "tikv.region.split-size = 4 MiB";
 
     /// <summary>
-    /// Writes go on during a split, so one split that is slow for any reason lets its region grow further. The median shows whether splits
-    /// begin in time.
+    /// Writes go on during a split, so one split that is slow for any reason lets its region grow further. The median
+    /// shows whether splits begin in time.
     /// </summary>
     [Theory]
     [Trait("Tier", "Full")]
@@ -60,7 +60,9 @@ public sealed class RegionSplitTests
         );
     }
 
-    /// <summary>Nothing is written after the restart, so that only the new leader's own measurement can find the region.</summary>
+    /// <summary>
+    /// Nothing is written after the restart, so that only the new leader's own measurement can find the region.
+    /// </summary>
     [Fact]
     public async Task Region_that_is_too_large_is_split_after_a_restart()
     {

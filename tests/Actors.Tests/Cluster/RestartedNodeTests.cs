@@ -6,8 +6,8 @@ using TiKvActors.Actors.Serialization;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Tests that Akka.Remote connects nodes again after a restart. With <c>use-passive-connections</c>, after about one restart in fifty, two
-/// nodes never received each other's messages again (docs/internals/adr/0008-akka-net.md).
+/// Tests that Akka.Remote connects nodes again after a restart. With <c>use-passive-connections</c>, after about one
+/// restart in fifty, two nodes never received each other's messages again (docs/internals/adr/0008-akka-net.md).
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class RestartedNodeTests
@@ -27,7 +27,8 @@ public sealed class RestartedNodeTests
             {
                 var port = ports[random.Next(ports.Count)];
                 await systems[port].Terminate();
-                // The pause has a random length, so that the other nodes' attempts to connect meet the restart at different moments.
+                // The pause has a random length, so that the other nodes' attempts to connect meet the restart at
+                // different moments.
                 await Task.Delay(random.Next(600));
                 systems[port] = Start(port, ports, heard);
                 heard.Clear();

@@ -4,9 +4,9 @@ using TiKvActors.Storage;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Regions that change while one of their replicas receives a snapshot. A fail point holds up the snapshot for as long as a test needs.
-/// <see cref="CrashDuringSnapshotTests"/> has the crashes during a snapshot: of the sender at chunk-read, and of the receiver from
-/// chunk-staged on.
+/// Regions that change while one of their replicas receives a snapshot. A fail point holds up the snapshot for as long
+/// as a test needs. <see cref="CrashDuringSnapshotTests"/> has the crashes during a snapshot: of the sender at
+/// chunk-read, and of the receiver from chunk-staged on.
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class SnapshotInFlightTests
@@ -41,7 +41,8 @@ public sealed class SnapshotInFlightTests
     }
 
     /// <summary>
-    /// The store can't create the new region's peer while the parent has the range. The leader must not hibernate without that peer.
+    /// The store can't create the new region's peer while the parent has the range. The leader must not hibernate
+    /// without that peer.
     /// </summary>
     [Fact]
     public async Task Idle_region_gets_its_replica_as_soon_as_its_parent_has_freed_the_range()
@@ -65,8 +66,8 @@ public sealed class SnapshotInFlightTests
     }
 
     /// <param name="answers">
-    /// Whether the peer still answers the new leader while the fail point holds it up. Without an answer, the leader doesn't learn that the
-    /// peer needs a snapshot.
+    /// Whether the peer still answers the new leader while the fail point holds it up. Without an answer, the leader
+    /// doesn't learn that the peer needs a snapshot.
     /// </param>
     [Theory]
     [InlineData(FailPoints.StagingBegun, true)]
@@ -88,7 +89,8 @@ public sealed class SnapshotInFlightTests
             var made = 0;
             next.Tikv.FailPoints.Set(RegionFailPoints.SnapshotMade, () => Interlocked.Increment(ref made));
             await cluster.MoveLeadershipAsync("a", next);
-            // Write so much that the first snapshot and the leader's log together are not enough for the replica to catch up.
+            // Write so much that the first snapshot and the leader's log together are not enough for the replica to
+            // catch up.
             await load.ProgressAsync(100);
             await Eventually.TrueAsync(
                 () => !answers || Volatile.Read(ref made) > 0,
@@ -102,7 +104,9 @@ public sealed class SnapshotInFlightTests
         await load.EveryAcknowledgedWriteIsThereAsync();
     }
 
-    /// <summary>At the configured rate the snapshot would take minutes. A pull from a stopped store would never time out.</summary>
+    /// <summary>
+    /// At the configured rate the snapshot would take minutes. A pull from a stopped store would never time out.
+    /// </summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]
@@ -130,8 +134,8 @@ public sealed class SnapshotInFlightTests
     }
 
     /// <summary>
-    /// The node stops again while it receives a snapshot. Before its next start, the region is split and changes its leader, so the chunks
-    /// that the node has already staged are useless.
+    /// The node stops again while it receives a snapshot. Before its next start, the region is split and changes its
+    /// leader, so the chunks that the node has already staged are useless.
     /// </summary>
     [Fact]
     public async Task Returning_replica_does_not_use_chunks_that_it_staged_for_an_earlier_snapshot()
@@ -172,8 +176,9 @@ public sealed class SnapshotInFlightTests
         );
 
     /// <summary>
-    /// Stops a follower until the other peers have compacted the log entries that it lacks, and starts it again. Returns when the follower
-    /// has reached the fail point <paramref name="place"/> of its first snapshot, where it waits until the caller disposes <c>Held</c>.
+    /// Stops a follower until the other peers have compacted the log entries that it lacks, and starts it again.
+    /// Returns when the follower has reached the fail point <paramref name="place"/> of its first snapshot, where it
+    /// waits until the caller disposes <c>Held</c>.
     /// </summary>
     private static async Task<(TestNode Away, IDisposable Held)> ReturnAsync(
         TestCluster cluster,

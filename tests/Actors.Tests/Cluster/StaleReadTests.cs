@@ -84,7 +84,10 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
         }
     }
 
-    /// <summary>The result of a read at a safe timestamp is final: no transaction commits below it later, by any commit protocol.</summary>
+    /// <summary>
+    /// The result of a read at a safe timestamp is final: no transaction commits below it later, by any commit
+    /// protocol.
+    /// </summary>
     [Fact]
     public async Task Transactions_never_commit_below_a_safe_timestamp()
     {
@@ -124,7 +127,8 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
     [Fact]
     public async Task Lock_holds_back_the_safe_timestamp()
     {
-        // The shared cluster advances its safe timestamps already, so they could pass the start before the lock is written.
+        // The shared cluster advances its safe timestamps already, so they could pass the start before the lock is
+        // written.
         await using var cluster = _cluster = await TestCluster.StartAsync(config: Config);
         await _tikv.DisposeAsync();
         await InitializeAsync();
@@ -221,6 +225,8 @@ public sealed class StaleReadTests(StaleReadTests.OneRegion shared)
         return await _cluster.Client.Selection(node, "kv").Ask<T>(request, Patience);
     }
 
-    /// <summary>A cluster whose only region is never split, so that the safe timestamp of a store is that of the region.</summary>
+    /// <summary>
+    /// A cluster whose only region is never split, so that the safe timestamp of a store is that of the region.
+    /// </summary>
     public sealed class OneRegion() : SharedCluster(3, Config);
 }

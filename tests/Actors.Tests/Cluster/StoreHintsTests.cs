@@ -1,7 +1,8 @@
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// The file <c>stores</c> contains only hints. If it is damaged, locked or not writable, the store must still start sooner or later.
+/// The file <c>stores</c> contains only hints. If it is damaged, locked or not writable, the store must still start
+/// sooner or later.
 /// </summary>
 public sealed class StoreHintsTests
 {

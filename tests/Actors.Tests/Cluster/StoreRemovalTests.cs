@@ -190,7 +190,8 @@ public sealed class StoreRemovalTests
     }
 
     /// <summary>
-    /// The test has no host. In production, the host would stop the node, and PD on it, when the store has been removed.
+    /// The test has no host. In production, the host would stop the node, and PD on it, when the store has been
+    /// removed.
     /// </summary>
     [Fact]
     public async Task Store_removal_waits_until_the_meta_group_member_on_its_node_is_removed()
@@ -208,8 +209,8 @@ public sealed class StoreRemovalTests
         cluster.Client.Asks = n => n.Number != 1;
         var node = cluster.Node(1);
         var storeId = node.StoreId;
-        // Writes pause until the store is removed. After that, the other nodes still believe that it leads the region, and have to find the
-        // new leader.
+        // Writes pause until the store is removed. After that, the other nodes still believe that it leads the region,
+        // and have to find the new leader.
         if ((await cluster.LeaderOfAsync("a")).Status.Region.Peers.Any(p => p.StoreId == storeId))
             await cluster.MoveLeadershipAsync("a", node);
         await load.ProgressAsync(50);

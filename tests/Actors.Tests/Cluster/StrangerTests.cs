@@ -2,7 +2,10 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
-/// <summary>Nodes refuse messages and stores that don't belong to their cluster, and log both sides' cluster, version or address.</summary>
+/// <summary>
+/// Nodes refuse messages and stores that don't belong to their cluster, and log both sides' cluster, version or
+/// address.
+/// </summary>
 public sealed class StrangerTests
 {
     [Fact]

@@ -11,8 +11,9 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// A minimal client: an actor system that sends protocol messages to any running node, which routes them to the region's leader. After a
-/// failure, it repeats a request on the next running node if the request had no effect, or if a repetition does no harm.
+/// A minimal client: an actor system that sends protocol messages to any running node, which routes them to the
+/// region's leader. After a failure, it repeats a request on the next running node if the request had no effect, or if
+/// a repetition does no harm.
 /// </summary>
 internal sealed class TestClient(ActorSystem system, TestCluster cluster)
 {
@@ -23,7 +24,8 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
     public ActorSystem System => system;
 
     /// <summary>
-    /// Selects the nodes that get requests. Tests that crash nodes exclude them, because requests to a crashed node only time out.
+    /// Selects the nodes that get requests. Tests that crash nodes exclude them, because requests to a crashed node
+    /// only time out.
     /// </summary>
     public Func<TestNode, bool> Asks { get; set; } = _ => true;
 
@@ -68,7 +70,8 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
     }
 
     /// <summary>
-    /// Splits a region, and repeats the request until a region begins at the key: the response to a successful split may be lost.
+    /// Splits a region, and repeats the request until a region begins at the key: the response to a successful split
+    /// may be lost.
     /// </summary>
     /// <param name="pointless">Returns true when the split is no longer needed.</param>
     public Task SplitAsync(string key, Func<bool>? pointless = null) =>
@@ -88,7 +91,9 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
             $"a region begins at \"{key}\""
         );
 
-    /// <summary>Repeats a request until the response has no region error, or one that a repetition would not resolve.</summary>
+    /// <summary>
+    /// Repeats a request until the response has no region error, or one that a repetition would not resolve.
+    /// </summary>
     public async Task<T> SendAsync<T>(Func<IRegionRequest> build)
         where T : class, IRegionResponse
     {
@@ -124,7 +129,9 @@ internal sealed class TestClient(ActorSystem system, TestCluster cluster)
         }
     }
 
-    /// <summary>Sends a request to a leader once. It names the region, so that the node doesn't route or repeat it.</summary>
+    /// <summary>
+    /// Sends a request to a leader once. It names the region, so that the node doesn't route or repeat it.
+    /// </summary>
     public Task<IRegionResponse> AskLeaderAsync(TestCluster.Leadership leader, IRegionRequest request)
     {
         var context = WithContext(request).Context;
@@ -195,9 +202,13 @@ internal sealed class WriteLoad : IAsyncDisposable
     private volatile TaskCompletionSource _mayWrite = new();
     private int _waiting;
 
-    /// <param name="name">A part of each key, which distinguishes the writes of this load from those of another.</param>
+    /// <param name="name">
+    /// A part of each key, which distinguishes the writes of this load from those of another.
+    /// </param>
     /// <param name="swaps">Whether to compare and swap values, too. The results of the swaps are not checked.</param>
-    /// <param name="letters">The first letters of the keys. They determine which of a test's regions get the writes.</param>
+    /// <param name="letters">
+    /// The first letters of the keys. They determine which of a test's regions get the writes.
+    /// </param>
     public WriteLoad(
         TestClient client,
         int writers = 8,

@@ -13,8 +13,9 @@ namespace TiKvActors.Actors.Tests.Cluster;
 internal sealed class TestCluster : IAsyncDisposable
 {
     /// <summary>
-    /// The setting that turns off the failure detector of an Akka cluster. Otherwise a pause of this process gets members removed, and no
-    /// host restarts their actor systems here. A stopped node is still removed while its port refuses connections.
+    /// The setting that turns off the failure detector of an Akka cluster. Otherwise a pause of this process gets
+    /// members removed, and no host restarts their actor systems here. A stopped node is still removed while its port
+    /// refuses connections.
     /// </summary>
     public const string NoFailureDetector = "akka.cluster.failure-detector.acceptable-heartbeat-pause = 1h";
 
@@ -53,8 +54,12 @@ internal sealed class TestCluster : IAsyncDisposable
     public IEnumerable<TestNode> Running => Nodes.Where(n => n.IsRunning);
 
     /// <param name="prepare">Called before any node starts.</param>
-    /// <param name="allAreMembers">Whether all nodes are members of the meta group. Otherwise node 1 is its only member.</param>
-    /// <param name="later">How many of the nodes, counted from the last one, are not started here. The test starts them later.</param>
+    /// <param name="allAreMembers">
+    /// Whether all nodes are members of the meta group. Otherwise node 1 is its only member.
+    /// </param>
+    /// <param name="later">
+    /// How many of the nodes, counted from the last one, are not started here. The test starts them later.
+    /// </param>
     /// <returns>The cluster, as soon as its first region has a leader.</returns>
     public static async Task<TestCluster> StartAsync(
         int nodes = 3,
@@ -85,10 +90,14 @@ internal sealed class TestCluster : IAsyncDisposable
     public Task<Protocol.NodeReport> ReportAsync(TestNode node, Protocol.NodeReportRequest request) =>
         Client.Selection(node, "monitor").Ask<Protocol.NodeReport>(request, TimeSpan.FromSeconds(30));
 
-    /// <summary>Waits until a peer leads the region of a raw key, and returns that peer's status and its node.</summary>
+    /// <summary>
+    /// Waits until a peer leads the region of a raw key, and returns that peer's status and its node.
+    /// </summary>
     public Task<Leadership> LeaderOfAsync(string key) => LeaderOfAsync(TestClient.RegionKey(key));
 
-    /// <summary>Waits until a peer leads the region of a region key, and returns that peer's status and its node.</summary>
+    /// <summary>
+    /// Waits until a peer leads the region of a region key, and returns that peer's status and its node.
+    /// </summary>
     public Task<Leadership> LeaderOfAsync(ByteString regionKey) =>
         Eventually.NotNullAsync(
             async () =>
@@ -113,7 +122,9 @@ internal sealed class TestCluster : IAsyncDisposable
             $"a peer leads the region of {KeyText.Brief(regionKey.Span)}"
         );
 
-    /// <summary>Waits until all running nodes have the same regions, at the same applied index, with the same bytes.</summary>
+    /// <summary>
+    /// Waits until all running nodes have the same regions, at the same applied index, with the same bytes.
+    /// </summary>
     public async Task AllReplicasAreEqualAsync()
     {
         var last = "";
@@ -150,8 +161,8 @@ internal sealed class TestCluster : IAsyncDisposable
     }
 
     /// <summary>
-    /// Stops a follower of the first region on a node that does not run PD. Completes when no other peer has the log entries that the
-    /// follower lacks, so that it needs a snapshot.
+    /// Stops a follower of the first region on a node that does not run PD. Completes when no other peer has the log
+    /// entries that the follower lacks, so that it needs a snapshot.
     /// </summary>
     public async Task<TestNode> LoseFollowerAsync(WriteLoad load)
     {
@@ -187,13 +198,16 @@ internal sealed class TestCluster : IAsyncDisposable
         Directory.Delete(_directory, true);
     }
 
-    /// <summary>Returns the setting that forms a meta group of the nodes at these ports. The members are numbered from 1.</summary>
+    /// <summary>
+    /// Returns the setting that forms a meta group of the nodes at these ports. The members are numbered from 1.
+    /// </summary>
     public static string MembersAt(IEnumerable<int> ports) =>
         $"tikv.meta.members = [{string.Join(", ", ports.Select((port, i) => $"\"{i + 1}@127.0.0.1:{port}\""))}]";
 
     /// <summary>
-    /// Returns ports that no other call gets. They are above the ports of other test projects, and below the range from which the system
-    /// takes ports for outgoing connections: a port must still be free when a stopped node returns to it.
+    /// Returns ports that no other call gets. They are above the ports of other test projects, and below the range from
+    /// which the system takes ports for outgoing connections: a port must still be free when a stopped node returns to
+    /// it.
     /// </summary>
     public static List<int> FreePorts(int count)
     {

@@ -8,7 +8,9 @@ using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
-/// <summary>A node with its own actor system and real remoting. Its data directory remains when the node stops.</summary>
+/// <summary>
+/// A node with its own actor system and real remoting. Its data directory remains when the node stops.
+/// </summary>
 internal sealed class TestNode(int number, int port, int pdPort, string directory, string extraConfig)
     : IAsyncDisposable
 {
@@ -99,7 +101,8 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
     }
 
     /// <param name="handsOver">
-    /// Whether the node transfers its leaderships first. Otherwise, other nodes have to elect new leaders when it has stopped.
+    /// Whether the node transfers its leaderships first. Otherwise, other nodes have to elect new leaders when it has
+    /// stopped.
     /// </param>
     public async Task StopAsync(bool handsOver = false)
     {
@@ -116,13 +119,13 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
     }
 
     /// <summary>
-    /// Copies the directory as kill -9 would leave it now. Only writes that have already begun may go on meanwhile. They may be missing or
-    /// torn in the copy, because they are not acknowledged yet.
+    /// Copies the directory as kill -9 would leave it now. Only writes that have already begun may go on meanwhile.
+    /// They may be missing or torn in the copy, because they are not acknowledged yet.
     /// </summary>
     public void TakeImage()
     {
-        // Background threads of the engines may still add or remove table files during the copy. Then the copy is inconsistent, and has to
-        // be repeated.
+        // Background threads of the engines may still add or remove table files during the copy. Then the copy is
+        // inconsistent, and has to be repeated.
         while (!TryTakeImage())
             Directory.Delete(Image, true);
     }
@@ -149,8 +152,8 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
     }
 
     /// <summary>
-    /// Stops the rest of the actor system, and replaces the directory with the image, so that everything since the image was taken
-    /// is undone.
+    /// Stops the rest of the actor system, and replaces the directory with the image, so that everything since the
+    /// image was taken is undone.
     /// </summary>
     public async Task BecomeImageAsync()
     {
@@ -162,7 +165,8 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
     private string Image => directory + ".image";
 
     /// <summary>
-    /// Returns all files with their lengths. The length of a log is given as 0, because writes may still be appended to it.
+    /// Returns all files with their lengths. The length of a log is given as 0, because writes may still be appended to
+    /// it.
     /// </summary>
     private List<(string File, long Length)> Files() =>
         [
@@ -173,7 +177,9 @@ internal sealed class TestNode(int number, int port, int pdPort, string director
                 .Order(),
         ];
 
-    /// <summary>Returns the status of each peer on this node. The list is empty while the node does not serve.</summary>
+    /// <summary>
+    /// Returns the status of each peer on this node. The list is empty while the node does not serve.
+    /// </summary>
     public async Task<List<PeerStatus>> PeersAsync()
     {
         var peers = new List<PeerStatus>();

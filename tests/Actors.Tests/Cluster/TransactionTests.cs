@@ -10,8 +10,8 @@ using Reason = TiKvActors.Protocol.Kvrpcpb.WriteConflict.Types.Reason;
 namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
-/// Sends the messages of transactions directly to the region's leader, as TiKV's clients do. The keys are those of API V1, in a cluster
-/// that also has keys of V2.
+/// Sends the messages of transactions directly to the region's leader, as TiKV's clients do. The keys are those of API
+/// V1, in a cluster that also has keys of V2.
 /// </summary>
 [Collection(nameof(ThreeNodes))]
 public sealed class TransactionTests(ThreeNodes shared)
@@ -107,7 +107,8 @@ public sealed class TransactionTests(ThreeNodes shared)
             var before = GetAsync("a", read);
             var written = await PrewriteAsync(start, r => r.TryOnePc = true, Put("a", $"{i}"));
             Assert.Empty(written.Errors);
-            // Either the read or the write may come first. In both cases, a second read at the same timestamp must return the same value.
+            // Either the read or the write may come first. In both cases, a second read at the same timestamp must
+            // return the same value.
             Assert.Equal((await before).Value, (await GetAsync("a", read)).Value);
             Assert.Equal($"{i}", (await GetAsync("a", written.OnePcCommitTs)).Value.ToStringUtf8());
             Assert.Equal($"{i - 1}", (await GetAsync("a", written.OnePcCommitTs - 1)).Value.ToStringUtf8());
@@ -330,7 +331,9 @@ public sealed class TransactionTests(ThreeNodes shared)
         Assert.Equal(Reason.PessimisticRetry, Assert.Single((await waits).Errors).Conflict.Reason);
     }
 
-    /// <summary>The client of the transaction may be gone, for example. Then no client would know of the lock and release it.</summary>
+    /// <summary>
+    /// The client of the transaction may be gone, for example. Then no client would know of the lock and release it.
+    /// </summary>
     [Fact]
     public async Task Transaction_that_stops_waiting_for_a_lock_does_not_get_it_later()
     {

@@ -113,8 +113,8 @@ public sealed class GatewayTests(OneNode shared)
         if (split)
             await Client.SplitAsync(Own("k06"));
         var keys = await FillAsync(30);
-        // The last value is smaller than the error that replaces it if it does not fit. To make room for that error, earlier values are
-        // replaced by errors.
+        // The last value is smaller than the error that replaces it if it does not fit. To make room for that error,
+        // earlier values are replaced by errors.
         await Client.PutAsync(Own("z"), "1");
         var found = new HashSet<ByteString>();
         var left = keys.Append(Key("z")).ToList();
@@ -221,7 +221,8 @@ public sealed class GatewayTests(OneNode shared)
         // The failed compare-and-swap does not block later writes of the key.
         await Client.PutAsync(Own("bad"), "good");
         Assert.Equal("good", await Client.GetAsync(Own("bad")));
-        // The row is the same on every store, so a peer that stopped because of it could not be replaced by another one.
+        // The row is the same on every store, so a peer that stopped because of it could not be replaced by another
+        // one.
         Assert.Superset(peers, _cluster.Node(1).Tikv.Node!.Services!.Router.Peers.ToHashSet());
 
         async Task ToldByRegionErrorAsync(IRegionRequest request)

@@ -112,7 +112,9 @@ public sealed class ClusterFormationRulesTests
         Assert.Equal(new FormationAction.Join("c"), Assert.Single(Receive("c", ClusterStanding.Up, 3)));
     }
 
-    /// <summary>The outcome of the commit does not matter, because the founder reads the record again afterwards.</summary>
+    /// <summary>
+    /// The outcome of the commit does not matter, because the founder reads the record again afterwards.
+    /// </summary>
     [Fact]
     public void Founder_joins_itself_after_it_has_read_its_own_record()
     {

@@ -11,13 +11,14 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
     private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// With the first three, a node asked a voter that it had quarantined too seldom to notice that it was isolated. With the last,
-    /// restarted nodes kept joining the part of the cluster that had to give way.
+    /// With the first three, a node asked a voter that it had quarantined too seldom to notice that it was isolated.
+    /// With the last, restarted nodes kept joining the part of the cluster that had to give way.
     /// </summary>
     private static readonly int[] SeedsThatFailed = [104, 188, 396, 1422];
 
     /// <summary>
-    /// A node downs the first one that it loses, because it still has a majority. With the lower address, it also downs the second.
+    /// A node downs the first one that it loses, because it still has a majority. With the lower address, it also downs
+    /// the second.
     /// </summary>
     [Theory]
     [InlineData(1, 2, 3)]
@@ -71,8 +72,8 @@ public sealed class ClusterFormationSimulationTests(ITestOutputHelper output)
     }
 
     /// <summary>
-    /// The simulation itself throws if a node is in another cluster than that of its incarnation, or forms a cluster without a
-    /// committed record.
+    /// The simulation itself throws if a node is in another cluster than that of its incarnation, or forms a cluster
+    /// without a committed record.
     /// </summary>
     [Fact]
     public void Nodes_end_in_one_cluster_after_random_faults()

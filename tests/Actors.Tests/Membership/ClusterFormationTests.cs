@@ -18,7 +18,8 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 namespace TiKvActors.Actors.Tests.Membership;
 
 /// <summary>
-/// Tests that the members of the meta group form an Akka cluster without seed nodes. The nodes have real remoting and directories.
+/// Tests that the members of the meta group form an Akka cluster without seed nodes. The nodes have real remoting and
+/// directories.
 /// </summary>
 public sealed class ClusterFormationTests : IAsyncLifetime
 {
@@ -131,7 +132,8 @@ public sealed class ClusterFormationTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// The group has three voters and a learner. The two running voters are a majority of the voters, but not of all four members.
+    /// The group has three voters and a learner. The two running voters are a majority of the voters, but not of all
+    /// four members.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -234,7 +236,8 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         foreach (var node in _nodes)
         {
             node.Start();
-            // The meta group needs the third node, and a founder needs an answer from another node, so no node founds a cluster yet.
+            // The meta group needs the third node, and a founder needs an answer from another node, so no node founds a
+            // cluster yet.
             actors[node] = await MembershipAsync(node);
             actors[node].Suspend();
         }
@@ -324,8 +327,8 @@ public sealed class ClusterFormationTests : IAsyncLifetime
         AreOneClusterAsync([.. nodes.Select(n => n.System)]);
 
     /// <summary>
-    /// Waits until each node sees exactly these nodes Up, and knows the founder of the cluster incarnation. Before that, they would restart
-    /// if the founder died.
+    /// Waits until each node sees exactly these nodes Up, and knows the founder of the cluster incarnation. Before
+    /// that, they would restart if the founder died.
     /// </summary>
     private static async Task AreOneClusterAsync(IReadOnlyList<ActorSystem> systems)
     {

@@ -5,10 +5,10 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Actors.Tests.Membership;
 
 /// <summary>
-/// Runs nodes with a <see cref="ClusterFormation"/> each, in virtual time and from one random number generator. Around them is a model of
-/// what they rely on: a network that loses, delays and repeats messages; the meta group as a register that needs a majority, with leaders
-/// that may be outdated and writes whose outcome stays unknown; and Akka's membership with its joins, welcomes, gossip and removals,
-/// a split-brain resolver on each member, and quarantines.
+/// Runs nodes with a <see cref="ClusterFormation"/> each, in virtual time and from one random number generator. Around
+/// them is a model of what they rely on: a network that loses, delays and repeats messages; the meta group as a
+/// register that needs a majority, with leaders that may be outdated and writes whose outcome stays unknown; and Akka's
+/// membership with its joins, welcomes, gossip and removals, a split-brain resolver on each member, and quarantines.
 /// </summary>
 internal sealed class FormationSimulation
 {
@@ -131,8 +131,8 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Injects random faults for a time: nodes stop, start, pause, leave or are removed, and the network loses messages or is partitioned.
-    /// Afterwards the network works again and paused nodes resume, but stopped nodes stay stopped.
+    /// Injects random faults for a time: nodes stop, start, pause, leave or are removed, and the network loses messages
+    /// or is partitioned. Afterwards the network works again and paused nodes resume, but stopped nodes stay stopped.
     /// </summary>
     public void Trouble(TimeSpan time)
     {
@@ -200,7 +200,8 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Returns whether all running nodes are Up in the cluster of the newest incarnation, know its number, and list each other as members.
+    /// Returns whether all running nodes are Up in the cluster of the newest incarnation, know its number, and list
+    /// each other as members.
     /// </summary>
     public bool IsOneCluster()
     {
@@ -241,7 +242,8 @@ internal sealed class FormationSimulation
 
     private void CheckSelfJoin(Node node)
     {
-        // Another record may have replaced the node's own after the node read it. What the node has read is valid for the answer timeout.
+        // Another record may have replaced the node's own after the node read it. What the node has read is valid for
+        // the answer timeout.
         var newest = _records.FindLastIndex(r => r.At <= _now);
         var replaced = newest < _records.Count - 1 ? _records[newest + 1].At : TimeSpan.MaxValue;
         for (var i = newest; i >= 0; replaced = _records[i].At, i--)
@@ -362,8 +364,8 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Cuts the first voter that is Up off from the other voters, one after the other. It has the lowest address, so it downs them all,
-    /// while they down it.
+    /// Cuts the first voter that is Up off from the other voters, one after the other. It has the lowest address, so it
+    /// downs them all, while they down it.
     /// </summary>
     private void LoseOneByOne(TimeSpan end)
     {
@@ -381,8 +383,8 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Removes a node as a split brain resolver may do at any time. The other members learn of it by gossip, and so does the node if it can
-    /// be reached.
+    /// Removes a node as a split brain resolver may do at any time. The other members learn of it by gossip, and so
+    /// does the node if it can be reached.
     /// </summary>
     private void Remove(Node node)
     {
@@ -428,13 +430,16 @@ internal sealed class FormationSimulation
         var able = Voters.Where(v => v.IsRunning && !v.IsPaused && HasQuorum(v)).ToList();
         if (able.Count == 0 || (able.Any(v => v.Leads) && _random.Next(300) > 0) || _random.Next(10) > 0)
             return;
-        // An earlier leader that is paused or partitioned does not learn of the election, so there can be two leaders for a while.
+        // An earlier leader that is paused or partitioned does not learn of the election, so there can be two leaders
+        // for a while.
         foreach (var other in able)
             other.Leads = false;
         able[_random.Next(able.Count)].Leads = true;
     }
 
-    /// <summary>Reads the record. While no leader answers, asks the voters again and again until the deadline.</summary>
+    /// <summary>
+    /// Reads the record. While no leader answers, asks the voters again and again until the deadline.
+    /// </summary>
     private void Read(Node node, ulong round, TimeSpan deadline)
     {
         var id = node.Id;
@@ -505,8 +510,9 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Passes an input to a node, and carries out the actions that the node's <see cref="ClusterFormation"/> requests. If the node is
-    /// paused, the input waits until it resumes. If the actor system with this id has stopped, the input is dropped.
+    /// Passes an input to a node, and carries out the actions that the node's <see cref="ClusterFormation"/> requests.
+    /// If the node is paused, the input waits until it resumes. If the actor system with this id has stopped, the input
+    /// is dropped.
     /// </summary>
     private void In(Node node, SystemAddress id, Action action)
     {
@@ -642,8 +648,8 @@ internal sealed class FormationSimulation
     }
 
     /// <summary>
-    /// Returns whether all running members that a system lists also list that system. Akka's leader makes a member Up when all reachable
-    /// members have the same state.
+    /// Returns whether all running members that a system lists also list that system. Akka's leader makes a member Up
+    /// when all reachable members have the same state.
     /// </summary>
     private bool AllKnow(Node node) =>
         _nodes
@@ -651,8 +657,8 @@ internal sealed class FormationSimulation
             .All(n => n.Members.Contains(node.Id));
 
     /// <summary>
-    /// Runs each member's failure detector and split-brain resolver (keep-majority), on what that member alone has observed. So two members
-    /// can down each other, and a member can down the others one after the other.
+    /// Runs each member's failure detector and split-brain resolver (keep-majority), on what that member alone has
+    /// observed. So two members can down each other, and a member can down the others one after the other.
     /// </summary>
     private void Resolve()
     {
@@ -713,8 +719,8 @@ internal sealed class FormationSimulation
         && !to.Quarantined.Contains(from.Id);
 
     /// <summary>
-    /// Tells a sender that its handshake has failed because of a quarantine. A sender that has quarantined the receiver ends the handshake
-    /// first, so it never learns that it is quarantined itself.
+    /// Tells a sender that its handshake has failed because of a quarantine. A sender that has quarantined the receiver
+    /// ends the handshake first, so it never learns that it is quarantined itself.
     /// </summary>
     private void FailHandshake(Node from, SystemAddress id, Node to)
     {

@@ -3,7 +3,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Tests.Membership;
 
-/// <summary>Tests the decision of a node that starts. Nodes a, b and c are the configured members; x is another node.</summary>
+/// <summary>
+/// Tests the decision of a node that starts. Nodes a, b and c are the configured members; x is another node.
+/// </summary>
 public sealed class IdentityCheckTests
 {
     private static readonly ClusterIdentity New = new();

@@ -3,7 +3,9 @@ using TiKvActors.Actors.Tests.Cluster;
 
 namespace TiKvActors.Actors.Tests.Meta;
 
-/// <summary>A meta group with a single member, which all tests of a plugin share. Its directory survives restarts of the node.</summary>
+/// <summary>
+/// A meta group with a single member, which all tests of a plugin share. Its directory survives restarts of the node.
+/// </summary>
 public sealed class GroupPlugins : IAsyncLifetime
 {
     private readonly string _directory = Directory.CreateTempSubdirectory("group-plugins-").FullName;
@@ -11,7 +13,8 @@ public sealed class GroupPlugins : IAsyncLifetime
     public GroupPlugins()
     {
         var port = TestCluster.FreePorts(1)[0];
-        // The chunk size is so small that the journal splits writes, and answers to a recovering actor, after about three events.
+        // The chunk size is so small that the journal splits writes, and answers to a recovering actor, after about
+        // three events.
         Node = new TestNode(
             1,
             port,

@@ -19,14 +19,18 @@ public sealed class IncarnationTests : IAsyncLifetime
     public IncarnationTests() => _nodes.Start();
 
     /// <summary>
-    /// Waits until the group is founded, which needs all members. An actor that starts earlier may stop, because its calls time out.
+    /// Waits until the group is founded, which needs all members. An actor that starts earlier may stop, because its
+    /// calls time out.
     /// </summary>
     public Task InitializeAsync() =>
         Eventually.TrueAsync(() => Counter.Start(_nodes[0].System).StartsAsync(), "the group is founded");
 
     public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
 
-    /// <summary>The older incarnation is fenced at its next write, so it acknowledges nothing that the younger one does not know.</summary>
+    /// <summary>
+    /// The older incarnation is fenced at its next write, so it acknowledges nothing that the younger one does not
+    /// know.
+    /// </summary>
     [Fact]
     public async Task Older_of_two_live_incarnations_is_fenced_and_stops()
     {
@@ -45,8 +49,8 @@ public sealed class IncarnationTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// The new incarnation finds no snapshot, so it needs all events. Before it reads them, the old incarnation saves a snapshot and
-    /// deletes the events that the snapshot covers.
+    /// The new incarnation finds no snapshot, so it needs all events. Before it reads them, the old incarnation saves a
+    /// snapshot and deletes the events that the snapshot covers.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -76,7 +80,9 @@ public sealed class IncarnationTests : IAsyncLifetime
         Assert.Equal([1, 2, 3, 4, 5, 6], await Counter.Start(_nodes[1].System).StateAsync());
     }
 
-    /// <summary>Each member is stopped once, the leader among them, and nothing that was acknowledged is missing afterwards.</summary>
+    /// <summary>
+    /// Each member is stopped once, the leader among them, and nothing that was acknowledged is missing afterwards.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Writes_continue_while_any_one_of_three_members_is_stopped()
@@ -102,7 +108,8 @@ public sealed class IncarnationTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Without a majority, the outcome of a write is unknown, and the actor stops. Its successor recovers the event if it was stored.
+    /// Without a majority, the outcome of a write is unknown, and the actor stops. Its successor recovers the event if
+    /// it was stored.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -124,7 +131,8 @@ public sealed class IncarnationTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// One incarnation of a persistent actor that stores numbers. Reports the failures of the actor, and when it has stopped.
+    /// One incarnation of a persistent actor that stores numbers. Reports the failures of the actor, and when it has
+    /// stopped.
     /// </summary>
     private sealed record Counter(IActorRef Actor, ChannelReader<Exception> Failures, Task Stopped)
     {

@@ -17,7 +17,8 @@ using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 namespace TiKvActors.Actors.Tests.Meta;
 
 /// <summary>
-/// Tests adding, replacing and removing members of the meta group while it serves requests, on nodes with real remoting and directories.
+/// Tests adding, replacing and removing members of the meta group while it serves requests, on nodes with real remoting
+/// and directories.
 /// </summary>
 public sealed class MemberChangeTests : IAsyncLifetime
 {
@@ -35,7 +36,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
 
     /// <summary>
-    /// The new member waits until it is added. It receives everything that was written before, and counts towards the majority.
+    /// The new member waits until it is added. It receives everything that was written before, and counts towards the
+    /// majority.
     /// </summary>
     [Fact]
     public async Task Fourth_member_is_added_while_writes_and_PD_continue()
@@ -120,8 +122,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// A member that returns with the same id and an empty directory is refused for ever. A member with another id takes its place,
-    /// at its address.
+    /// A member that returns with the same id and an empty directory is refused for ever. A member with another id
+    /// takes its place, at its address.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -179,8 +181,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Only one member of the original configuration is left, and it is stopped, too. The members that were added later are a majority, and
-    /// nodes with the original member list find them.
+    /// Only one member of the original configuration is left, and it is stopped, too. The members that were added later
+    /// are a majority, and nodes with the original member list find them.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -257,8 +259,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Two operators send their requests at the same time, while writes continue. The group of five serves while two of its members
-    /// are stopped.
+    /// Two operators send their requests at the same time, while writes continue. The group of five serves while two of
+    /// its members are stopped.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -306,7 +308,9 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await WriteAsync(four, 1);
     }
 
-    /// <summary>The new member fails before it has received any data. Its node reopens its engines after each failure.</summary>
+    /// <summary>
+    /// The new member fails before it has received any data. Its node reopens its engines after each failure.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Member_that_fails_right_after_its_admission_becomes_a_voter_in_the_end()
@@ -358,8 +362,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// No member was ever added or removed, so the group has no table of members yet. The other members' configured lists name the
-    /// old address.
+    /// No member was ever added or removed, so the group has no table of members yet. The other members' configured
+    /// lists name the old address.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -384,8 +388,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Two of the three members move. The group's table of members names their old addresses, and only a majority can change it, so they
-    /// have to find each other first.
+    /// Two of the three members move. The group's table of members names their old addresses, and only a majority can
+    /// change it, so they have to find each other first.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -402,8 +406,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
         {
             list = list.Replace($":{node.Port}\"", $":{port}\"", StringComparison.Ordinal);
             node.Port = port;
-            // Whether this file was written before the node stopped depends on timing, so delete it. The table is stored in the engine,
-            // too.
+            // Whether this file was written before the node stopped depends on timing, so delete it. The table is
+            // stored in the engine, too.
             File.Delete(Path.Combine(node.DataDirectory, "members"));
         }
 
@@ -422,7 +426,9 @@ public sealed class MemberChangeTests : IAsyncLifetime
         await AllAreEqualAsync(_nodes);
     }
 
-    /// <summary>Appends events one by one through a node. Whichever member leads, no event is lost, fenced or duplicated.</summary>
+    /// <summary>
+    /// Appends events one by one through a node. Whichever member leads, no event is lost, fenced or duplicated.
+    /// </summary>
     private async Task WriteAsync(TestNode by, int events)
     {
         for (var i = 0; i < events; i++)
@@ -446,7 +452,8 @@ public sealed class MemberChangeTests : IAsyncLifetime
                 }
                 catch (MetaGroupException failure) when (failure is not FencedException)
                 {
-                    // It is unknown whether the event was written. If it was, the group recognizes the next attempt as a repetition.
+                    // It is unknown whether the event was written. If it was, the group recognizes the next attempt as
+                    // a repetition.
                 }
             }
         }

@@ -27,7 +27,8 @@ public sealed class MetaGroupTests : IAsyncLifetime
     public Task DisposeAsync() => _nodes.DisposeAsync().AsTask();
 
     /// <summary>
-    /// The first start needs all members, and later starts need any majority. No acknowledged event is lost, whichever member is missing.
+    /// The first start needs all members, and later starts need any majority. No acknowledged event is lost, whichever
+    /// member is missing.
     /// </summary>
     [Fact]
     public async Task Meta_group_serves_with_any_majority_after_all_members_have_met_once()
@@ -131,7 +132,8 @@ public sealed class MetaGroupTests : IAsyncLifetime
         }
 
         await DoAsync(Append(1, "new"));
-        // Member 3 still belongs to the old group. It expects the other old members at these addresses, and its log is longer than theirs.
+        // Member 3 still belongs to the old group. It expects the other old members at these addresses, and its log is
+        // longer than theirs.
         three.Start();
         await Eventually.TrueAsync(
             () =>

@@ -4,8 +4,9 @@ using TiKvActors.Actors.Tests.Cluster;
 namespace TiKvActors.Actors.Tests.Meta;
 
 /// <summary>
-/// Nodes with real remoting, and with directories that survive a restart. The first three (or as many as a test says) are the initial
-/// members of a meta group, with ids from 1 on; more can be added. They don't run PD unless a test enables it.
+/// Nodes with real remoting, and with directories that survive a restart. The first three (or as many as a test says)
+/// are the initial members of a meta group, with ids from 1 on; more can be added. They don't run PD unless a test
+/// enables it.
 /// </summary>
 internal sealed class MetaNodes : IReadOnlyList<TestNode>, IAsyncDisposable
 {

@@ -32,7 +32,9 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
         });
     }
 
-    /// <summary>If the journal only rejected the event, an actor that does not handle rejections would continue without it.</summary>
+    /// <summary>
+    /// If the journal only rejected the event, an actor that does not handle rejections would continue without it.
+    /// </summary>
     [Fact]
     public async Task Event_that_cannot_be_serialized_fails_the_whole_write()
     {
@@ -61,7 +63,8 @@ public sealed class ReplicatedJournalTests(GroupPlugins plugins) : JournalPlugin
     }
 
     /// <summary>
-    /// The remaining events continue from the snapshot. Applied to the state without the snapshot, they would give a wrong result.
+    /// The remaining events continue from the snapshot. Applied to the state without the snapshot, they would give a
+    /// wrong result.
     /// </summary>
     [Fact]
     public async Task Recovery_fails_if_its_events_were_replaced_by_a_snapshot_that_it_has_not_loaded()

@@ -31,7 +31,8 @@ public sealed class NodeConnectionsTests : IAsyncLifetime
         await IsSubscribedAsync();
         Fail(_there, "Connection refused", times: 4);
         Fail(Address.Parse("akka.tcp://tikv@127.0.0.1:3"), "No route to host");
-        // The node at port 4 refuses only one attempt, as a node does that is still starting. A single failure is not logged.
+        // The node at port 4 refuses only one attempt, as a node does that is still starting. A single failure is not
+        // logged.
         Fail(Address.Parse("akka.tcp://tikv@127.0.0.1:4"), "Connection refused", times: 1);
         // An error of an inbound connection is not logged: the other node opened it.
         for (var i = 0; i < 2; i++)

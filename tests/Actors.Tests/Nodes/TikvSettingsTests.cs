@@ -48,7 +48,8 @@ public sealed partial class TikvSettingsTests
         );
 
     /// <summary>
-    /// A key that the code reads and reference.conf lacks would silently be 0. A key that the code does not read would have no effect.
+    /// A key that the code reads and reference.conf lacks would silently be 0. A key that the code does not read would
+    /// have no effect.
     /// </summary>
     [Fact]
     public void Code_reads_exactly_the_keys_of_the_reference_configuration()

@@ -4,7 +4,10 @@ namespace TiKvActors.Actors.Tests.Placement;
 
 public sealed class FoundingTests
 {
-    /// <summary>The node of the store is configured as if it had been started without --seed: to run PD for a cluster of its own.</summary>
+    /// <summary>
+    /// The node of the store is configured as if it had been started without --seed: to run PD for a cluster of its
+    /// own.
+    /// </summary>
     [Fact]
     public async Task PD_founds_no_second_cluster_on_the_node_of_an_existing_store()
     {

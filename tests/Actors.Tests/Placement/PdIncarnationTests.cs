@@ -7,7 +7,9 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Actors.Tests.Placement;
 
-/// <summary>Tests PD on the replicated journal, with incarnations that follow each other or run at the same time.</summary>
+/// <summary>
+/// Tests PD on the replicated journal, with incarnations that follow each other or run at the same time.
+/// </summary>
 public sealed class PdIncarnationTests : IAsyncLifetime
 {
     // PD persists an event for every id that it allocates, because it reserves only one id at a time.
@@ -118,7 +120,9 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         Assert.Equal((ulong)Regions, check.Problems.Single(p => p.Problem == RegionProblem.EmptyRegion).Regions);
     }
 
-    /// <summary>The older PD does not answer the request that it could not persist, and logs that it was superseded.</summary>
+    /// <summary>
+    /// The older PD does not answer the request that it could not persist, and logs that it was superseded.
+    /// </summary>
     [Fact]
     public async Task Older_of_two_live_PDs_stops_when_it_persists()
     {
@@ -169,7 +173,8 @@ public sealed class PdIncarnationTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Clients that ask again after a time-out can fall into step: each request then reaches a PD that the other one has just superseded.
+    /// Clients that ask again after a time-out can fall into step: each request then reaches a PD that the other one
+    /// has just superseded.
     /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
@@ -235,7 +240,9 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         Assert.IsType<IncarnationReleased>((await _nodes[1].PdEventsAsync())[^1]);
     }
 
-    /// <summary>PD does not answer a request whose event was not written, whether the journal failed the write or rejected it.</summary>
+    /// <summary>
+    /// PD does not answer a request whose event was not written, whether the journal failed the write or rejected it.
+    /// </summary>
     [Theory]
     [Trait("Tier", "Full")]
     [InlineData(true)]
@@ -267,7 +274,9 @@ public sealed class PdIncarnationTests : IAsyncLifetime
         Assert.Equal(2, (await _nodes[0].PdEventsAsync()).OfType<IncarnationStarted>().Count());
     }
 
-    /// <summary>Without a majority, PD cannot know whether it is still the newest incarnation. It resumes when it can.</summary>
+    /// <summary>
+    /// Without a majority, PD cannot know whether it is still the newest incarnation. It resumes when it can.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task PD_persists_nothing_without_a_majority_and_resumes_when_there_is_one()

@@ -24,7 +24,8 @@ internal static class PdNodes
     }
 
     /// <summary>
-    /// Sends a request until PD serves and answers it. PD may execute the request more than once, so a repetition must do no harm.
+    /// Sends a request until PD serves and answers it. PD may execute the request more than once, so a repetition must
+    /// do no harm.
     /// </summary>
     public static Task<T> AskPdAsync<T>(this ICanTell pd, IPdRequest request)
         where T : class, IPdResponse =>

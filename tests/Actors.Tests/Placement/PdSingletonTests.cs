@@ -12,8 +12,8 @@ using AkkaCluster = Akka.Cluster.Cluster;
 namespace TiKvActors.Actors.Tests.Placement;
 
 /// <summary>
-/// Tests PD as the singleton of an Akka cluster of three nodes, each with a store. To the other nodes, a node that stops without leaving
-/// the cluster looks as if it had been killed.
+/// Tests PD as the singleton of an Akka cluster of three nodes, each with a store. To the other nodes, a node that
+/// stops without leaving the cluster looks as if it had been killed.
 /// </summary>
 public sealed class PdSingletonTests(ITestOutputHelper output) : IAsyncLifetime
 {

@@ -10,7 +10,9 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Actors.Tests.Placement;
 
-/// <summary>Tests that timestamps stay in order when PD moves from one incarnation to the next, on the replicated journal.</summary>
+/// <summary>
+/// Tests that timestamps stay in order when PD moves from one incarnation to the next, on the replicated journal.
+/// </summary>
 public sealed class PdTimestampTests : IAsyncLifetime
 {
     private readonly MetaNodes _nodes = new(
@@ -99,7 +101,9 @@ public sealed class PdTimestampTests : IAsyncLifetime
         Assert.Null(refused.Timestamp);
     }
 
-    /// <summary>Whichever PD answers, a timestamp is greater than all timestamps that were returned before it was requested.</summary>
+    /// <summary>
+    /// Whichever PD answers, a timestamp is greater than all timestamps that were returned before it was requested.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Timestamps_stay_in_order_while_two_PDs_are_live()
@@ -136,8 +140,8 @@ public sealed class PdTimestampTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// The safe point was set while PD's clock was an hour ahead. No timestamp was issued at that time, so the persisted timestamp window
-    /// does not cover it.
+    /// The safe point was set while PD's clock was an hour ahead. No timestamp was issued at that time, so the
+    /// persisted timestamp window does not cover it.
     /// </summary>
     [Fact]
     public async Task Timestamps_start_above_the_transaction_safe_point()
@@ -160,7 +164,8 @@ public sealed class PdTimestampTests : IAsyncLifetime
 
         for (var store = 1ul; store <= 3; store++)
             await pd.RegisterAsync(cluster, store);
-        // The target is ahead of all issued timestamps, but within PD's timestamp window. PD refuses a target beyond the window.
+        // The target is ahead of all issued timestamps, but within PD's timestamp window. PD refuses a target beyond
+        // the window.
         var target = last + TimestampLayout.Compose(50, 0);
         var advance = new AdvanceTxnSafePointRequest
         {
@@ -284,7 +289,9 @@ public sealed class LocalPdTimestampTests
         }
     }
 
-    /// <summary>A timestamp window is being persisted nearly all the time, and a snapshot follows every event.</summary>
+    /// <summary>
+    /// A timestamp window is being persisted nearly all the time, and a snapshot follows every event.
+    /// </summary>
     [Fact]
     [Trait("Tier", "Full")]
     public async Task Ids_stay_unique_over_restarts_while_timestamp_windows_are_persisted()

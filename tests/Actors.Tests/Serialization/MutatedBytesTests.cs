@@ -12,8 +12,8 @@ using TiKvActors.Tests.Shared;
 namespace TiKvActors.Actors.Tests.Serialization;
 
 /// <summary>
-/// Tests the codecs of network messages and log entries with mutated bytes. They must return a message or throw a documented exception, and
-/// must not allocate far more memory than the input has bytes.
+/// Tests the codecs of network messages and log entries with mutated bytes. They must return a message or throw a
+/// documented exception, and must not allocate far more memory than the input has bytes.
 /// </summary>
 public sealed class MutatedBytesTests : IAsyncLifetime
 {
@@ -89,8 +89,8 @@ public sealed class MutatedBytesTests : IAsyncLifetime
     [Fact]
     public void Deeply_nested_messages_are_refused()
     {
-        // Each byte starts a group in an unknown field. The parser has to follow unknown groups, too, and each one is nested in the
-        // previous one.
+        // Each byte starts a group in an unknown field. The parser has to follow unknown groups, too, and each one is
+        // nested in the previous one.
         byte[] startGroups = [.. Enumerable.Repeat((byte)0x7B, 100_000)];
         var serializer = (SerializerWithStringManifest)
             _system.Serialization.FindSerializerFor(new Protocol.Kvrpcpb.RawGetRequest());

@@ -7,7 +7,9 @@ namespace TiKvActors.Actors.Tests.Sharding;
 
 // The example of docs/start/applications.md; ShardingTests runs it.
 // begin
-/// <summary>A shopping cart per customer, on the node that leads the customer's keys. For every node, in its akka.extensions.</summary>
+/// <summary>
+/// A shopping cart per customer, on the node that leads the customer's keys. For every node, in its akka.extensions.
+/// </summary>
 public sealed class Carts : ExtensionIdProvider<Carts.Entities>
 {
     private static readonly PlacementShards _shards = new(prefixBytes: 8);

@@ -11,8 +11,8 @@ public sealed class PlacementShardsTests
     private static readonly PlacementShards _four = new(4);
 
     /// <summary>
-    /// Keys of a few different bytes, with lengths around that of the prefix, so that many pairs of keys are in the same shard or only just
-    /// in different ones.
+    /// Keys of a few different bytes, with lengths around that of the prefix, so that many pairs of keys are in the
+    /// same shard or only just in different ones.
     /// </summary>
     private static readonly Gen<byte[]> _keys = Gen.Choose(0, 7)
         .SelectMany(length => Gen.Elements<byte>(0, 1, (byte)'a', 0x7F, 0x80, 0xFE, 0xFF).ArrayOf(length));
@@ -52,7 +52,9 @@ public sealed class PlacementShardsTests
                 && (ids == 0 || ids == Math.Sign(RegionKey(a).SequenceCompareTo(RegionKey(b))));
         });
 
-    /// <summary>Together with the order of the shard ids, this shows that a shard is a contiguous range of keys.</summary>
+    /// <summary>
+    /// Together with the order of the shard ids, this shows that a shard is a contiguous range of keys.
+    /// </summary>
     [Fact]
     public void Shard_begins_with_its_smallest_key() => Holds(_places.Two(), pair =>
         {

@@ -88,7 +88,8 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
         Assert.Equal(0, _pd.Requests);
         _strategy.AskToMove([Id("a"), Id("b"), Id("c"), Id("elsewhere")]);
         Assert.Equal([Id("b")], await RebalanceAsync(regions));
-        // The requested moves are done, even that of shard c, which was already on its leader's node. It does not follow a new leader.
+        // The requested moves are done, even that of shard c, which was already on its leader's node. It does not
+        // follow a new leader.
         _pd["c"] = 3;
         Assert.Empty(await RebalanceAsync(regions));
     }
@@ -198,7 +199,9 @@ public sealed class RegionLeaderAllocationStrategyTests : IAsyncLifetime
         public override IActorRefProvider Provider => throw new NotSupportedException();
     }
 
-    /// <summary>The answers of the simulated PD: the store that leads the region of each key, or 0 if there is no leader.</summary>
+    /// <summary>
+    /// The answers of the simulated PD: the store that leads the region of each key, or 0 if there is no leader.
+    /// </summary>
     private sealed class PdPicture
     {
         private readonly ConcurrentDictionary<string, ulong> _leaders = new();

@@ -15,7 +15,8 @@ using AkkaCluster = Akka.Cluster.Cluster;
 namespace TiKvActors.Actors.Tests.Sharding;
 
 /// <summary>
-/// Tests the carts of the documentation on three nodes that each lead a region, and with a client node that hosts no carts.
+/// Tests the carts of the documentation on three nodes that each lead a region, and with a client node that hosts no
+/// carts.
 /// </summary>
 public sealed partial class ShardingTests : IAsyncLifetime
 {
@@ -44,7 +45,9 @@ public sealed partial class ShardingTests : IAsyncLifetime
 
     private static readonly TimeSpan _attempt = TimeSpan.FromSeconds(5);
 
-    /// <summary>The last known node and number of items of each customer's cart. An entity that started again has fewer items.</summary>
+    /// <summary>
+    /// The last known node and number of items of each customer's cart. An entity that started again has fewer items.
+    /// </summary>
     private readonly Dictionary<string, (string Node, int Items)> _last = [];
 
     private int _items;
@@ -114,7 +117,8 @@ public sealed partial class ShardingTests : IAsyncLifetime
         );
         Assert.Equal(("cart", 2u, 2u), (reported.TypeName, reported.Shards, reported.Entities));
 
-        // The region gets another leader. New entities start on its node, and existing ones stay until a move is requested.
+        // The region gets another leader. New entities start on its node, and existing ones stay until a move is
+        // requested.
         await LeadsAsync("hal", third);
         await BeginsAsync("hub", _client, third);
         await StaysAsync("hal");
@@ -133,8 +137,8 @@ public sealed partial class ShardingTests : IAsyncLifetime
         // The new coordinator continues the journal of the old one.
         Assert.True(await HighestEventAsync(second) > recorded);
 
-        // The stopped node returns and leads a region again. New carts start on it, but existing carts stay where they are: only a
-        // requested move moves a cart.
+        // The stopped node returns and leads a region again. New carts start on it, but existing carts stay where they
+        // are: only a requested move moves a cart.
         first.Start();
         await AreMembersAsync(4);
         await LeadsAsync("ann", first);
@@ -175,7 +179,9 @@ public sealed partial class ShardingTests : IAsyncLifetime
         );
     }
 
-    /// <summary>Moves the leadership of a customer's region to a node, and waits until PD knows the new leader.</summary>
+    /// <summary>
+    /// Moves the leadership of a customer's region to a node, and waits until PD knows the new leader.
+    /// </summary>
     private async Task LeadsAsync(string customer, TestNode node)
     {
         await _cluster.MoveLeadershipAsync(customer, node);
@@ -224,8 +230,8 @@ public sealed partial class ShardingTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Adds an item to a cart. Repeats the message if there is no answer, because a message to a stopped node is lost. A cart counts a
-    /// repeated item once.
+    /// Adds an item to a cart. Repeats the message if there is no answer, because a message to a stopped node is lost.
+    /// A cart counts a repeated item once.
     /// </summary>
     private async Task<(string Node, int Items)> AddAsync(string customer, ActorSystem from)
     {

@@ -10,7 +10,9 @@ public sealed class OldLocksTests
     private static readonly ByteString _gaveUp = ByteString.CopyFromUtf8("gave up");
     private static readonly ByteString _primary = ByteString.CopyFromUtf8("primary");
 
-    /// <summary>A live transaction that gave up locking its first key, and has chosen another primary key since.</summary>
+    /// <summary>
+    /// A live transaction that gave up locking its first key, and has chosen another primary key since.
+    /// </summary>
     private sealed class LiveTransaction : IRegionCaller
     {
         public List<ByteString> RolledBack { get; } = [];
@@ -40,7 +42,9 @@ public sealed class OldLocksTests
         Assert.Equal([_gaveUp], transaction.RolledBack);
     }
 
-    /// <summary>Two transactions of different clients with the same start timestamp. Only one of them is committed.</summary>
+    /// <summary>
+    /// Two transactions of different clients with the same start timestamp. Only one of them is committed.
+    /// </summary>
     private sealed class Twins : IRegionCaller
     {
         public List<ulong> Outcomes { get; } = [];

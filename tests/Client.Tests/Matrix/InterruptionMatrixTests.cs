@@ -5,9 +5,10 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Client.Tests.Matrix;
 
 /// <summary>
-/// Each scene has one trouble: broken connections, lost responses, late requests, region splits, other clients that meet a commit's locks,
-/// or an unavailable PD or node. In each scene the caller cancels, or the deadline expires, at every point at which the call reads the
-/// time, starts a timer or uses the transport. <see cref="Scene"/> checks what must hold in any case.
+/// Each scene has one trouble: broken connections, lost responses, late requests, region splits, other clients that
+/// meet a commit's locks, or an unavailable PD or node. In each scene the caller cancels, or the deadline expires, at
+/// every point at which the call reads the time, starts a timer or uses the transport. <see cref="Scene"/> checks what
+/// must hold in any case.
 /// </summary>
 public class InterruptionMatrixTests
 {
@@ -202,8 +203,9 @@ public class InterruptionMatrixTests
     }
 
     /// <summary>
-    /// Chooses the first 100 points, which are all points of an ordinary run, and up to 30 later ones of a run that retries until its
-    /// deadline. The default tier takes every fifth of them, from a start that differs between the scenes.
+    /// Chooses the first 100 points, which are all points of an ordinary run, and up to 30 later ones of a run that
+    /// retries until its deadline. The default tier takes every fifth of them, from a start that differs between the
+    /// scenes.
     /// </summary>
     private static IEnumerable<int> Choose(int points) =>
         Enumerable

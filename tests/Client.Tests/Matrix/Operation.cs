@@ -16,7 +16,8 @@ internal sealed record Operation(
 )
 {
     /// <summary>
-    /// The keys that the transaction writes, either all or none; empty for a snapshot. Null for operations without a transaction.
+    /// The keys that the transaction writes, either all or none; empty for a snapshot. Null for operations without a
+    /// transaction.
     /// </summary>
     public string[]? Transaction { get; init; }
 
@@ -136,8 +137,8 @@ internal sealed record Operation(
     ];
 
     /// <summary>
-    /// A pessimistic commit. It is not in <see cref="All"/>, because its first request only locks a key: a lost response to it does not
-    /// make the outcome undetermined.
+    /// A pessimistic commit. It is not in <see cref="All"/>, because its first request only locks a key: a lost
+    /// response to it does not make the outcome undetermined.
     /// </summary>
     public static Operation PessimisticCommit { get; } =
         Commit("pessimistic commit", 2, ["a", "x"], new TransactionOptions { Pessimistic = true });

@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Client.Tests.Matrix;
 
 /// <summary>
-/// Runs every operation against every region error: at the first attempt, after a part has succeeded, and always. <see cref="Scene"/>
-/// checks what must hold in any case.
+/// Runs every operation against every region error: at the first attempt, after a part has succeeded, and always.
+/// <see cref="Scene"/> checks what must hold in any case.
 /// </summary>
 public class RegionErrorMatrixTests
 {

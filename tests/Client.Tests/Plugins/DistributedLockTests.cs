@@ -199,7 +199,10 @@ public sealed class DistributedLockTests
             Assert.Equal((2, null), (terms, await _grace.CreateElection("a").GetLeaderAsync()));
         });
 
-    /// <summary>Each holder counts the rows and adds one. The rows have different keys, so only the lock orders the transactions.</summary>
+    /// <summary>
+    /// Each holder counts the rows and adds one. The rows have different keys, so only the lock orders the
+    /// transactions.
+    /// </summary>
     [Theory]
     [MemberData(nameof(Seeds))]
     public void Holders_write_one_after_the_other_through_pauses_lost_answers_and_clock_jumps(int seed) =>

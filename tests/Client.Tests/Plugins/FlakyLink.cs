@@ -5,7 +5,9 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Tests.Plugins;
 
-/// <summary>The connection of one client to a <see cref="FakeCluster"/> in virtual time, with faults of its own.</summary>
+/// <summary>
+/// The connection of one client to a <see cref="FakeCluster"/> in virtual time, with faults of its own.
+/// </summary>
 internal sealed class FlakyLink(FakeCluster cluster) : ITransport
 {
     public ICallerQueue Callers => cluster.Callers;
@@ -23,7 +25,9 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
             _ => this
         );
 
-    /// <summary>Returns how long the client is paused just before it sends a request to a store. It can't give up meanwhile.</summary>
+    /// <summary>
+    /// Returns how long the client is paused just before it sends a request to a store. It can't give up meanwhile.
+    /// </summary>
     public Func<IRegionRequest, TimeSpan> Pause { get; set; } = _ => TimeSpan.Zero;
 
     public Func<IRegionRequest, bool> LosesAnswer { get; set; } = _ => false;
@@ -31,7 +35,9 @@ internal sealed class FlakyLink(FakeCluster cluster) : ITransport
     /// <summary>While this is true, no request reaches a store.</summary>
     public bool IsCut { get; set; }
 
-    /// <summary>Returns a link with short delays, some lost answers, and now and then a pause that outlasts every lease.</summary>
+    /// <summary>
+    /// Returns a link with short delays, some lost answers, and now and then a pause that outlasts every lease.
+    /// </summary>
     public static FlakyLink WithRandomFaults(FakeCluster cluster, Random random) =>
         new(cluster)
         {

@@ -1,6 +1,8 @@
 namespace TiKvActors.Client.Tests.Programs;
 
-/// <summary>The versions that the keys must have, according to the transactions that the client has reported as committed.</summary>
+/// <summary>
+/// The versions that the keys must have, according to the transactions that the client has reported as committed.
+/// </summary>
 internal sealed class History
 {
     public static readonly string[] Keys = ["a", "b", "c", "d", "e", "f", "g", "h"];

@@ -6,7 +6,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Tests.Programs;
 
 /// <summary>
-/// Delays requests and answers in virtual time, so that they overtake each other. A request arrives even if its caller has given up.
+/// Delays requests and answers in virtual time, so that they overtake each other. A request arrives even if its caller
+/// has given up.
 /// </summary>
 internal sealed class RandomNetwork : ICallerQueue
 {
@@ -28,7 +29,9 @@ internal sealed class RandomNetwork : ICallerQueue
         };
     }
 
-    /// <summary>Whether connections break, their requests arrive late, and leaders die with the locks in their memory.</summary>
+    /// <summary>
+    /// Whether connections break, their requests arrive late, and leaders die with the locks in their memory.
+    /// </summary>
     public bool HasFaults { get; set; }
 
     public void AddCaller(Action resume) => Later(0, resume);

@@ -3,7 +3,9 @@ namespace TiKvActors.Client.Tests.Programs;
 /// <summary>Checks random programs over the whole transaction API against <see cref="TransactionModel"/>.</summary>
 public class RandomProgramTests
 {
-    /// <summary>The outcomes that the programs must reach. A client that refused everything would break no promise.</summary>
+    /// <summary>
+    /// The outcomes that the programs must reach. A client that refused everything would break no promise.
+    /// </summary>
     private static readonly string[] _outcomes =
     [
         "commit: committed",

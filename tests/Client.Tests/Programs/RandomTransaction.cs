@@ -3,11 +3,14 @@ using Effect = System.Action<TiKvActors.Client.Tests.Programs.TransactionModel>;
 namespace TiKvActors.Client.Tests.Programs;
 
 /// <summary>
-/// Makes random calls of one transaction, as a careless application would: it doesn't always await them, and goes on after errors.
+/// Makes random calls of one transaction, as a careless application would: it doesn't always await them, and goes on
+/// after errors.
 /// </summary>
 internal sealed class RandomTransaction(ProgramRun run, string name, ITransaction transaction, bool isPessimistic)
 {
-    /// <summary>The calls in the order in which they were made, each with what its result means for the model.</summary>
+    /// <summary>
+    /// The calls in the order in which they were made, each with what its result means for the model.
+    /// </summary>
     private readonly List<Task<Effect?>> _calls = [];
 
     private readonly List<Savepoint> _savepoints = [];
@@ -66,7 +69,9 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
             NoteOutcome("run", failure, token);
     }
 
-    /// <summary>Waits for all calls of the ended transaction, and adds its writes to the history if it is committed.</summary>
+    /// <summary>
+    /// Waits for all calls of the ended transaction, and adds its writes to the history if it is committed.
+    /// </summary>
     public async Task<TransactionModel> ConcludeAsync(ITransactionClient client)
     {
         for (var i = 0; i < _calls.Count; i++)
@@ -272,7 +277,9 @@ internal sealed class RandomTransaction(ProgramRun run, string name, ITransactio
             return Task.FromResult<Effect>(model => model.RollBackTo(earlier));
         });
 
-    /// <summary>Writes and reads other keys. That sends nothing, so the seed stays repeatable if the caller undoes the writes.</summary>
+    /// <summary>
+    /// Writes and reads other keys. That sends nothing, so the seed stays repeatable if the caller undoes the writes.
+    /// </summary>
     private void WriteOnSeveralThreads()
     {
         const int Count = 1000;

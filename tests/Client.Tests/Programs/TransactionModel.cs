@@ -3,8 +3,9 @@ using System.Collections.Immutable;
 namespace TiKvActors.Client.Tests.Programs;
 
 /// <summary>
-/// What <see cref="ITransaction"/> promises. The model is told the results of a transaction's calls, in the order in which they were made.
-/// Most results depend on other transactions, so <see cref="Check"/> judges them when all have ended.
+/// What <see cref="ITransaction"/> promises. The model is told the results of a transaction's calls, in the order in
+/// which they were made. Most results depend on other transactions, so <see cref="Check"/> judges them when all have
+/// ended.
 /// </summary>
 /// <param name="commitTs">Null if the transaction is not committed.</param>
 internal sealed class TransactionModel(string name, bool isPessimistic, ulong startTs, ulong? commitTs, History history)
@@ -13,7 +14,9 @@ internal sealed class TransactionModel(string name, bool isPessimistic, ulong st
     private readonly HashSet<string> _read = [];
     private readonly HashSet<string> _locked = [];
 
-    /// <summary>The values of the keys that were locked pessimistically before any read. They may be newer than the snapshot.</summary>
+    /// <summary>
+    /// The values of the keys that were locked pessimistically before any read. They may be newer than the snapshot.
+    /// </summary>
     private readonly Dictionary<string, string?> _latest = [];
 
     private readonly Dictionary<

@@ -3,7 +3,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Client.Tests.Transactions;
 
-/// <summary>Tests failures that could commit half of a transaction, commit it twice, or report a wrong outcome to its client.</summary>
+/// <summary>
+/// Tests failures that could commit half of a transaction, commit it twice, or report a wrong outcome to its client.
+/// </summary>
 public class AtomicityTests
 {
     private static readonly Task<IRegionResponse?> _served = Task.FromResult<IRegionResponse?>(null);
@@ -20,8 +22,8 @@ public class AtomicityTests
     private static Task<IRegionResponse?> Never => new TaskCompletionSource<IRegionResponse?>().Task;
 
     /// <summary>
-    /// Key x is only checked. A reader that finds all locks of an async commit considers the transaction committed, so the check must leave
-    /// a lock, too.
+    /// Key x is only checked. A reader that finds all locks of an async commit considers the transaction committed, so
+    /// the check must leave a lock, too.
     /// </summary>
     [Fact]
     public async Task Transaction_with_a_failed_check_is_not_committed_by_a_reader_that_finds_its_locks()
@@ -42,8 +44,9 @@ public class AtomicityTests
     }
 
     /// <summary>
-    /// Another client finds an expired pessimistic lock on a, and a prewritten lock on b. It may remove the pessimistic lock: the
-    /// transaction can still commit if no other transaction writes the key. That must not lead it to roll back the prewritten lock, too.
+    /// Another client finds an expired pessimistic lock on a, and a prewritten lock on b. It may remove the pessimistic
+    /// lock: the transaction can still commit if no other transaction writes the key. That must not lead it to roll
+    /// back the prewritten lock, too.
     /// </summary>
     [Fact]
     public async Task Rollback_of_an_expired_pessimistic_lock_does_not_abort_a_prewritten_transaction()
@@ -96,8 +99,8 @@ public class AtomicityTests
     }
 
     /// <summary>
-    /// After a long absence, a client may find no trace of its commit: the value may have been overwritten and its record
-    /// garbage-collected.
+    /// After a long absence, a client may find no trace of its commit: the value may have been overwritten and its
+    /// record garbage-collected.
     /// </summary>
     [Theory]
     [InlineData(false, typeof(TxnAbortedException))]
@@ -185,7 +188,8 @@ public class AtomicityTests
     }
 
     /// <summary>
-    /// The commit timestamp of a one-phase commit is one above PD's last timestamp, so PD's next timestamp may be equal to it.
+    /// The commit timestamp of a one-phase commit is one above PD's last timestamp, so PD's next timestamp may be equal
+    /// to it.
     /// </summary>
     [Fact]
     public async Task Commit_timestamp_is_above_the_version_that_was_locked()
@@ -210,8 +214,8 @@ public class AtomicityTests
     }
 
     /// <summary>
-    /// A client has read at a timestamp ahead of PD, so one region chooses a commit timestamp above it. The primary's region falls back to
-    /// two phases.
+    /// A client has read at a timestamp ahead of PD, so one region chooses a commit timestamp above it. The primary's
+    /// region falls back to two phases.
     /// </summary>
     [Fact]
     public async Task Keys_are_committed_with_their_primary_when_only_the_primary_falls_back_to_two_phases()
@@ -299,8 +303,8 @@ public class AtomicityTests
     }
 
     /// <summary>
-    /// The TTL of a lock counts from the start timestamp, so here it would have to exceed the maximum that stores accept. The client sends
-    /// the maximum and lets the store decide whether the transaction is too old.
+    /// The TTL of a lock counts from the start timestamp, so here it would have to exceed the maximum that stores
+    /// accept. The client sends the maximum and lets the store decide whether the transaction is too old.
     /// </summary>
     [Fact]
     public async Task Transaction_that_began_two_days_ago_can_commit()

@@ -5,7 +5,8 @@ namespace TiKvActors.Client.Tests.Transactions;
 public class BackgroundWorkTests
 {
     /// <summary>
-    /// Background work expects all errors that a cluster can return. Any other exception is a defect of the client, and is not hidden.
+    /// Background work expects all errors that a cluster can return. Any other exception is a defect of the client, and
+    /// is not hidden.
     /// </summary>
     [Fact]
     public async Task Unexpected_exception_of_background_work_is_rethrown_when_the_client_waits_for_its_end()

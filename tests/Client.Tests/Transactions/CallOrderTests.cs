@@ -263,14 +263,18 @@ public class CallOrderTests
             );
         });
 
-    /// <summary>Waits until delayed requests have arrived. Then key a must have the value, and no lock may be left.</summary>
+    /// <summary>
+    /// Waits until delayed requests have arrived. Then key a must have the value, and no lock may be left.
+    /// </summary>
     private async Task AssertStoredAsync(string value)
     {
         await Task.Delay(TimeSpan.FromSeconds(2), _time);
         Assert.Equal((value, 0), (_cluster.TxnValue("a"), _cluster.LockCount));
     }
 
-    /// <summary>Lets requests of a type arrive after 1 s, even if their caller gives up. Their answers take another 0.2 s.</summary>
+    /// <summary>
+    /// Lets requests of a type arrive after 1 s, even if their caller gives up. Their answers take another 0.2 s.
+    /// </summary>
     private void Delay<TRequest>() =>
         _cluster.OnKv = (address, request, delivery, attempt) =>
         {

@@ -21,8 +21,8 @@ public class LockTests
     }
 
     /// <summary>
-    /// The commit of two keys in two regions sends two prewrites, and then a commit of the primary key if the stores allow only
-    /// two-phase commits.
+    /// The commit of two keys in two regions sends two prewrites, and then a commit of the primary key if the stores
+    /// allow only two-phase commits.
     /// </summary>
     public static TheoryData<bool, int, string> Deaths =>
         new()
@@ -92,8 +92,8 @@ public class LockTests
     }
 
     /// <summary>
-    /// Each transaction has locked a key that the other one needs next. Only the expiry of the locks would end the wait,
-    /// and no time passes here.
+    /// Each transaction has locked a key that the other one needs next. Only the expiry of the locks would end the
+    /// wait, and no time passes here.
     /// </summary>
     [Fact]
     public async Task Commits_of_the_same_keys_do_not_wait_for_each_other()
@@ -191,7 +191,9 @@ public class LockTests
         await holder.LockAsync("x".B(), TimeSpan.Zero);
     }
 
-    /// <summary>In .NET, the negative time span Timeout.InfiniteTimeSpan means no limit. Here, it would mean no waiting.</summary>
+    /// <summary>
+    /// In .NET, the negative time span Timeout.InfiniteTimeSpan means no limit. Here, it would mean no waiting.
+    /// </summary>
     [Fact]
     public async Task Lock_request_refuses_a_negative_wait_time()
     {
@@ -204,7 +206,8 @@ public class LockTests
     }
 
     /// <summary>
-    /// The store does not answer while the request waits for the lock, so the client has no answer yet when its call times out.
+    /// The store does not answer while the request waits for the lock, so the client has no answer yet when its call
+    /// times out.
     /// </summary>
     [Fact]
     public async Task Lock_request_names_the_lock_holder_when_the_call_times_out()
@@ -277,7 +280,8 @@ public class LockTests
     }
 
     /// <summary>
-    /// TiKV tells every transaction that has waited for a lock to try again, whether or not the key was written in the meantime.
+    /// TiKV tells every transaction that has waited for a lock to try again, whether or not the key was written in the
+    /// meantime.
     /// </summary>
     [Fact]
     public async Task Key_that_was_unlocked_without_a_write_causes_no_conflict()
@@ -324,7 +328,9 @@ public class LockTests
         Assert.Equal("first", _time.Run(() => locked).S());
     }
 
-    /// <summary>Otherwise, all transactions that wait for a hot key would have to start again whenever one of them ends.</summary>
+    /// <summary>
+    /// Otherwise, all transactions that wait for a hot key would have to start again whenever one of them ends.
+    /// </summary>
     [Fact]
     public async Task Single_key_is_locked_at_once_even_if_it_changed_since_the_snapshot()
     {
@@ -340,7 +346,8 @@ public class LockTests
     }
 
     /// <summary>
-    /// The leader dies with the lock in its memory, another transaction writes the key, and then a repeated lock request arrives late.
+    /// The leader dies with the lock in its memory, another transaction writes the key, and then a repeated lock
+    /// request arrives late.
     /// </summary>
     [Fact]
     public async Task Lock_of_a_delayed_request_does_not_replace_a_lost_lock()
@@ -402,7 +409,9 @@ public class LockTests
         await Assert.ThrowsAsync<LockTimeoutException>(() => other.LockAsync("a".B(), TimeSpan.Zero));
     }
 
-    /// <summary>The locks of the first attempt are released in the background, which can take longer than the next attempt.</summary>
+    /// <summary>
+    /// The locks of the first attempt are released in the background, which can take longer than the next attempt.
+    /// </summary>
     [Theory]
     [InlineData(1)]
     [InlineData(2)]

@@ -10,7 +10,9 @@ public class TransactionTests
 
     private IEnumerable<T> Sent<T>() => _cluster.KvRequests.Select(r => r.Request).OfType<T>();
 
-    /// <summary>In a cluster of raw keys, regions may start at keys that are not valid encodings of transactional keys.</summary>
+    /// <summary>
+    /// In a cluster of raw keys, regions may start at keys that are not valid encodings of transactional keys.
+    /// </summary>
     [Fact]
     public async Task Cluster_of_raw_keys_is_named_as_the_reason_why_a_transaction_fails()
     {
@@ -73,7 +75,9 @@ public class TransactionTests
         Assert.Equal(expected, string.Join(' ', pairs));
     }
 
-    /// <summary>If all of them were repeated at the same time, they would keep conflicting and leave rollback records.</summary>
+    /// <summary>
+    /// If all of them were repeated at the same time, they would keep conflicting and leave rollback records.
+    /// </summary>
     [Fact]
     public async Task Conflicting_runs_are_repeated_one_at_a_time()
     {

@@ -4,7 +4,9 @@ using System.Net.Sockets;
 
 namespace TiKvActors.Client.Tests.Transport;
 
-/// <summary>Tests clients of a gRPC server: how they connect, and what happens to their calls when the server stops and returns.</summary>
+/// <summary>
+/// Tests clients of a gRPC server: how they connect, and what happens to their calls when the server stops and returns.
+/// </summary>
 public sealed class GrpcClientTests : IAsyncLifetime
 {
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(30);
@@ -130,7 +132,8 @@ public sealed class GrpcClientTests : IAsyncLifetime
     public async Task Compare_and_swap_that_finds_no_connection_is_retried()
     {
         _cluster.Lead(0, 2);
-        // Use long timeouts: if an attempt timed out before the refused connection is reported, the outcome would be undetermined.
+        // Use long timeouts: if an attempt timed out before the refused connection is reported, the outcome would be
+        // undetermined.
         var options = new TikvClientOptions
         {
             AttemptTimeout = TimeSpan.FromSeconds(60),
@@ -140,7 +143,8 @@ public sealed class GrpcClientTests : IAsyncLifetime
         await using var tikv = await TikvClient.ConnectAsync(_node.Address, options);
         var client = tikv.Raw;
         var swap = client.CompareAndSwapAsync(K, null, K);
-        // Wait for three requests to the running node. Between two of them, the client has tried the two nodes that do not run.
+        // Wait for three requests to the running node. Between two of them, the client has tried the two nodes that do
+        // not run.
         await Task.Run(() => SpinWait.SpinUntil(() => swap.IsCompleted || _cluster.KvRequests.Count >= 3, Patience));
         Assert.False(swap.IsCompleted, swap.Exception?.Message);
         Assert.InRange(_cluster.KvRequests.Count, 3, int.MaxValue);

@@ -17,8 +17,8 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Client.Tests.Transport;
 
 /// <summary>
-/// A gRPC server in this process. One port has the services of a store, of PD and for administration. A handler of the test answers every
-/// request. Each request of a batch is answered as soon as its handler returns.
+/// A gRPC server in this process. One port has the services of a store, of PD and for administration. A handler of the
+/// test answers every request. Each request of a batch is answered as soon as its handler returns.
 /// </summary>
 internal sealed class GrpcServer : IAsyncDisposable
 {

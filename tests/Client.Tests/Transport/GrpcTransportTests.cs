@@ -14,12 +14,14 @@ namespace TiKvActors.Client.Tests.Transport;
 public sealed class GrpcTransportTests : IAsyncLifetime
 {
     /// <summary>
-    /// How long a test waits before it fails, as long as <see cref="Eventually"/> does. Only a call that hangs takes so long.
+    /// How long a test waits before it fails, as long as <see cref="Eventually"/> does. Only a call that hangs takes so
+    /// long.
     /// </summary>
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
 
     /// <summary>
-    /// The server shares its threads with other tests, so it may be silent for a while. Tests of silence have options of their own.
+    /// The server shares its threads with other tests, so it may be silent for a while. Tests of silence have options
+    /// of their own.
     /// </summary>
     private static readonly TikvClientOptions _options = new() { SilenceTimeout = _patience };
 
@@ -152,7 +154,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         Assert.All(deliveries, delivery => Assert.True(delivery.MayHaveArrived()));
     }
 
-    /// <summary>The listener behaves like a paused process: the kernel accepts connections, but nothing answers.</summary>
+    /// <summary>
+    /// The listener behaves like a paused process: the kernel accepts connections, but nothing answers.
+    /// </summary>
     [Fact]
     public async Task Node_that_does_not_answer_pings_is_reported_as_unreachable()
     {
@@ -298,7 +302,9 @@ public sealed class GrpcTransportTests : IAsyncLifetime
         Assert.True(delivery.MayHaveArrived());
     }
 
-    /// <summary>Holds all gets of a key until the test releases them. If the key is null, holds all compare-and-swaps instead.</summary>
+    /// <summary>
+    /// Holds all gets of a key until the test releases them. If the key is null, holds all compare-and-swaps instead.
+    /// </summary>
     private (TaskCompletionSource Arrived, TaskCompletionSource Released) Hold(string? key)
     {
         var arrived = new TaskCompletionSource();

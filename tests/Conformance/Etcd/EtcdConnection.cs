@@ -7,7 +7,9 @@ using TiKvActors.Protocol.Mvccpb;
 
 namespace TiKvActors.Conformance.Etcd;
 
-/// <summary>Calls a server of etcd's API, and removes from the answers what may differ between two correct servers.</summary>
+/// <summary>
+/// Calls a server of etcd's API, and removes from the answers what may differ between two correct servers.
+/// </summary>
 internal sealed class EtcdConnection : IDisposable
 {
     private readonly GrpcChannel _channel;

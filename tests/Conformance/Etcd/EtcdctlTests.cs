@@ -28,7 +28,8 @@ public sealed class EtcdctlTests
             (await new PD.PDClient(channel).GetMembersAsync(new GetMembersRequest())).Leader.ClientUrls[0]
         ).Authority;
 
-        // So much data makes the next PD recover from a snapshot in several parts. It also compacts the history, so it comes first.
+        // So much data makes the next PD recover from a snapshot in several parts. It also compacts the history, so it
+        // comes first.
         var large = new PutRequest
         {
             Key = ByteString.CopyFromUtf8("large"),

@@ -6,7 +6,9 @@ namespace TiKvActors.Conformance.Tidb;
 /// <summary>What a statement has returned.</summary>
 /// <param name="Error">The code of its error, or 0.</param>
 /// <param name="Rows">The sorted rows as text, or the error's message.</param>
-/// <param name="Warnings">The codes of its warnings. Their number depends on how often an expression is evaluated.</param>
+/// <param name="Warnings">
+/// The codes of its warnings. Their number depends on how often an expression is evaluated.
+/// </param>
 internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warnings)
 {
     public static async Task<Answer> OfAsync(MySqlConnection connection, string sql)
@@ -47,7 +49,9 @@ internal sealed record Answer(int Error, List<string> Rows, SortedSet<int> Warni
     public string Beside(Answer other) =>
         $"error {Error}, warnings [{string.Join(' ', Warnings)}], {Rows.Count} rows: {string.Join("; ", Rows.Except(other.Rows).Take(3))}";
 
-    /// <summary>TiDB passes on only some codes from a store, and reports the others as 1105. Those are recognized by their text.</summary>
+    /// <summary>
+    /// TiDB passes on only some codes from a store, and reports the others as 1105. Those are recognized by their text.
+    /// </summary>
     private static int CodeOf(MySqlException e) =>
         e.Number switch
         {

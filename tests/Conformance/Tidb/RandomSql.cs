@@ -3,8 +3,9 @@ using System.Text.RegularExpressions;
 namespace TiKvActors.Conformance.Tidb;
 
 /// <summary>
-/// Generates a table with awkward values, and queries of it. In the templates, a letter in braces stands for an expression: i integer,
-/// r real, d decimal, n any number, s string, t date, u duration, j JSON, b condition, x anything. All {=} in a template have one kind.
+/// Generates a table with awkward values, and queries of it. In the templates, a letter in braces stands for an
+/// expression: i integer, r real, d decimal, n any number, s string, t date, u duration, j JSON, b condition, x
+/// anything. All {=} in a template have one kind.
 /// </summary>
 internal sealed partial class RandomSql
 {
@@ -108,7 +109,9 @@ internal sealed partial class RandomSql
 
     public string AllColumns => string.Join(", ", _columns.Select(column => Bytes(column.Name)));
 
-    /// <summary>Returns statements that create the table. Its rows are numbered in the columns id and n, and n has no index.</summary>
+    /// <summary>
+    /// Returns statements that create the table. Its rows are numbered in the columns id and n, and n has no index.
+    /// </summary>
     public IEnumerable<string> Create()
     {
         var key = Pick(["UNIQUE (id)", "PRIMARY KEY (id)", "PRIMARY KEY (k, id) CLUSTERED, UNIQUE (id)"]);
@@ -173,7 +176,9 @@ internal sealed partial class RandomSql
 
     private string Indexable() => Pick(_columns.FindAll(column => column.Type is not ("JSON" or "TEXT"))).Name;
 
-    /// <summary>Sums of doubles have no negative terms, which could cancel out all digits that don't depend on the order.</summary>
+    /// <summary>
+    /// Sums of doubles have no negative terms, which could cancel out all digits that don't depend on the order.
+    /// </summary>
     private string Sum(string function) =>
         _random.Next(3) switch
         {

@@ -3,7 +3,9 @@ using TiKvActors.Host.Tests;
 
 namespace TiKvActors.Conformance.Tidb;
 
-/// <summary>A playground of one store with the TiDB that <c>TIDB_SERVER</c> names. Clients reach the store through a wiretap.</summary>
+/// <summary>
+/// A playground of one store with the TiDB that <c>TIDB_SERVER</c> names. Clients reach the store through a wiretap.
+/// </summary>
 public sealed class TidbServer : IAsyncLifetime
 {
     private readonly int _offset = PlaygroundProcess.FreePortOffset();
@@ -11,7 +13,9 @@ public sealed class TidbServer : IAsyncLifetime
 
     public static string? Program => Environment.GetEnvironmentVariable("TIDB_SERVER");
 
-    /// <summary>The port of a TiDB that is already running, and is used instead. Its requests can't be recorded.</summary>
+    /// <summary>
+    /// The port of a TiDB that is already running, and is used instead. Its requests can't be recorded.
+    /// </summary>
     private static int? RunningPort =>
         int.TryParse(Environment.GetEnvironmentVariable("TIDB_PORT"), out var port) ? port : null;
 

@@ -9,7 +9,9 @@ using Xunit.Abstractions;
 
 namespace TiKvActors.Conformance.Tidb;
 
-/// <summary>Tests the coprocessor with a real TiDB, whose own evaluation is the oracle. See docs/internals/testing.md.</summary>
+/// <summary>
+/// Tests the coprocessor with a real TiDB, whose own evaluation is the oracle. See docs/internals/testing.md.
+/// </summary>
 [Trait("Tier", "Full")]
 public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClassFixture<TidbServer>
 {
@@ -157,7 +159,9 @@ public sealed class TidbTests(TidbServer tidb, ITestOutputHelper print) : IClass
         return false;
     }
 
-    /// <summary>Opens the connection again if TiDB has ended it, as it does after a panic in its own evaluation.</summary>
+    /// <summary>
+    /// Opens the connection again if TiDB has ended it, as it does after a panic in its own evaluation.
+    /// </summary>
     private static async Task<Answer> AskAsync(MySqlConnection sql, string settings, string query)
     {
         var answer = await Answer.OfAsync(sql, query);

@@ -78,7 +78,9 @@ internal sealed class Wiretap : IDisposable
         );
     }
 
-    /// <summary>Passes HTTP/2 on frame by frame. A small gRPC message is one frame, and larger ones are not noted.</summary>
+    /// <summary>
+    /// Passes HTTP/2 on frame by frame. A small gRPC message is one frame, and larger ones are not noted.
+    /// </summary>
     private async Task ListenAsync(Stream client, Stream store)
     {
         const int PrefaceBytes = 24,

@@ -9,7 +9,9 @@ using static TiKvActors.Host.Tests.Access.SecuredCluster;
 
 namespace TiKvActors.Host.Tests.Access;
 
-/// <summary>Goes through all calls of all services, and through all keys of their requests, so that none is forgotten.</summary>
+/// <summary>
+/// Goes through all calls of all services, and through all keys of their requests, so that none is forgotten.
+/// </summary>
 [Collection(nameof(SecuredCluster))]
 public sealed class ClassificationTests(SecuredCluster cluster)
 {
@@ -163,7 +165,9 @@ public sealed class ClassificationTests(SecuredCluster cluster)
         ];
     }
 
-    /// <summary>Makes a call of any kind as a stream, which is the same on the wire. Returns the first response or the error.</summary>
+    /// <summary>
+    /// Makes a call of any kind as a stream, which is the same on the wire. Returns the first response or the error.
+    /// </summary>
     private static async Task<string> CallAsync(CallInvoker invoker, MethodDescriptor method, IMessage request)
     {
         var marshaller = Marshallers.Create(

@@ -11,8 +11,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Host.Tests.Access;
 
 /// <summary>
-/// A playground with access control. The users shop and blog may write to the keyspaces of their names, reader may read shop, monitor and
-/// admin have the grants of their names, and all others have none.
+/// A playground with access control. The users shop and blog may write to the keyspaces of their names, reader may read
+/// shop, monitor and admin have the grants of their names, and all others have none.
 /// </summary>
 public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
 {

@@ -20,7 +20,9 @@ using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Host.Tests.Applications;
 
-/// <summary>Tests an application of Akka.Hosting that has a cluster, serializers and a journal of its own, and embeds a node.</summary>
+/// <summary>
+/// Tests an application of Akka.Hosting that has a cluster, serializers and a journal of its own, and embeds a node.
+/// </summary>
 [Trait("Tier", "Full")]
 public sealed class AkkaApplicationTests : IDisposable
 {

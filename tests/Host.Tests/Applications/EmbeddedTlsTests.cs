@@ -28,7 +28,9 @@ public sealed class EmbeddedTlsTests : IDisposable
         _files.Dispose();
     }
 
-    /// <summary>The ports for clients listen on 127.0.0.1 in both cases, and the certificate names only the host.</summary>
+    /// <summary>
+    /// The ports for clients listen on 127.0.0.1 in both cases, and the certificate names only the host.
+    /// </summary>
     [Theory]
     [InlineData("127.0.0.1")]
     [InlineData("localhost")]
@@ -63,7 +65,9 @@ public sealed class EmbeddedTlsTests : IDisposable
         await host.StopAsync();
     }
 
-    /// <summary>The second member has no store, so its messages to the entity and its requests to the store cross the network.</summary>
+    /// <summary>
+    /// The second member has no store, so its messages to the entity and its requests to the store cross the network.
+    /// </summary>
     [Fact]
     public async Task Members_exchange_Hyperion_messages_with_an_entity()
     {
@@ -163,7 +167,9 @@ public sealed class EmbeddedTlsTests : IDisposable
             """;
     }
 
-    /// <summary>Writes a certificate and its key. Whoever has signed it, its owner trusts the cluster's authority.</summary>
+    /// <summary>
+    /// Writes a certificate and its key. Whoever has signed it, its owner trusts the cluster's authority.
+    /// </summary>
     private TikvTlsOptions Issue(CertificateAuthority signer, string name, params string[] hosts)
     {
         using var certificate = signer.Certificate(name, hosts);

@@ -4,7 +4,9 @@ using TiKvActors.Host.Commands;
 
 namespace TiKvActors.Host.Tests.Backups;
 
-/// <summary>A playground and its clients. <see cref="SharedPlayground"/> won't do, because its tests know all of its keyspaces.</summary>
+/// <summary>
+/// A playground and its clients. <see cref="SharedPlayground"/> won't do, because its tests know all of its keyspaces.
+/// </summary>
 public sealed class BackupCluster : IAsyncLifetime, IAsyncDisposable
 {
     private readonly List<TikvClient> _clients = [];

@@ -11,14 +11,18 @@ namespace TiKvActors.Host.Tests.Backups;
 /// <summary>Gives each test a location, some rows, and ways to get between the steps of a job.</summary>
 public abstract class BackupTestBase : IDisposable
 {
-    /// <summary>At this rate a page has 4 KiB, so <see cref="Rows"/> take several pages, and yet only a tenth of a second.</summary>
+    /// <summary>
+    /// At this rate a page has 4 KiB, so <see cref="Rows"/> take several pages, and yet only a tenth of a second.
+    /// </summary>
     protected const long SmallPages = 256 << 10;
 
     private readonly TemporaryDirectory _folder = new();
 
     protected BackupTestBase() => Location = BackupLocation.Open(_folder.File("backups"));
 
-    /// <summary>Rows with short and long values, which transactions store differently. The golden backups have them, too.</summary>
+    /// <summary>
+    /// Rows with short and long values, which transactions store differently. The golden backups have them, too.
+    /// </summary>
     protected static IReadOnlyList<(string Key, string Value)> Rows { get; } =
     [.. Enumerable.Range(0, 200).Select(i => ($"k{i:000}", $"value {i}".PadRight(i % 2 * 300, '.')))];
 
@@ -124,7 +128,9 @@ public abstract class BackupTestBase : IDisposable
         );
     }
 
-    /// <summary>Acts as a client that deletes its primary key and puts "left" into another key, but dies before it commits that.</summary>
+    /// <summary>
+    /// Acts as a client that deletes its primary key and puts "left" into another key, but dies before it commits that.
+    /// </summary>
     protected static async Task AbandonAsync(
         TikvClient client,
         ByteString primary,

@@ -72,7 +72,9 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
         await cluster.RunAsync(3, ["backup", "show", .. backup]);
     }
 
-    /// <summary>With <c>TKV_WRITE_GOLDEN=1</c>, writes the backups that don't exist yet. The others must never change.</summary>
+    /// <summary>
+    /// With <c>TKV_WRITE_GOLDEN=1</c>, writes the backups that don't exist yet. The others must never change.
+    /// </summary>
     [Theory]
     [InlineData("v1-plain")]
     [InlineData("v1-encrypted")]
@@ -208,7 +210,8 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
             }
         );
 
-        // If the follower is slow to answer after the split, the backup reads the whole region again from another store.
+        // If the follower is slow to answer after the split, the backup reads the whole region again from another
+        // store.
         Assert.Contains(backup.Keys, new long[] { Rows.Count, 0 });
         Assert.Empty(await ScanAsync(client.Raw));
     }

@@ -155,7 +155,9 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         return await ScanTransactionalAsync(client);
     }
 
-    /// <summary>Runs a command so slowly that it would take minutes, and kills it once it has recorded some progress.</summary>
+    /// <summary>
+    /// Runs a command so slowly that it would take minutes, and kills it once it has recorded some progress.
+    /// </summary>
     private static async Task KillAsync(string arguments, ServerCluster cluster, Func<Task<bool>> hasProgress)
     {
         await using var command = new TkvProcess($"{arguments} --rate 2KiB --endpoint {cluster.Endpoints}");

@@ -146,7 +146,9 @@ public sealed class FailedJobTests(BackupCluster cluster) : BackupTestBase
         );
     }
 
-    /// <summary>Leaves an import as an unsafe recovery can: PD has its progress, and the regions lack its rows.</summary>
+    /// <summary>
+    /// Leaves an import as an unsafe recovery can: PD has its progress, and the regions lack its rows.
+    /// </summary>
     private static async Task ClaimProgressAsync(TikvClient client, ImportState state)
     {
         var claim = new AdvanceImportRequest

@@ -77,7 +77,9 @@ public sealed class ImportTests(BackupCluster cluster) : BackupTestBase
             ).Message;
     }
 
-    /// <summary>The abort deletes the record of the primary key, which is the only proof that the transaction has committed.</summary>
+    /// <summary>
+    /// The abort deletes the record of the primary key, which is the only proof that the transaction has committed.
+    /// </summary>
     [Fact]
     public async Task Abort_stops_a_running_load_and_spares_a_transaction_whose_primary_key_is_in_the_range()
     {

@@ -65,7 +65,9 @@ public sealed class UnfinishedImportTests(BackupCluster cluster) : BackupTestBas
         Assert.Equal(Rows.Skip(1), await RestoreAsync(source, name, ulong.MaxValue, "without-rows"));
     }
 
-    /// <param name="isLogFirst">If true, the log sees nothing of the import until it has ended. Otherwise it begins during it.</param>
+    /// <param name="isLogFirst">
+    /// If true, the log sees nothing of the import until it has ended. Otherwise it begins during it.
+    /// </param>
     [Theory]
     [Trait("Tier", "Full")]
     [InlineData(true, true)]

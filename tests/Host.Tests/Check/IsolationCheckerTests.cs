@@ -3,9 +3,9 @@ using TiKvActors.Stress.Check;
 namespace TiKvActors.Host.Tests.Check;
 
 /// <summary>
-/// Tests the checker with a history for each anomaly, and with correct histories. Each string describes a transaction: its name (with ? if
-/// its outcome is unknown, with - if it was rolled back), what it read (<c>x=1</c>; <c>x!1</c> if it also locked the key; <c>x=1,2</c> for
-/// a list), and what it wrote or appended (<c>x+3</c>).
+/// Tests the checker with a history for each anomaly, and with correct histories. Each string describes a transaction:
+/// its name (with ? if its outcome is unknown, with - if it was rolled back), what it read (<c>x=1</c>; <c>x!1</c> if
+/// it also locked the key; <c>x=1,2</c> for a list), and what it wrote or appended (<c>x+3</c>).
 /// </summary>
 public class IsolationCheckerTests
 {

@@ -3,8 +3,8 @@ using TiKvActors.Stress.Check;
 namespace TiKvActors.Host.Tests.Check;
 
 /// <summary>
-/// Generates histories of a simulated register. Each operation takes effect at one moment, the operations of different clients overlap at
-/// random, and some responses are lost.
+/// Generates histories of a simulated register. Each operation takes effect at one moment, the operations of different
+/// clients overlap at random, and some responses are lost.
 /// </summary>
 internal sealed class RandomRegister(int seed)
 {
@@ -92,8 +92,8 @@ internal sealed class RandomRegister(int seed)
             });
         }
 
-        // A swap whose response was lost states the value that it expected. If it took effect, this is the value that it found; otherwise
-        // it is a value that was never written.
+        // A swap whose response was lost states the value that it expected. If it took effect, this is the value that
+        // it found; otherwise it is a value that was never written.
         _operations.Add(() =>
             isCertain && !swapped
                 ? RegisterOperation.Read(found, invoked, completed, name)

@@ -22,7 +22,8 @@ public class RegisterCheckerTests
                 var reads = history.FindAll(o => o.Action == RegisterAction.Read);
                 foreach (var read in reads.OrderBy(_ => random.Next()))
                 {
-                    // Find an outdated value: after its write had completed, another certain write began, which completed before the read began.
+                    // Find an outdated value: after its write had completed, another certain write began, which
+                    // completed before the read began.
                     var later = history.Find(w =>
                         w is { Action: RegisterAction.Write, IsCertain: true, Value: not null }
                         && w.Completed < read.Invoked
@@ -110,7 +111,8 @@ public class RegisterCheckerTests
     }
 
     /// <summary>
-    /// Compares the checker with a search that follows the definition: it tries every subset of the uncertain operations in every order.
+    /// Compares the checker with a search that follows the definition: it tries every subset of the uncertain
+    /// operations in every order.
     /// </summary>
     [Fact]
     public void Checker_agrees_with_an_exhaustive_search_on_small_histories()

@@ -5,7 +5,9 @@ using TiKvActors.Stress.Check;
 
 namespace TiKvActors.Host.Tests.Check;
 
-/// <summary>Tests the relays in front of the stores of <c>tkv bench check</c>. This process is both the client and the store.</summary>
+/// <summary>
+/// Tests the relays in front of the stores of <c>tkv bench check</c>. This process is both the client and the store.
+/// </summary>
 public sealed class StoreRelayTests : IAsyncLifetime
 {
     private static readonly Party _client = Party.Client(1),
@@ -30,7 +32,8 @@ public sealed class StoreRelayTests : IAsyncLifetime
         await dialling.SendAsync(new byte[] { 1 });
         await accepted.SendAsync(new byte[] { 2 });
         Assert.Equal(2, await ReadAsync(dialling));
-        // Without the cut, the first byte would be here by now: the byte that was sent later in the other direction has arrived.
+        // Without the cut, the first byte would be here by now: the byte that was sent later in the other direction has
+        // arrived.
         Assert.Equal(0, accepted.Available);
         _network.End(cut);
         Assert.Equal(1, await ReadAsync(accepted));
@@ -101,7 +104,8 @@ public sealed class StoreRelayTests : IAsyncLifetime
     }
 
     /// <summary>
-    /// Returns the client, because only the client opens connections in these tests. Both ends of each connection belong to this process.
+    /// Returns the client, because only the client opens connections in these tests. Both ends of each connection
+    /// belong to this process.
     /// </summary>
     private Task<Party?> OwnerOf(Socket accepted)
     {
@@ -123,7 +127,9 @@ public sealed class StoreRelayTests : IAsyncLifetime
         return socket;
     }
 
-    /// <returns>The byte that was received; -1 if the connection has ended, perhaps even while it was being opened.</returns>
+    /// <returns>
+    /// The byte that was received; -1 if the connection has ended, perhaps even while it was being opened.
+    /// </returns>
     private async Task<int> DialAndReadAsync()
     {
         try

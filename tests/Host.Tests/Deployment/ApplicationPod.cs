@@ -1,6 +1,8 @@
 namespace TiKvActors.Host.Tests.Deployment;
 
-/// <summary>A client in a pod of its own, which commits one key after the other. It ends at the first transaction that fails.</summary>
+/// <summary>
+/// A client in a pod of its own, which commits one key after the other. It ends at the first transaction that fails.
+/// </summary>
 internal sealed class ApplicationPod : IAsyncDisposable
 {
     private static readonly TimeSpan _pace = TimeSpan.FromMilliseconds(100);

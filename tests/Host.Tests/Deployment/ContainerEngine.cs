@@ -23,14 +23,18 @@ internal sealed record ContainerSpec(
 internal sealed record Container(ContainerSpec Spec, TkvProcess Process);
 
 /// <summary>
-/// Runs this build as a container engine runs the <see cref="Image"/>: with its own network address, with a read-only root directory, and
-/// without privileges. .NET is told the memory limit, and the peak of the resident memory is checked against it; no cgroup enforces it.
+/// Runs this build as a container engine runs the <see cref="Image"/>: with its own network address, with a read-only
+/// root directory, and without privileges. .NET is told the memory limit, and the peak of the resident memory is
+/// checked against it; no cgroup enforces it.
 /// </summary>
 internal sealed class ContainerEngine : IAsyncDisposable
 {
     private const int Hosts = 8;
 
-    /// <summary>Takes the new root, the user, pairs of a directory and its mount point, <c>--</c>, the variables and the command.</summary>
+    /// <summary>
+    /// Takes the new root, the user, pairs of a directory and its mount point, <c>--</c>, the variables and the
+    /// command.
+    /// </summary>
     private const string Script = """
         set -e
         root=$1 user=$2; shift 2
@@ -66,7 +70,9 @@ internal sealed class ContainerEngine : IAsyncDisposable
         WriteNames();
     }
 
-    /// <summary>Takes a free host: the given one, or else the one whose address has been unused for the longest time.</summary>
+    /// <summary>
+    /// Takes a free host: the given one, or else the one whose address has been unused for the longest time.
+    /// </summary>
     public int TakeHost(int? wanted = null)
     {
         lock (_gate)
@@ -100,7 +106,9 @@ internal sealed class ContainerEngine : IAsyncDisposable
         return path;
     }
 
-    /// <summary>Starts a node. Until the node has noticed it, its name is missing or still has its earlier address.</summary>
+    /// <summary>
+    /// Starts a node. Until the node has noticed it, its name is missing or still has its earlier address.
+    /// </summary>
     public async Task<Container> StartAsync(ContainerSpec spec, IEnumerable<string> arguments)
     {
         var container = Launch(spec, [.. Image.Entrypoint, .. arguments]);
@@ -169,7 +177,9 @@ internal sealed class ContainerEngine : IAsyncDisposable
         Assert.Contains(text, process.Output);
     }
 
-    /// <summary>Kills the containers, and prints the last lines of their output. xUnit shows them if the test fails.</summary>
+    /// <summary>
+    /// Kills the containers, and prints the last lines of their output. xUnit shows them if the test fails.
+    /// </summary>
     public async ValueTask DisposeAsync()
     {
         await Task.WhenAll(_containers.Select(c => c.Process.DisposeAsync().AsTask()));

@@ -3,7 +3,9 @@ using System.Xml.Linq;
 
 namespace TiKvActors.Host.Tests.Deployment;
 
-/// <summary>Checks what <see cref="KubernetesTests"/> can't run: the rest of the chart, the unit for systemd, and the workflows.</summary>
+/// <summary>
+/// Checks what <see cref="KubernetesTests"/> can't run: the rest of the chart, the unit for systemd, and the workflows.
+/// </summary>
 [Trait("Tier", "Full")]
 public sealed class DeploymentFileTests
 {

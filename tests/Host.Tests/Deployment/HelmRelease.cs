@@ -7,7 +7,9 @@ using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests.Deployment;
 
-/// <summary>Renders the chart with helm, and does with the result what Kubernetes' StatefulSet controller and kubelets would do.</summary>
+/// <summary>
+/// Renders the chart with helm, and does with the result what Kubernetes' StatefulSet controller and kubelets would do.
+/// </summary>
 internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDisposable
 {
     public const string Chart = "deploy/helm/tikvactors";
@@ -64,7 +66,9 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
         _objects = await RenderAsync(_values);
     }
 
-    /// <summary>Installs the chart or changes values. Adds, removes and replaces pods, and waits until the new ones are ready.</summary>
+    /// <summary>
+    /// Installs the chart or changes values. Adds, removes and replaces pods, and waits until the new ones are ready.
+    /// </summary>
     public async Task UpgradeAsync(params string[] values)
     {
         await ChangeValuesAsync(values);
@@ -85,7 +89,9 @@ internal sealed partial class HelmRelease(ITestOutputHelper print) : IAsyncDispo
     /// <param name="freeHost">The host whose address the pod gets; null for the next one.</param>
     public Task CreateAsync(int pod, int? freeHost = null) => StartAsync(pod, Template, Engine.TakeHost(freeHost));
 
-    /// <summary>Stops a pod's container and starts it again. The pod keeps its template, but sees the current ConfigMap.</summary>
+    /// <summary>
+    /// Stops a pod's container and starts it again. The pod keeps its template, but sees the current ConfigMap.
+    /// </summary>
     public async Task RestartContainerAsync(int pod)
     {
         var template = _pods[pod].Template;

@@ -3,7 +3,9 @@ using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests.Deployment;
 
-/// <summary>Follows the procedures of docs/operating/kubernetes.md with the chart's pods, which have TLS and 1 GiB of memory.</summary>
+/// <summary>
+/// Follows the procedures of docs/operating/kubernetes.md with the chart's pods, which have TLS and 1 GiB of memory.
+/// </summary>
 [Trait("Tier", "Full")]
 public sealed class KubernetesTests(ITestOutputHelper print)
 {
@@ -117,7 +119,8 @@ public sealed class KubernetesTests(ITestOutputHelper print)
             await application.EndAsync(pod: 2);
         }
 
-        // The whole cluster is deleted, and one pod is gone already. The wait is longer than the 30 s that a stop may take otherwise.
+        // The whole cluster is deleted, and one pod is gone already. The wait is longer than the 30 s that a stop may
+        // take otherwise.
         await release.UpgradeAsync("replicas=0");
         Assert.Contains(remaining, pod => pod.Process.Output.Contains("--stop-wait is over"));
 

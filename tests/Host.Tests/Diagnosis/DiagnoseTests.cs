@@ -10,7 +10,9 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Host.Tests.Diagnosis;
 
-/// <summary>Tests the report of a cluster, <c>tkv ctl diagnose</c>, <c>tkv ctl top</c> and the demo, as a user runs them.</summary>
+/// <summary>
+/// Tests the report of a cluster, <c>tkv ctl diagnose</c>, <c>tkv ctl top</c> and the demo, as a user runs them.
+/// </summary>
 [Trait("Tier", "Full")]
 public class DiagnoseTests
 {

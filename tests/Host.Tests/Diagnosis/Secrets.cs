@@ -6,7 +6,9 @@ namespace TiKvActors.Host.Tests.Diagnosis;
 /// <summary>Searches a bundle for a distinctive key.</summary>
 internal static class Secrets
 {
-    /// <summary>A key whose every part is distinctive. Its memcomparable form keeps at least eight adjacent bytes together.</summary>
+    /// <summary>
+    /// A key whose every part is distinctive. Its memcomparable form keeps at least eight adjacent bytes together.
+    /// </summary>
     public const string Key = "QZXJVKWQJZXQVJKZ";
 
     /// <summary>Returns the text of each file in a bundle, by its name.</summary>
@@ -23,7 +25,9 @@ internal static class Secrets
         );
     }
 
-    /// <summary>Asserts that no six bytes of the key occur plainly, in hexadecimal or in base64, at whichever offset they begin.</summary>
+    /// <summary>
+    /// Asserts that no six bytes of the key occur plainly, in hexadecimal or in base64, at whichever offset they begin.
+    /// </summary>
     public static void AreAbsentFrom(Dictionary<string, string> files)
     {
         var forms = Enumerable

@@ -5,7 +5,9 @@ using TiKvActors.Host.Tests.Backups;
 
 namespace TiKvActors.Host.Tests.Examples;
 
-/// <summary>Runs the examples of the pages about backups. A folder stands for their bucket; SeaweedTests covers S3.</summary>
+/// <summary>
+/// Runs the examples of the pages about backups. A folder stands for their bucket; SeaweedTests covers S3.
+/// </summary>
 [Trait("Tier", "Full")]
 public sealed class BackupExampleTests : IAsyncLifetime
 {

@@ -3,8 +3,9 @@ using System.Text.RegularExpressions;
 namespace TiKvActors.Host.Tests.Examples;
 
 /// <summary>
-/// Checks that a test runs each block of code in the pages for users. The test has the block's text between a line <c>// begin</c> and a
-/// line <c>// end</c>. Only the white space and the stand-ins may differ, and the block's using directives are at the top of the file.
+/// Checks that a test runs each block of code in the pages for users. The test has the block's text between a line
+/// <c>// begin</c> and a line <c>// end</c>. Only the white space and the stand-ins may differ, and the block's using
+/// directives are at the top of the file.
 /// </summary>
 public sealed partial class CodeBlockTests
 {

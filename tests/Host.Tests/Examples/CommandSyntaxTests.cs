@@ -15,7 +15,9 @@ public sealed partial class CommandSyntaxTests
     [Fact]
     public void Commands_in_blocks_are_complete_and_valid() => AssertValid(page => page.Lines, isComplete: true);
 
-    /// <summary>A sentence may name a command without its arguments, and one of <c>ctl</c> or <c>backup</c> without the program.</summary>
+    /// <summary>
+    /// A sentence may name a command without its arguments, and one of <c>ctl</c> or <c>backup</c> without the program.
+    /// </summary>
     [Fact]
     public void Commands_in_sentences_exist_and_have_their_options() =>
         AssertValid(
@@ -48,7 +50,9 @@ public sealed partial class CommandSyntaxTests
         Assert.True(errors.Length == 0, errors);
     }
 
-    /// <summary>Returns the arguments of each command in a line. A placeholder becomes 1, and <c>a|b</c> makes two commands.</summary>
+    /// <summary>
+    /// Returns the arguments of each command in a line. A placeholder becomes 1, and <c>a|b</c> makes two commands.
+    /// </summary>
     private static IEnumerable<string[]> CommandsIn(string line) =>
         from Match command in Invocation().Matches(line)
         let text = Placeholder().Replace(Optional().Replace(command.Groups[1].Value, ""), "1")
@@ -90,7 +94,9 @@ public sealed partial class CommandSyntaxTests
             );
     }
 
-    /// <summary>Matches the program where a command begins, and its arguments up to a comment, a pipe or a redirection.</summary>
+    /// <summary>
+    /// Matches the program where a command begins, and its arguments up to a comment, a pipe or a redirection.
+    /// </summary>
     [GeneratedRegex(@"(?<=^|\| |exec \S+ |-- )(?:\./)?tkv (.+?)(?= [#|>]|$)")]
     private static partial Regex Invocation();
 

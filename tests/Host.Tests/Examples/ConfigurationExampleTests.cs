@@ -16,7 +16,9 @@ using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Host.Tests.Examples;
 
-/// <summary>Reads the settings that docs/start/dotnet.md and docs/start/applications.md show. No cluster runs.</summary>
+/// <summary>
+/// Reads the settings that docs/start/dotnet.md and docs/start/applications.md show. No cluster runs.
+/// </summary>
 public sealed class ConfigurationExampleTests : IDisposable
 {
     private readonly TemporaryDirectory _directory = new();

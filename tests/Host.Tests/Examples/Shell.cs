@@ -3,7 +3,9 @@ using System.Text.RegularExpressions;
 
 namespace TiKvActors.Host.Tests.Examples;
 
-/// <summary>A reader's terminal: runs the lines of a page with bash, in a temporary directory in which <c>./tkv</c> works.</summary>
+/// <summary>
+/// A reader's terminal: runs the lines of a page with bash, in a temporary directory in which <c>./tkv</c> works.
+/// </summary>
 internal sealed partial class Shell : IDisposable
 {
     private readonly TemporaryDirectory _directory = new();

@@ -3,7 +3,9 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Host.Tests.Metrics;
 
-/// <summary>Checks the metrics that the dashboard, the alerts and the docs name against those of running nodes.</summary>
+/// <summary>
+/// Checks the metrics that the dashboard, the alerts and the docs name against those of running nodes.
+/// </summary>
 [Collection(nameof(SharedPlayground))]
 public partial class MetricNameTests(SharedPlayground cluster)
 {

@@ -5,7 +5,9 @@ namespace TiKvActors.Host.Tests.Metrics;
 /// <summary>Makes a playground do everything that some metric needs before it appears.</summary>
 internal static class MixedLoad
 {
-    /// <summary>Adds a backup schedule and a paused feed, writes and reads, runs into a deadlock, and lets PD transfer a leader.</summary>
+    /// <summary>
+    /// Adds a backup schedule and a paused feed, writes and reads, runs into a deadlock, and lets PD transfer a leader.
+    /// </summary>
     public static async Task RunAsync(TikvClient client)
     {
         await client.BackupSchedules.AddAsync(

@@ -50,7 +50,9 @@ public sealed class AddressTests : IDisposable
         Assert.Equal(0, await first.ExitAsync());
     }
 
-    /// <summary>The PD node's name first doesn't exist, then has another machine's address, and then only an IPv6 address.</summary>
+    /// <summary>
+    /// The PD node's name first doesn't exist, then has another machine's address, and then only an IPv6 address.
+    /// </summary>
     [NetworkFact]
     public async Task Nodes_wait_for_their_names_and_use_names_with_only_IPv6_addresses()
     {
@@ -71,7 +73,9 @@ public sealed class AddressTests : IDisposable
         Assert.Equal(HttpStatusCode.OK, ready.StatusCode);
     }
 
-    /// <summary>A name that doesn't resolve can't be reached from other machines, but that must not count once it does.</summary>
+    /// <summary>
+    /// A name that doesn't resolve can't be reached from other machines, but that must not count once it does.
+    /// </summary>
     [NetworkFact]
     public async Task Port_whose_name_resolves_late_still_needs_TLS()
     {
@@ -89,7 +93,9 @@ public sealed class AddressTests : IDisposable
     private string Server(int node) =>
         $"server --port-offset {_offset + node} --data \"{_directory.File($"node-{node}")}\"";
 
-    /// <summary>Overwrites the mounted file in one write. If it were truncated first, a starting node could find no names.</summary>
+    /// <summary>
+    /// Overwrites the mounted file in one write. If it were truncated first, a starting node could find no names.
+    /// </summary>
     private async Task WriteHostsAsync(string lines)
     {
         using var file = File.OpenHandle(
@@ -105,7 +111,9 @@ public sealed class AddressTests : IDisposable
         );
     }
 
-    /// <summary>Runs a command in a mount namespace in which the test's file replaces /etc/hosts, and no name server is asked.</summary>
+    /// <summary>
+    /// Runs a command in a mount namespace in which the test's file replaces /etc/hosts, and no name server is asked.
+    /// </summary>
     private TkvProcess WithHosts(string arguments)
     {
         var hosts = _directory.File("hosts");

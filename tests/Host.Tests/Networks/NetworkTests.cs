@@ -10,8 +10,8 @@ using Way = TiKvActors.Host.Tests.Networks.TapNetwork.Way;
 namespace TiKvActors.Host.Tests.Networks;
 
 /// <summary>
-/// Tests clusters whose nodes run on separate hosts, while the network between the hosts fails. The clients' host can reach every node,
-/// unless a test cuts it off.
+/// Tests clusters whose nodes run on separate hosts, while the network between the hosts fails. The clients' host can
+/// reach every node, unless a test cuts it off.
 /// </summary>
 [Trait("Tier", "Full")]
 public class NetworkTests(ITestOutputHelper print)
@@ -28,8 +28,8 @@ public class NetworkTests(ITestOutputHelper print)
         await cluster.AreMembersAsync(0, 1, 2);
         var pd = cluster.NodeAt((await cluster.ShowAsync(0)).Pd);
         var others = Enumerable.Range(0, 3).Where(n => n != pd).ToArray();
-        // One load reaches only PD's node, the other one only the remaining nodes. Together they check that timestamps are in order,
-        // whichever PD issues them.
+        // One load reaches only PD's node, the other one only the remaining nodes. Together they check that timestamps
+        // are in order, whichever PD issues them.
         var order = new TimestampOrder();
         await using var load = await ClusterLoad.StartAsync(string.Join(',', others.Select(cluster.PdOf)), order);
         await using var there = await TimestampLoad.StartAsync(cluster.PdOf(pd), order);
@@ -102,8 +102,8 @@ public class NetworkTests(ITestOutputHelper print)
     }
 
     /// <summary>
-    /// Node 2 downs node 1 while it still has a majority, and then node 3, because it has the lower address of the two. The others down
-    /// node 2. Each side has then quarantined the other.
+    /// Node 2 downs node 1 while it still has a majority, and then node 3, because it has the lower address of the two.
+    /// The others down node 2. Each side has then quarantined the other.
     /// </summary>
     [NetworkFact]
     public Task Node_that_loses_the_others_one_after_the_other_returns_when_the_network_does() =>
@@ -148,8 +148,8 @@ public class NetworkTests(ITestOutputHelper print)
     public async Task Region_is_available_on_the_side_of_its_majority_even_if_that_side_loses_the_cluster()
     {
         await using var network = new TapNetwork(5);
-        // At first, only one of the three PD nodes has a store, so the region's replicas are on nodes 0, 3 and 4. Nodes 1 and 2 get their
-        // stores later.
+        // At first, only one of the three PD nodes has a store, so the region's replicas are on nodes 0, 3 and 4. Nodes
+        // 1 and 2 get their stores later.
         await using var cluster = new ServerCluster(5, print, network)
         {
             Members = 3,
@@ -189,7 +189,9 @@ public class NetworkTests(ITestOutputHelper print)
         await load.EndAsync();
     }
 
-    /// <summary>The client must reset the connection. After a normal close, the operating system would still send the put.</summary>
+    /// <summary>
+    /// The client must reset the connection. After a normal close, the operating system would still send the put.
+    /// </summary>
     [NetworkFact]
     public async Task Put_on_an_abandoned_connection_does_not_arrive_when_the_network_is_back()
     {
@@ -202,14 +204,14 @@ public class NetworkTests(ITestOutputHelper print)
 
         network.Set(0, 1, Way.Cut);
         var repeated = client.Raw.PutAsync(key, "repeated"u8.ToArray());
-        // A store ignores a late put if the end of the connection arrives with it. These other puts queue up between the two, and the slow
-        // network below delays them. The pause keeps them out of the first put's batch.
+        // A store ignores a late put if the end of the connection arrives with it. These other puts queue up between
+        // the two, and the slow network below delays them. The pause keeps them out of the first put's batch.
         await Task.Delay(TimeSpan.FromMilliseconds(100));
         var others = Task.WhenAll(
             Enumerable.Range(0, 8).Select(n => client.Raw.PutAsync(new[] { (byte)n }, new byte[1000]))
         );
-        // TCP retransmits less and less often. After this wait, the client's new connection reaches the store before the abandoned
-        // one would.
+        // TCP retransmits less and less often. After this wait, the client's new connection reaches the store before
+        // the abandoned one would.
         var attempts = new HashSet<int>();
         await Eventually.TrueAsync(
             () =>
@@ -241,7 +243,8 @@ public class NetworkTests(ITestOutputHelper print)
     }
 
     /// <summary>
-    /// The cluster removes no node, whether the nodes suspect the client or the client suspects them. The client recovers by itself.
+    /// The cluster removes no node, whether the nodes suspect the client or the client suspects them. The client
+    /// recovers by itself.
     /// </summary>
     [NetworkFact]
     public async Task Client_that_is_cut_off_or_flaps_causes_no_node_to_be_removed()
@@ -311,7 +314,9 @@ public class NetworkTests(ITestOutputHelper print)
             );
     }
 
-    /// <summary>Cuts directions between the hosts of three nodes, in steps that are 3 s apart. The network is back 20 s later.</summary>
+    /// <summary>
+    /// Cuts directions between the hosts of three nodes, in steps that are 3 s apart. The network is back 20 s later.
+    /// </summary>
     private async Task CutInTurnAsync(params (int From, int To)[][] steps)
     {
         await using var network = new TapNetwork(3);

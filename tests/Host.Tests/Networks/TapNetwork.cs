@@ -6,8 +6,9 @@ using System.Text;
 namespace TiKvActors.Host.Tests.Networks;
 
 /// <summary>
-/// A network between hosts that each have their own network namespace. Every frame passes through this class, which delivers, delays or
-/// drops it. Tests set this for each direction between two hosts. Host 0 is the namespace of this process.
+/// A network between hosts that each have their own network namespace. Every frame passes through this class, which
+/// delivers, delays or drops it. Tests set this for each direction between two hosts. Host 0 is the namespace of this
+/// process.
 /// </summary>
 internal sealed class TapNetwork : IAsyncDisposable
 {
@@ -218,7 +219,8 @@ internal sealed class TapNetwork : IAsyncDisposable
     }
 
     /// <summary>
-    /// A network device whose frames this process reads and writes, even after the device was moved to another namespace.
+    /// A network device whose frames this process reads and writes, even after the device was moved to another
+    /// namespace.
     /// </summary>
     private sealed class Tap : IDisposable
     {
@@ -254,7 +256,8 @@ internal sealed class TapNetwork : IAsyncDisposable
         }
 
         /// <summary>
-        /// Sends a frame to the device. If the device is down or its queue is full, the frame is lost, as on any network.
+        /// Sends a frame to the device. If the device is down or its queue is full, the frame is lost, as on any
+        /// network.
         /// </summary>
         public void Write(ReadOnlySpan<byte> frame) => _ = write(_file, frame.ToArray(), frame.Length);
 

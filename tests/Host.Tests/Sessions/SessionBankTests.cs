@@ -11,8 +11,8 @@ using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 namespace TiKvActors.Host.Tests.Sessions;
 
 /// <summary>
-/// Transfers money by messages to random nodes. Some owners don't wait for the response to their commit, and one node is killed. In the
-/// end, the balance of every account must match the outcomes that the owners were told.
+/// Transfers money by messages to random nodes. Some owners don't wait for the response to their commit, and one node
+/// is killed. In the end, the balance of every account must match the outcomes that the owners were told.
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class SessionBankTests(ITestOutputHelper print)

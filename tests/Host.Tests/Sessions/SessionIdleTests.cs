@@ -9,8 +9,8 @@ using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 namespace TiKvActors.Host.Tests.Sessions;
 
 /// <summary>
-/// Tests sessions whose owner is alive but idle. The owner runs on a member of the cluster, so the session would also end if the
-/// owner stopped.
+/// Tests sessions whose owner is alive but idle. The owner runs on a member of the cluster, so the session would also
+/// end if the owner stopped.
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class SessionIdleTests

@@ -6,7 +6,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Host.Tests.Sessions;
 
 /// <summary>
-/// An actor of an application that runs a transaction by messages. The test chooses the requests that it sends, and reads the responses.
+/// An actor of an application that runs a transaction by messages. The test chooses the requests that it sends, and
+/// reads the responses.
 /// </summary>
 internal sealed class SessionOwner
 {
@@ -30,7 +31,9 @@ internal sealed class SessionOwner
     /// <summary>host:port of the session's node.</summary>
     public string Node { get; private set; } = "";
 
-    /// <summary>The request for the outcome of the transaction, with the timestamp and primary key from the latest response.</summary>
+    /// <summary>
+    /// The request for the outcome of the transaction, with the timestamp and primary key from the latest response.
+    /// </summary>
     public TxnOutcomeRequest Question { get; private set; } = new();
 
     public async Task BeginAsync(TxnBeginRequest? begin = null) =>

@@ -15,7 +15,8 @@ using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 namespace TiKvActors.Host.Tests.Sessions;
 
 /// <summary>
-/// Tests transactions by messages. Actors in other actor systems send them to a cluster of three separate node processes.
+/// Tests transactions by messages. Actors in other actor systems send them to a cluster of three separate node
+/// processes.
 /// </summary>
 [Trait("Tier", "Full")]
 public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
@@ -62,7 +63,8 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await ATransferAsync();
         await WhatIsWrongIsSaidAsync();
 
-        // The cluster notices when an actor on one of its members stops, so the transaction ends long before the idle timeout.
+        // The cluster notices when an actor on one of its members stops, so the transaction ends long before the idle
+        // timeout.
         await using var member = await TikvHost.StartAsync(
             new TikvNodeOptions
             {
@@ -132,8 +134,8 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await _cluster.StartAsync(leaving);
         await _cluster.AreMembersAsync(0, 1, 2);
 
-        // Two transactions run on one node. One is committed, but its response is not read. The other has half of its locks when the
-        // node dies.
+        // Two transactions run on one node. One is committed, but its response is not read. The other has half of its
+        // locks when the node dies.
         await using var blocker = await _tikv.Transactions.BeginAsync(new TransactionOptions { Pessimistic = true });
         await blocker.LockAsync(Key("many199"));
         var (done, half) = await TwoOnOneNodeAsync(other);
@@ -161,7 +163,8 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
     }
 
     /// <summary>
-    /// Sends requests to the leaving node until its process ends, and checks that it answers none of them with <c>Refused</c>.
+    /// Sends requests to the leaving node until its process ends, and checks that it answers none of them with
+    /// <c>Refused</c>.
     /// </summary>
     private async Task NothingIsRefusedForGoodAsync(int leaving, TxnOutcomeRequest outcome)
     {
@@ -235,7 +238,8 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
     private async Task WhatIsWrongIsSaidAsync()
     {
         var owner = new SessionOwner(_stranger, _cluster.AddressOf(0));
-        // The commit states two writes, but the node received only one. A lost message must not lead to half of a transaction.
+        // The commit states two writes, but the node received only one. A lost message must not lead to half of a
+        // transaction.
         await owner.BeginAsync();
         await owner.DoAsync<TxnPutResponse>(Put(("half", "1")));
         var commit = await owner.AskAsync<TxnCommitResponse>(new TxnCommitRequest { Writes = 2 });

@@ -3,7 +3,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Host.Tests.Upgrades;
 
 /// <summary>
-/// Writes new raw keys and counts in transactions, and reads each write back. Unlike <see cref="ClusterLoad"/>, it accepts no failed call.
+/// Writes new raw keys and counts in transactions, and reads each write back. Unlike <see cref="ClusterLoad"/>, it
+/// accepts no failed call.
 /// </summary>
 internal sealed class FaultlessLoad : IAsyncDisposable
 {
@@ -13,7 +14,9 @@ internal sealed class FaultlessLoad : IAsyncDisposable
     private readonly CancellationTokenSource _stop = new();
     private readonly Task[] _running;
 
-    /// <summary>The number of acknowledged writes of each writer. Even writers put raw keys, and odd writers run transactions.</summary>
+    /// <summary>
+    /// The number of acknowledged writes of each writer. Even writers put raw keys, and odd writers run transactions.
+    /// </summary>
     private readonly int[] _counts = new int[Writers];
 
     public FaultlessLoad(string endpoints)

@@ -6,8 +6,8 @@ using TiKvActors.Actors;
 namespace TiKvActors.Host.Tests.Upgrades;
 
 /// <summary>
-/// The new feature of <see cref="SimulatedRelease.Next"/>: each node greets all members, with a message that this release can't
-/// deserialize. A node prints that the feature is off, and who has greeted it.
+/// The new feature of <see cref="SimulatedRelease.Next"/>: each node greets all members, with a message that this
+/// release can't deserialize. A node prints that the feature is off, and who has greeted it.
 /// </summary>
 public sealed class Greetings : ExtensionIdProvider<Greetings>, IExtension
 {

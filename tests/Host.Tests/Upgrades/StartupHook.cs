@@ -1,7 +1,8 @@
 using TiKvActors.Host.Tests.Upgrades;
 
 /// <summary>
-/// Runs before <c>tkv</c> in a process whose <c>DOTNET_STARTUP_HOOKS</c> names this assembly. .NET requires this name, without a namespace.
+/// Runs before <c>tkv</c> in a process whose <c>DOTNET_STARTUP_HOOKS</c> names this assembly. .NET requires this name,
+/// without a namespace.
 /// </summary>
 internal static class StartupHook
 {

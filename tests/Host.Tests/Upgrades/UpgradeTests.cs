@@ -11,7 +11,9 @@ using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests.Upgrades;
 
-/// <summary>Tests the procedures of docs/operating/upgrades.md, from this release to a <see cref="SimulatedRelease"/>.</summary>
+/// <summary>
+/// Tests the procedures of docs/operating/upgrades.md, from this release to a <see cref="SimulatedRelease"/>.
+/// </summary>
 [Trait("Tier", "Full")]
 [Collection(nameof(Environment.ExitCode))]
 public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
@@ -204,7 +206,9 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
         return host;
     }
 
-    /// <summary>Makes a directory look as if its node had crashed just before it recorded the new cluster version.</summary>
+    /// <summary>
+    /// Makes a directory look as if its node had crashed just before it recorded the new cluster version.
+    /// </summary>
     private void ForgetRaise(int node)
     {
         var file = Path.Combine(DirectoryOf(node), "identity");

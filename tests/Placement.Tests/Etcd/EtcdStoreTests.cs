@@ -6,7 +6,9 @@ using static TiKvActors.Placement.Tests.Etcd.Requests;
 
 namespace TiKvActors.Placement.Tests.Etcd;
 
-/// <summary>Tests keys, limits and recovery. tests/Conformance compares the details of answers with those of etcd.</summary>
+/// <summary>
+/// Tests keys, limits and recovery. tests/Conformance compares the details of answers with those of etcd.
+/// </summary>
 public sealed class EtcdStoreTests
 {
     private static readonly EtcdConfig _small = new(QuotaBytes: 1000, HistoryBytes: 4000);

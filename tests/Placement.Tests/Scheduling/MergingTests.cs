@@ -4,7 +4,9 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Placement.Tests.Scheduling;
 
-/// <summary>Tests the merges that PD starts by itself. The simple cases are in <c>testdata/scheduling/merge.txt</c>.</summary>
+/// <summary>
+/// Tests the merges that PD starts by itself. The simple cases are in <c>testdata/scheduling/merge.txt</c>.
+/// </summary>
 public sealed class MergingTests
 {
     private const string ThreeStores = """

@@ -53,7 +53,9 @@ public sealed class PlacementRulesTests
     private static string Set(SimulatedCluster cluster, PlacementRule rule, bool remove = false) =>
         cluster.ChangeRules([rule], remove);
 
-    /// <summary>Returns each region's start key and stores, for example <c>k 1 2 3+4</c> if store 4 has a learner.</summary>
+    /// <summary>
+    /// Returns each region's start key and stores, for example <c>k 1 2 3+4</c> if store 4 has a learner.
+    /// </summary>
     private static string Show(SimulatedCluster cluster) =>
         string.Join(
             ", ",

@@ -5,7 +5,9 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Placement.Tests.Scheduling;
 
-/// <summary>Changes placement rules at random, and stops stores and PD, while regions are balanced and merged.</summary>
+/// <summary>
+/// Changes placement rules at random, and stops stores and PD, while regions are balanced and merged.
+/// </summary>
 public sealed class PlacementSimulationTests
 {
     private const int Seeds = 10;
@@ -29,7 +31,9 @@ public sealed class PlacementSimulationTests
         }
     }
 
-    /// <summary>The rules overlap, so a store that is given to the first one that it suits may be missing in another.</summary>
+    /// <summary>
+    /// The rules overlap, so a store that is given to the first one that it suits may be missing in another.
+    /// </summary>
     [Fact]
     public void Rules_that_add_up_are_accepted_and_met_exactly_if_some_assignment_of_stores_meets_them()
     {
@@ -156,7 +160,8 @@ public sealed class PlacementSimulationTests
     private static string Labels(int store) => $"zone={_zones[store % 3]} disk={_disks[store / 2 % 2]}";
 
     /// <summary>
-    /// Returns whether there are enough stores for a region. The removal of a rule can leave two others that contradict each other.
+    /// Returns whether there are enough stores for a region. The removal of a rule can leave two others that contradict
+    /// each other.
     /// </summary>
     private static bool ArePossible(List<PlacementRuleStatus> rules, PlacementRuleStatus byDefault)
     {

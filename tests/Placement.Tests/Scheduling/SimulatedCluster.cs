@@ -14,8 +14,8 @@ using SplitRequest = TiKvActors.Protocol.RaftCmdpb.SplitRequest;
 namespace TiKvActors.Placement.Tests.Scheduling;
 
 /// <summary>
-/// A cluster without faults that carries out PD's steps at once, by the regions' own rules. It is described in lines such as
-/// <c>store 1 zone=a</c> and <c>region 1 2 3 size=96 times=10</c>: the first store leads. Sizes are in MiB.
+/// A cluster without faults that carries out PD's steps at once, by the regions' own rules. It is described in lines
+/// such as <c>store 1 zone=a</c> and <c>region 1 2 3 size=96 times=10</c>: the first store leads. Sizes are in MiB.
 /// </summary>
 internal sealed class SimulatedCluster
 {
@@ -31,7 +31,9 @@ internal sealed class SimulatedCluster
 
         public RegionStatistics Statistics { get; init; } = new();
 
-        /// <summary>What each peer would hash, by its id; 0 if it is not listed. A new peer gets a copy of the leader's.</summary>
+        /// <summary>
+        /// What each peer would hash, by its id; 0 if it is not listed. A new peer gets a copy of the leader's.
+        /// </summary>
         public Dictionary<ulong, ulong> Contents { get; init; } = [];
 
         public Peer PeerOn(ulong storeId) => Config.Peers.Single(p => p.StoreId == storeId);
@@ -186,7 +188,9 @@ internal sealed class SimulatedCluster
     public void Diverge(ulong regionId, ulong storeId, ulong content) =>
         _regions[regionId].Contents[_regions[regionId].PeerOn(storeId).Id] = content;
 
-    /// <summary>Makes a replica unreadable. Its store notices damage at once, or else when the replica is hashed.</summary>
+    /// <summary>
+    /// Makes a replica unreadable. Its store notices damage at once, or else when the replica is hashed.
+    /// </summary>
     /// <param name="error">RocksDB's message. It is about damage if it begins with Corruption.</param>
     public void Break(ulong regionId, ulong storeId, bool isNoticed, string error = "Corruption: in 000012.sst")
     {

@@ -5,7 +5,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Regions.Tests.Coprocessor;
 
-/// <summary>Tests results on which MySQL and TiKV agree against TiDB, and their neighbours. The values are those of MySQL 8.4.</summary>
+/// <summary>
+/// Tests results on which MySQL and TiKV agree against TiDB, and their neighbours. The values are those of MySQL 8.4.
+/// </summary>
 public sealed class MySqlResultTests
 {
     private const ulong WarnOfTruncation = 2;

@@ -10,7 +10,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Tests.Coprocessor;
 
 /// <summary>A plan that TiDB has sent for a statement, the pairs it read, and its result.</summary>
-/// <param name="Result">TiDB's own evaluation agreed with it, except where that deviates from both MySQL and TiKV.</param>
+/// <param name="Result">
+/// TiDB's own evaluation agreed with it, except where that deviates from both MySQL and TiKV.
+/// </param>
 internal sealed record RecordedRequest(string Sql, byte[] Plan, byte[][] Pairs, byte[] Result)
 {
     private static readonly string _file = Path.Combine(

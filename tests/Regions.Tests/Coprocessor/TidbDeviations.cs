@@ -7,8 +7,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Tests.Coprocessor;
 
 /// <summary>
-/// Recognizes the requests for which TiDB is no oracle, because it deviates from both MySQL and TiKV. It looks at the values of the
-/// arguments, so that the same functions are still compared for all other values. It knows what <c>RandomSql</c> can reach.
+/// Recognizes the requests for which TiDB is no oracle, because it deviates from both MySQL and TiKV. It looks at the
+/// values of the arguments, so that the same functions are still compared for all other values. It knows what
+/// <c>RandomSql</c> can reach.
 /// </summary>
 internal static class TidbDeviations
 {

@@ -7,7 +7,8 @@ namespace TiKvActors.Regions.Tests.Feeds;
 public sealed class RegionFeedTests
 {
     /// <summary>
-    /// The applier's thread can run between the hub's reading of its queue and of the safe timestamp. The simulation can't do that.
+    /// The applier's thread can run between the hub's reading of its queue and of the safe timestamp. The simulation
+    /// can't do that.
     /// </summary>
     [Fact]
     public void Progress_waits_for_the_writes_that_the_peer_has_applied()

@@ -118,8 +118,8 @@ public sealed class MemberPlanTests
     }
 
     /// <summary>
-    /// Operators repeat their requests and contradict each other. Members join, lag, fail and return, and the leader changes. Some
-    /// decisions are made from an outdated state.
+    /// Operators repeat their requests and contradict each other. Members join, lag, fail and return, and the leader
+    /// changes. Some decisions are made from an outdated state.
     /// </summary>
     [Fact]
     public void Configuration_converges_to_the_member_table_in_random_histories()
@@ -257,7 +257,9 @@ public sealed class MemberPlanTests
         }
     }
 
-    /// <summary>The member table with its revision, the configuration of the group, and the leader's view of its members.</summary>
+    /// <summary>
+    /// The member table with its revision, the configuration of the group, and the leader's view of its members.
+    /// </summary>
     private sealed class Group
     {
         public const ulong LastIndex = 1000;

@@ -155,7 +155,8 @@ public sealed class MemberTableTests
     }
 
     /// <summary>
-    /// The other founders have recorded this member's token, so a founder that lost its directory cannot return as an added member.
+    /// The other founders have recorded this member's token, so a founder that lost its directory cannot return as an
+    /// added member.
     /// </summary>
     [Fact]
     public void Founding_member_is_not_admitted_as_an_added_one()

@@ -8,7 +8,9 @@ public sealed class MetaAdmissionTests
 {
     private static readonly MetaMember[] Members = [Member(1), Member(2), Member(3)];
 
-    /// <summary>The content of each member's directory. A member that has lost its directory gets another token.</summary>
+    /// <summary>
+    /// The content of each member's directory. A member that has lost its directory gets another token.
+    /// </summary>
     private readonly Dictionary<ulong, MetaMembership> _directories = Members.ToDictionary(
         m => m.Id,
         m => NewDirectory(m.Id, $"token {m.Id}")
@@ -117,7 +119,8 @@ public sealed class MetaAdmissionTests
     }
 
     /// <summary>
-    /// Founders know each other from their lists of members. Any other member has to be admitted by the group, whatever its own list says.
+    /// Founders know each other from their lists of members. Any other member has to be admitted by the group, whatever
+    /// its own list says.
     /// </summary>
     [Fact]
     public void Added_member_is_admitted_by_the_group_and_not_by_its_own_list()
@@ -144,7 +147,8 @@ public sealed class MetaAdmissionTests
         Assert.Null(four.Receive(founder.Answer(hello, new MemberAdmission(null, null, table))));
         Assert.True(four.Membership.Added);
 
-        // A member that was added earlier does not take the new member for a founder, although both have a list of all members.
+        // A member that was added earlier does not take the new member for a founder, although both have a list of all
+        // members.
         var five = new MetaAdmission([.. listed, Member(5)], NewDirectory(5, "token 5"));
         var added = new MetaAdmission([.. listed, Member(5)], four.Membership);
         Assert.False(added.IsOfFounder(five.Hellos("", []).Single(h => h.To.Id == 4).Hello));

@@ -37,7 +37,9 @@ public sealed class MetaCallsTests
         Assert.Null(_calls.NextEvent);
     }
 
-    /// <summary>The call follows a leader that only the newer table contains, and no longer asks members that were removed.</summary>
+    /// <summary>
+    /// The call follows a leader that only the newer table contains, and no longer asks members that were removed.
+    /// </summary>
     [Fact]
     public void Pending_call_follows_a_change_of_the_members()
     {
@@ -233,8 +235,8 @@ public sealed class MetaCallsTests
     }
 
     /// <summary>
-    /// Members send any response, late or never. Each call has one outcome, no later than its deadline, and calls with the same key succeed
-    /// in order.
+    /// Members send any response, late or never. Each call has one outcome, no later than its deadline, and calls with
+    /// the same key succeed in order.
     /// </summary>
     [Fact]
     public void Calls_end_exactly_once_and_by_their_deadline_in_random_histories()

@@ -19,7 +19,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Tests.Meta;
 
-/// <summary>Tests how a store's applier writes the meta group's entries to the real engine, and how they are read again.</summary>
+/// <summary>
+/// Tests how a store's applier writes the meta group's entries to the real engine, and how they are read again.
+/// </summary>
 public sealed class MetaEngineTests : IDisposable
 {
     private static readonly Region Meta = new()
@@ -48,7 +50,8 @@ public sealed class MetaEngineTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     /// <summary>
-    /// The entries come in batches of any size. The engine also has rows of another region, and is closed and opened in between.
+    /// The entries come in batches of any size. The engine also has rows of another region, and is closed and opened in
+    /// between.
     /// </summary>
     [Fact]
     public void Engine_holds_the_same_state_as_the_model_after_random_histories()
@@ -103,7 +106,9 @@ public sealed class MetaEngineTests : IDisposable
         Assert.Equal(index - RegionState.InitialLogIndex, RangeChecksum.OfRegion(snapshot, [], []).TotalKvs);
     }
 
-    /// <summary>The snapshot contains all rows of the meta group and no others. The receiver keeps its rows of other regions.</summary>
+    /// <summary>
+    /// The snapshot contains all rows of the meta group and no others. The receiver keeps its rows of other regions.
+    /// </summary>
     [Fact]
     public void Snapshot_replaces_the_rows_of_the_meta_group_and_no_others()
     {

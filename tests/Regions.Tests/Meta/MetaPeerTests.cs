@@ -32,7 +32,10 @@ public sealed class MetaPeerTests
         Assert.All(_cluster.Stores.Values, s => Assert.Empty(s.Data));
     }
 
-    /// <summary>A write whose answer got lost with its leader succeeds when it is repeated, whether or not it had been committed.</summary>
+    /// <summary>
+    /// A write whose answer got lost with its leader succeeds when it is repeated, whether or not it had been
+    /// committed.
+    /// </summary>
     [Fact]
     public void Repeated_write_succeeds_at_the_next_leader()
     {

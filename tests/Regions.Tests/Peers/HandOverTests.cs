@@ -47,7 +47,8 @@ public sealed class HandOverTests
             // Long enough for the leader to notice.
             cluster.Tick(25);
             HandOver(cluster, leader);
-            // Right after a quorum check, the leader counts no follower as active until the next heartbeats are answered.
+            // Right after a quorum check, the leader counts no follower as active until the next heartbeats are
+            // answered.
             cluster.Tick(3);
             Assert.Equal(others.Single(r => r != away), cluster.LeaderOf(1));
             Assert.True(leader.Peer.HasHandedOver);
@@ -107,7 +108,9 @@ public sealed class HandOverTests
         Assert.True(only.Peer.IsLeader);
     }
 
-    /// <summary>After a split the new region has no leader yet. It gets its first leader on the store that led the old region.</summary>
+    /// <summary>
+    /// After a split the new region has no leader yet. It gets its first leader on the store that led the old region.
+    /// </summary>
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -5,7 +5,8 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Regions.Tests.Peers;
 
 /// <summary>
-/// Tests three peers of a region that hibernates after five quiet ticks. The tests take the part of the stores, which wake their peers.
+/// Tests three peers of a region that hibernates after five quiet ticks. The tests take the part of the stores, which
+/// wake their peers.
 /// </summary>
 public sealed class HibernationTests
 {
@@ -35,7 +36,9 @@ public sealed class HibernationTests
         Assert.Equal(term, leader.Peer.Term);
     }
 
-    /// <summary>Otherwise the regions of a store that has failed would all stay awake for as long as after a request.</summary>
+    /// <summary>
+    /// Otherwise the regions of a store that has failed would all stay awake for as long as after a request.
+    /// </summary>
     [Fact]
     public void Region_that_was_woken_without_a_request_hibernates_sooner()
     {
@@ -49,7 +52,9 @@ public sealed class HibernationTests
         Assert.DoesNotContain(cluster.Replicas, r => r.Peer.IsAsleep);
     }
 
-    /// <summary>If the leader were lost, such a follower could not replace it, because it may not have the whole log.</summary>
+    /// <summary>
+    /// If the leader were lost, such a follower could not replace it, because it may not have the whole log.
+    /// </summary>
     [Fact]
     public void Follower_that_has_not_applied_everything_keeps_the_leader_awake()
     {
@@ -203,7 +208,9 @@ public sealed class HibernationTests
         Assert.Equal(term, leader.Peer.Term);
     }
 
-    /// <summary>The follower restarts without a leader and campaigns. Hibernated peers trust their leader more than a candidate.</summary>
+    /// <summary>
+    /// The follower restarts without a leader and campaigns. Hibernated peers trust their leader more than a candidate.
+    /// </summary>
     [Fact]
     public void Restarted_follower_finds_the_hibernated_leader()
     {
@@ -228,7 +235,9 @@ public sealed class HibernationTests
         Assert.Equal(next, FallAsleep());
     }
 
-    /// <summary>The peer has missed every message about its removal, and every message that would have woken it.</summary>
+    /// <summary>
+    /// The peer has missed every message about its removal, and every message that would have woken it.
+    /// </summary>
     [Fact]
     public void Peer_that_was_removed_while_hibernated_is_destroyed_when_it_is_woken()
     {
@@ -257,7 +266,8 @@ public sealed class HibernationTests
     }
 
     /// <summary>
-    /// Such a peer does not answer the leader's question whether it can hibernate, so the leader must keep sending heartbeats.
+    /// Such a peer does not answer the leader's question whether it can hibernate, so the leader must keep sending
+    /// heartbeats.
     /// </summary>
     [Fact]
     public void Peer_that_never_hibernates_keeps_the_leader_awake()

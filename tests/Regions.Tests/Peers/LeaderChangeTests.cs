@@ -48,7 +48,9 @@ public sealed class LeaderChangeTests
         Assert.True(get.Outcome is { IsSettled: true, Error: null });
     }
 
-    /// <summary>Clients then ask the other peers. If the leader said that it is busy, some clients would give up.</summary>
+    /// <summary>
+    /// Clients then ask the other peers. If the leader said that it is busy, some clients would give up.
+    /// </summary>
     [Fact]
     public void Writes_get_a_NotLeader_error_without_a_leader_once_a_transfer_has_lasted_two_ticks()
     {
@@ -110,7 +112,9 @@ public sealed class LeaderChangeTests
         Assert.Equal(RegionErrorKind.NotLeader, put.Outcome.Kind);
     }
 
-    /// <summary>Begins a transfer whose target campaigns, but asks for no votes until its journal is released.</summary>
+    /// <summary>
+    /// Begins a transfer whose target campaigns, but asks for no votes until its journal is released.
+    /// </summary>
     private static (PeerCluster.Replica Leader, PeerCluster.Replica Next) BeginSlowTransfer(PeerCluster cluster)
     {
         var leader = cluster.Elect();

@@ -4,7 +4,9 @@ using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Regions.Tests.Peers;
 
-/// <summary>Tests transactions that wait for each other's locks. The deadlock detector learns of each wait at once.</summary>
+/// <summary>
+/// Tests transactions that wait for each other's locks. The deadlock detector learns of each wait at once.
+/// </summary>
 public sealed class LockWaitTests
 {
     private static readonly TimeSpan Limit = TimeSpan.FromSeconds(5);

@@ -11,7 +11,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Tests.Peers;
 
 /// <summary>
-/// Tests the merge of two regions on three stores. Region 1 has the keys from "m", and the other region has the keys before it.
+/// Tests the merge of two regions on three stores. Region 1 has the keys from "m", and the other region has the keys
+/// before it.
 /// </summary>
 public sealed class MergeTests
 {
@@ -128,7 +129,8 @@ public sealed class MergeTests
     }
 
     /// <summary>
-    /// In an idle region, no other entry is applied at the index of the lost step, so the next merge must not wait for one.
+    /// In an idle region, no other entry is applied at the index of the lost step, so the next merge must not wait for
+    /// one.
     /// </summary>
     [Fact]
     public void Target_can_merge_after_its_leader_has_lost_an_earlier_step()

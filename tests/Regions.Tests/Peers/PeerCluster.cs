@@ -20,8 +20,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Tests.Peers;
 
 /// <summary>
-/// Stores with their peers on one thread. Messages, journals and data are in memory, and the test advances the time. All work is done at
-/// once, unless a test cuts a store off or holds its journal.
+/// Stores with their peers on one thread. Messages, journals and data are in memory, and the test advances the time.
+/// All work is done at once, unless a test cuts a store off or holds its journal.
 /// </summary>
 internal sealed class PeerCluster
 {
@@ -54,7 +54,9 @@ internal sealed class PeerCluster
 
     public Dictionary<ulong, MemoryStore> Stores { get; } = [];
 
-    /// <summary>The deadlock detector. A test can replace it with a new one, which knows of no waits, as after PD has moved.</summary>
+    /// <summary>
+    /// The deadlock detector. A test can replace it with a new one, which knows of no waits, as after PD has moved.
+    /// </summary>
     public DeadlockDetector Deadlocks { get; set; } = new(TimeSpan.FromSeconds(3));
 
     public IEnumerable<Replica> Replicas => _replicas.Values;
@@ -284,7 +286,9 @@ internal sealed class PeerCluster
         /// <summary>If true, committed entries are handed out, but not applied.</summary>
         public bool HoldApply { get; set; }
 
-        /// <summary>If true, committed entries gather for ever, unless the peer says that something waits for them.</summary>
+        /// <summary>
+        /// If true, committed entries gather for ever, unless the peer says that something waits for them.
+        /// </summary>
         public bool AppliesOnlyIfAwaited { get; set; }
 
         /// <summary>If true, syncs do not finish. The requested syncs are in <see cref="HeldSyncs"/>.</summary>
@@ -292,7 +296,9 @@ internal sealed class PeerCluster
 
         public List<long> HeldSyncs { get; } = [];
 
-        /// <summary>If true, snapshots are announced, but not received. The announcements are in <see cref="HeldPulls"/>.</summary>
+        /// <summary>
+        /// If true, snapshots are announced, but not received. The announcements are in <see cref="HeldPulls"/>.
+        /// </summary>
         public bool HoldPulls { get; set; }
 
         public List<RaftMessage> HeldPulls { get; } = [];

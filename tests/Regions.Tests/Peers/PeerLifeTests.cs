@@ -252,7 +252,9 @@ public sealed class PeerLifeTests
             );
     }
 
-    /// <summary>Raft would enter a joint configuration, but no peer's role would show it, so the region would never leave it.</summary>
+    /// <summary>
+    /// Raft would enter a joint configuration, but no peer's role would show it, so the region would never leave it.
+    /// </summary>
     [Fact]
     public void Several_learners_cannot_be_added_in_one_change()
     {
@@ -401,8 +403,8 @@ public sealed class PeerLifeTests
         cluster.Tick(40);
         Assert.True(away.Peer.TruncatedIndex > before + 100, "no snapshot was installed");
 
-        // The installation has cancelled the earlier truncation, so the end of its sync has no effect. The next truncation requests its
-        // own sync.
+        // The installation has cancelled the earlier truncation, so the end of its sync has no effect. The next
+        // truncation requests its own sync.
         Write(cluster, leader, 60);
         var installed = away.Peer.TruncatedIndex;
         Assert.Equal(2, away.HeldSyncs.Count);
@@ -451,7 +453,8 @@ public sealed class PeerLifeTests
     }
 
     /// <summary>
-    /// A learner never campaigns, so no other peer would tell it of its removal. Its range would stay occupied on its store for ever.
+    /// A learner never campaigns, so no other peer would tell it of its removal. Its range would stay occupied on its
+    /// store for ever.
     /// </summary>
     [Fact]
     public void Learner_that_missed_its_removal_finds_out_and_is_destroyed()
@@ -482,7 +485,8 @@ public sealed class PeerLifeTests
     }
 
     /// <summary>
-    /// The peer was created by a heartbeat and never got a snapshot. If it still is a member, a message creates it again.
+    /// The peer was created by a heartbeat and never got a snapshot. If it still is a member, a message creates it
+    /// again.
     /// </summary>
     [Fact]
     public void Peer_that_never_receives_data_is_destroyed_and_created_again_by_a_message()
@@ -529,7 +533,8 @@ public sealed class PeerLifeTests
     }
 
     /// <summary>
-    /// Returns a follower that was cut off until the leader had compacted the log, and that has begun to receive a snapshot.
+    /// Returns a follower that was cut off until the leader had compacted the log, and that has begun to receive a
+    /// snapshot.
     /// </summary>
     private static (PeerCluster Cluster, PeerCluster.Replica Leader, PeerCluster.Replica Behind) PullingFollower()
     {

@@ -400,7 +400,8 @@ public sealed class PeerRequestTests
     }
 
     /// <summary>
-    /// The next leader learns from PD only which timestamps were issued. It would miss the records of commits with higher timestamps.
+    /// The next leader learns from PD only which timestamps were issued. It would miss the records of commits with
+    /// higher timestamps.
     /// </summary>
     [Fact]
     public void Commit_timestamps_do_not_follow_a_reader_whose_clock_is_far_ahead_of_PD()
@@ -520,9 +521,9 @@ public sealed class PeerRequestTests
     }
 
     /// <summary>
-    /// An entry that is gone from this peer's own log may be in another peer's, and commit under the next leader. If no entry is applied at
-    /// its index to decide the outcome, its callers must still get a response, also in a region without new writes. See 'Undetermined
-    /// results' in docs/internals/architecture.md.
+    /// An entry that is gone from this peer's own log may be in another peer's, and commit under the next leader. If no
+    /// entry is applied at its index to decide the outcome, its callers must still get a response, also in a region
+    /// without new writes. See 'Undetermined results' in docs/internals/architecture.md.
     /// </summary>
     [Fact]
     public void Write_beyond_the_log_of_a_peer_that_leads_again_is_undetermined()
@@ -539,8 +540,8 @@ public sealed class PeerRequestTests
         cluster.Submit(between, new TestTransfer(between.Context(), old.Peer.Self));
         cluster.Tick(3);
         Assert.True(old.Peer.IsLeader);
-        // The empty entries of the two elections were applied at the indexes of the first two writes, which proves that these failed. There
-        // is no such proof for the other writes.
+        // The empty entries of the two elections were applied at the indexes of the first two writes, which proves that
+        // these failed. There is no such proof for the other writes.
         Assert.Equal(
             [
                 RegionErrorKind.StaleCommand,

@@ -18,8 +18,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Regions.Tests.Peers;
 
 /// <summary>
-/// Tests the shell of a peer. A peer that stops answers all its callers, because the gateway counts their requests as pending until then. A
-/// peer that is destroyed deletes only its own data.
+/// Tests the shell of a peer. A peer that stops answers all its callers, because the gateway counts their requests as
+/// pending until then. A peer that is destroyed deletes only its own data.
 /// </summary>
 public sealed class PeerShellTests : IDisposable
 {
@@ -71,7 +71,8 @@ public sealed class PeerShellTests : IDisposable
     }
 
     /// <summary>
-    /// A message created the peer before this store applied the split of the parent region. Meanwhile, a newer peer has replaced it.
+    /// A message created the peer before this store applied the split of the parent region. Meanwhile, a newer peer has
+    /// replaced it.
     /// </summary>
     [Fact]
     public void Destroyed_peer_without_data_keeps_what_a_split_has_written_for_its_region()
@@ -219,7 +220,9 @@ public sealed class PeerShellTests : IDisposable
         Assert.True(host.IsAsleep);
     }
 
-    /// <summary>The known size lacks the rows of the merged region, and the result of an earlier measurement is ignored.</summary>
+    /// <summary>
+    /// The known size lacks the rows of the merged region, and the result of an earlier measurement is ignored.
+    /// </summary>
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
@@ -356,7 +359,8 @@ public sealed class PeerShellTests : IDisposable
     }
 
     /// <summary>
-    /// A host whose journal responds at once. Its other components do so, too, or never respond. A test can hold the applier.
+    /// A host whose journal responds at once. Its other components do so, too, or never respond. A test can hold the
+    /// applier.
     /// </summary>
     private sealed class Host : IPeerHost
     {

@@ -55,8 +55,8 @@ public sealed class QuickReadsTests : IDisposable
     }
 
     /// <summary>
-    /// Passes a get for each key to <see cref="QuickReads"/>, and returns how many it answers. Asserts that it hands back every unanswered
-    /// get, and no answered one.
+    /// Passes a get for each key to <see cref="QuickReads"/>, and returns how many it answers. Asserts that it hands
+    /// back every unanswered get, and no answered one.
     /// </summary>
     private int Answered(params byte[] keys)
     {

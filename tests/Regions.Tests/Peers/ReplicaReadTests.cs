@@ -40,8 +40,8 @@ public sealed class ReplicaReadTests
     }
 
     /// <summary>
-    /// The follower's data may be old. It does not answer while it cannot ask the leader, and reports that it knows no leader when it has
-    /// lost the leader.
+    /// The follower's data may be old. It does not answer while it cannot ask the leader, and reports that it knows no
+    /// leader when it has lost the leader.
     /// </summary>
     [Fact]
     public void Follower_that_is_cut_off_returns_no_value()

@@ -3,7 +3,9 @@ namespace TiKvActors.Regions.Tests.Peers;
 /// <summary>Tests how a leader that cannot read some rows lets another replica serve.</summary>
 public sealed class StepAsideTests
 {
-    /// <summary>If leaders chose by another rule, two damaged replicas could pass the leadership between them for ever.</summary>
+    /// <summary>
+    /// If leaders chose by another rule, two damaged replicas could pass the leadership between them for ever.
+    /// </summary>
     [Fact]
     public void Leadership_reaches_every_voter_if_each_leader_steps_aside()
     {

@@ -75,7 +75,9 @@ internal sealed class TestRead(Context context, TimeSpan deadline, string key, u
     public static TestRead Get(PeerCluster.Replica at, string key) => new(at.Context(), TimeSpan.MaxValue, key);
 }
 
-/// <summary>A request that reads, decides and writes. It decides on the data and the region that the peer passes to it.</summary>
+/// <summary>
+/// A request that reads, decides and writes. It decides on the data and the region that the peer passes to it.
+/// </summary>
 internal abstract class TestDecision(Context context, string key) : LatchedRequest(context, TimeSpan.MaxValue)
 {
     public Outcome Outcome { get; } = new();
@@ -135,9 +137,12 @@ internal sealed class TestGuard(Context context, ulong startTs) : TestDecision(c
 }
 
 /// <summary>
-/// Takes a lock for a transaction, or waits for it. The value of a locked key is the start timestamp of the lock's owner.
+/// Takes a lock for a transaction, or waits for it. The value of a locked key is the start timestamp of the lock's
+/// owner.
 /// </summary>
-/// <param name="taken">The key that the request locks when the key that it waits for is free; null for the same key.</param>
+/// <param name="taken">
+/// The key that the request locks when the key that it waits for is free; null for the same key.
+/// </param>
 internal sealed class TestLock(
     Context context,
     string key,
@@ -153,7 +158,9 @@ internal sealed class TestLock(
     /// <summary>The start timestamp of the transaction whose lock closes a deadlock.</summary>
     public ulong? DeadlockTs { get; private set; }
 
-    /// <summary>If true, the request does not take the lock after it has waited for it, but tells the client to retry.</summary>
+    /// <summary>
+    /// If true, the request does not take the lock after it has waited for it, but tells the client to retry.
+    /// </summary>
     public bool ComesAgain { get; init; }
 
     public override bool ClientWillRetry => _isReleased;

@@ -47,7 +47,9 @@ public class SizeWatchTests
         Assert.Equal(new RangeSize(1_100, 11), _watch.Size);
     }
 
-    /// <summary>Overwritten rows count as growth until the search. Without this rule, each further write would cause a search.</summary>
+    /// <summary>
+    /// Overwritten rows count as growth until the search. Without this rule, each further write would cause a search.
+    /// </summary>
     [Fact]
     public void Region_that_is_overwritten_is_searched_only_after_a_quarter_of_the_split_size()
     {

@@ -27,8 +27,8 @@ public sealed class EntryApplierTests : IDisposable
     public void Dispose() => _folder.Delete(recursive: true);
 
     /// <summary>
-    /// Rows are written together with the applied index that covers them, even if a later entry cannot be applied. See 'Applied index' in
-    /// docs/internals/architecture.md.
+    /// Rows are written together with the applied index that covers them, even if a later entry cannot be applied. See
+    /// 'Applied index' in docs/internals/architecture.md.
     /// </summary>
     [Fact]
     public void Rows_keep_their_applied_index_when_a_later_entry_of_the_batch_fails()
@@ -56,7 +56,9 @@ public sealed class EntryApplierTests : IDisposable
         Assert.Equal(6ul, engines.Data.ReadApplyState(1)?.AppliedIndex);
     }
 
-    /// <summary>The new peer syncs its journal. After a power loss, the journal must not exist without the region.</summary>
+    /// <summary>
+    /// The new peer syncs its journal. After a power loss, the journal must not exist without the region.
+    /// </summary>
     [Fact]
     public void Split_is_durable_before_the_peer_of_the_new_region_starts()
     {
@@ -123,9 +125,9 @@ public sealed class EntryApplierTests : IDisposable
     }
 
     /// <summary>
-    /// Locks that are set and released between two writes are left out. Readers must see the same locks as if all had been written. Every
-    /// round ends with an entry that cannot be applied: the entries before it are kept, and the next incarnation of the peer goes on
-    /// from there.
+    /// Locks that are set and released between two writes are left out. Readers must see the same locks as if all had
+    /// been written. Every round ends with an entry that cannot be applied: the entries before it are kept, and the
+    /// next incarnation of the peer goes on from there.
     /// </summary>
     [Fact]
     public void Lock_that_is_set_and_released_in_one_batch_is_never_written()
@@ -248,8 +250,8 @@ public sealed class EntryApplierTests : IDisposable
     }
 
     /// <summary>
-    /// If an entry fails, the writes of the entries before it in the batch are lost, too. The next incarnation of the peer applies
-    /// them again.
+    /// If an entry fails, the writes of the entries before it in the batch are lost, too. The next incarnation of the
+    /// peer applies them again.
     /// </summary>
     [Fact]
     public void Split_that_was_rolled_back_is_applied_by_the_restarted_peer()
@@ -306,7 +308,8 @@ public sealed class EntryApplierTests : IDisposable
     }
 
     /// <summary>
-    /// This store's peer of the new region was removed before. Then an old snapshot of the parent region brought its rows back.
+    /// This store's peer of the new region was removed before. Then an old snapshot of the parent region brought its
+    /// rows back.
     /// </summary>
     [Fact]
     public void Split_deletes_the_rows_of_a_new_region_whose_peer_was_removed_before()

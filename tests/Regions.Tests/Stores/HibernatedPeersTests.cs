@@ -4,7 +4,9 @@ using TiKvActors.Regions.Stores;
 
 namespace TiKvActors.Regions.Tests.Stores;
 
-/// <summary>Tests a store's table of hibernated peers. It takes another store for lost after one second without a message.</summary>
+/// <summary>
+/// Tests a store's table of hibernated peers. It takes another store for lost after one second without a message.
+/// </summary>
 public sealed class HibernatedPeersTests
 {
     private readonly List<string> _woken = [];
@@ -32,7 +34,9 @@ public sealed class HibernatedPeersTests
         Assert.Equal(["a Silence 2"], _woken);
     }
 
-    /// <summary>The message that woke the peer may have been lost, or the peer may have hibernated again before it arrived.</summary>
+    /// <summary>
+    /// The message that woke the peer may have been lost, or the peer may have hibernated again before it arrived.
+    /// </summary>
     [Fact]
     public void Peer_that_stays_hibernated_is_woken_again()
     {
@@ -81,7 +85,8 @@ public sealed class HibernatedPeersTests
     }
 
     /// <summary>
-    /// One message serves all shared regions. A store that was heard lately may have hibernated peers that this one doesn't have.
+    /// One message serves all shared regions. A store that was heard lately may have hibernated peers that this one
+    /// doesn't have.
     /// </summary>
     [Fact]
     public void Signs_of_life_go_to_stores_that_share_a_hibernated_region_or_were_heard_lately()

@@ -16,7 +16,8 @@ public sealed class RegionRangesTests
         };
 
     /// <summary>
-    /// The installation deletes the rows of the old, wider range. A region that took a part of it earlier would lose its rows.
+    /// The installation deletes the rows of the old, wider range. A region that took a part of it earlier would lose
+    /// its rows.
     /// </summary>
     [Fact]
     public void Old_range_stays_reserved_until_a_snapshot_with_a_narrower_range_is_installed()

@@ -151,7 +151,9 @@ public sealed class ReplicaHashesTests : IDisposable
         Assert.Empty(jobs);
     }
 
-    /// <summary>The engines could not be closed at the end of this test if the jobs that never ran kept their rows.</summary>
+    /// <summary>
+    /// The engines could not be closed at the end of this test if the jobs that never ran kept their rows.
+    /// </summary>
     [Fact]
     public void Store_pins_a_limited_number_of_replicas()
     {

@@ -6,7 +6,8 @@ using MetaPeer = TiKvActors.Protocol.Metapb.Peer;
 namespace TiKvActors.Regions.Tests.Stores;
 
 /// <summary>
-/// Tests three stores with one peer each of region 1. The peer on store 1 leads in term 6. The tests deliver the messages.
+/// Tests three stores with one peer each of region 1. The peer on store 1 leads in term 6. The tests deliver the
+/// messages.
 /// </summary>
 public sealed class SafeTimestampsTests
 {

@@ -60,7 +60,8 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
     }
 
     /// <summary>
-    /// Other stores may have created the first region, and even split it, while this store still writes its initial state.
+    /// Other stores may have created the first region, and even split it, while this store still writes its initial
+    /// state.
     /// </summary>
     [Fact]
     public void Range_of_the_first_region_is_reserved_while_its_state_is_being_written()
@@ -134,7 +135,8 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
         };
 
     /// <summary>
-    /// The parent's peer failed before it divided the ranges. It has not restarted yet when the peer of the new region starts.
+    /// The parent's peer failed before it divided the ranges. It has not restarted yet when the peer of the new region
+    /// starts.
     /// </summary>
     [Fact]
     public void New_region_found_after_the_failure_of_its_parent_has_a_separate_range()
@@ -151,7 +153,9 @@ public sealed class StorePeersTests : IDisposable, IStoreHost<StorePeersTests.Ha
         );
     }
 
-    /// <summary>Two peers failed together, and one of them had just split its region. The state of the other one is read first.</summary>
+    /// <summary>
+    /// Two peers failed together, and one of them had just split its region. The state of the other one is read first.
+    /// </summary>
     [Fact]
     public void New_region_found_after_the_failure_of_another_region_waits_for_its_parent()
     {

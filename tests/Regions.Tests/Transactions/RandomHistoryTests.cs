@@ -8,8 +8,9 @@ using PessimisticAction = TiKvActors.Protocol.Kvrpcpb.PrewriteRequest.Types.Pess
 namespace TiKvActors.Regions.Tests.Transactions;
 
 /// <summary>
-/// Tests random histories. Clients commit in every way that TiKV offers, their steps interleave, and some clients disappear. Any request
-/// may be repeated later. Other clients find the locks and resolve them as TiKV's clients do. A failure names its seed.
+/// Tests random histories. Clients commit in every way that TiKV offers, their steps interleave, and some clients
+/// disappear. Any request may be repeated later. Other clients find the locks and resolve them as TiKV's clients do. A
+/// failure names its seed.
 /// </summary>
 public class RandomHistoryTests
 {
@@ -34,7 +35,8 @@ public class RandomHistoryTests
         public bool IsAsync => Way == Way.Async || (Way == Way.Pessimistic && (Traits & 1) == 0);
 
         /// <summary>
-        /// Returns whether a pessimistic transaction locks the key before it prewrites it. It always locks its first key.
+        /// Returns whether a pessimistic transaction locks the key before it prewrites it. It always locks its first
+        /// key.
         /// </summary>
         public bool Locks(ByteString key) => key.Equals(Keys[0]) || (Traits >> (key[0] - 'a' + 1) & 1) == 0;
 
@@ -53,10 +55,14 @@ public class RandomHistoryTests
         /// <summary>The commit timestamp that the client was told; 0 if it got no answer or an error.</summary>
         public ulong CommittedAt { get; set; }
 
-        /// <summary>A commit timestamp that is not used yet, so that reads can come in between; 0 if there is none.</summary>
+        /// <summary>
+        /// A commit timestamp that is not used yet, so that reads can come in between; 0 if there is none.
+        /// </summary>
         public ulong NextCommitTs { get; set; }
 
-        /// <summary>The highest min_commit_ts of the responses so far; null if the transaction fell back to two phases.</summary>
+        /// <summary>
+        /// The highest min_commit_ts of the responses so far; null if the transaction fell back to two phases.
+        /// </summary>
         public ulong? MinCommitTs { get; set; } = 0;
     }
 
@@ -146,7 +152,9 @@ public class RandomHistoryTests
                 Resolve(_region.State.Lock.All[0].Key, Expired);
         }
 
-        /// <summary>Reads a key, and remembers the result: later reads at the same timestamp must return the same.</summary>
+        /// <summary>
+        /// Reads a key, and remembers the result: later reads at the same timestamp must return the same.
+        /// </summary>
         private void Observe(ByteString key, ulong ts, Context? context)
         {
             if (Read(key, ts, context) is { Error: null } row)
@@ -346,7 +354,9 @@ public class RandomHistoryTests
                 );
         }
 
-        /// <returns>The commit timestamp of an async commit; 0 if it is rolled back, null if it fell back to two phases.</returns>
+        /// <returns>
+        /// The commit timestamp of an async commit; 0 if it is rolled back, null if it fell back to two phases.
+        /// </returns>
         private ulong? FateOf(LockInfo primary)
         {
             if (primary.Secondaries.Count == 0)

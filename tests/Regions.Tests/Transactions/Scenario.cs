@@ -9,8 +9,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Regions.Tests.Transactions;
 
 /// <summary>
-/// Executes the commands of the golden files on one region in memory. A timestamp is a number, <c>100ms</c> (only the physical part),
-/// <c>100ms+5</c> or <c>max</c>. Values without '=' must be in the order shown.
+/// Executes the commands of the golden files on one region in memory. A timestamp is a number, <c>100ms</c> (only the
+/// physical part), <c>100ms+5</c> or <c>max</c>. Values without '=' must be in the order shown.
 /// <code>
 /// prewrite START MUTATION... [primary=KEY] [ttl=MS] [size=N] [min-commit=TS] [for-update=TS] [actions=(1,0,2)] [expected=(INDEX:TS)]
 ///          [assertions=Fast|Strict] [async] [secondaries=(b,c)] [1pc] [max-commit=TS] [retry]

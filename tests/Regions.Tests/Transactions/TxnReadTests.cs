@@ -211,7 +211,9 @@ public sealed class TxnReadTests : IDisposable
     }
 
     /// <param name="milliseconds">Physical part of the timestamp at which a key is read.</param>
-    /// <param name="known">The time that the store has learned from PD, in milliseconds; null if PD has not sent any.</param>
+    /// <param name="known">
+    /// The time that the store has learned from PD, in milliseconds; null if PD has not sent any.
+    /// </param>
     private string? RefusalAt(long milliseconds, long? known)
     {
         var pdTime = new PdTime(_clock);

@@ -240,7 +240,9 @@ public abstract class JournalPluginTests : PluginTests
         });
     }
 
-    /// <summary>Returns the stored serializer id and manifest of the only event of <see cref="PluginTests.Id"/>.</summary>
+    /// <summary>
+    /// Returns the stored serializer id and manifest of the only event of <see cref="PluginTests.Id"/>.
+    /// </summary>
     protected abstract (int SerializerId, string Manifest) StoredWith();
 
     protected sealed record Replayed(IReadOnlyList<IPersistentRepresentation> Events, long Highest)

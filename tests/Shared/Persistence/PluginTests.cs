@@ -9,8 +9,8 @@ using TiKvActors.Protocol.Metapb;
 namespace TiKvActors.Tests.Shared.Persistence;
 
 /// <summary>
-/// The base of the tests of persistence plugins. They send the plugin's messages directly, without a persistent actor, so they see every
-/// response. They check what Akka.Persistence's own test kit (TCK) demands of every plugin.
+/// The base of the tests of persistence plugins. They send the plugin's messages directly, without a persistent actor,
+/// so they see every response. They check what Akka.Persistence's own test kit (TCK) demands of every plugin.
 /// </summary>
 public abstract class PluginTests : IAsyncLifetime
 {
@@ -63,7 +63,9 @@ public abstract class PluginTests : IAsyncLifetime
 
     public abstract Task DisposeAsync();
 
-    /// <summary>Stops the actor system, closes and reopens the storage of the plugin, and starts a new actor system.</summary>
+    /// <summary>
+    /// Stops the actor system, closes and reopens the storage of the plugin, and starts a new actor system.
+    /// </summary>
     protected abstract Task ReopenAsync();
 
     /// <summary>Runs assertions twice: now, and after the storage was closed and reopened.</summary>

@@ -255,7 +255,9 @@ public abstract class SnapshotStorePluginTests : PluginTests
         });
     }
 
-    /// <summary>Returns the stored serializer id and manifest of the only snapshot of <see cref="PluginTests.Id"/>.</summary>
+    /// <summary>
+    /// Returns the stored serializer id and manifest of the only snapshot of <see cref="PluginTests.Id"/>.
+    /// </summary>
     protected abstract (int SerializerId, string Manifest) StoredWith();
 
     private SnapshotMetadata Metadata(long number, int minute, string? id = null) =>

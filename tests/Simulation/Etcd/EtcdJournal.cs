@@ -4,7 +4,9 @@ using TiKvActors.Protocol.Mvccpb;
 
 namespace TiKvActors.Simulation.Etcd;
 
-/// <summary>The fenced journal in the meta group. It is also the truth with which clients compare their answers.</summary>
+/// <summary>
+/// The fenced journal in the meta group. It is also the truth with which clients compare their answers.
+/// </summary>
 internal sealed class EtcdJournal(World world)
 {
     private readonly List<EtcdChanged> _events = [];

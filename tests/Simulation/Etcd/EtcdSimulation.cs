@@ -6,7 +6,8 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Simulation.Etcd;
 
 /// <summary>
-/// Runs one seed with writers, readers, holders of leases and watchers, while incarnations of etcd's server overlap, pause and crash.
+/// Runs one seed with writers, readers, holders of leases and watchers, while incarnations of etcd's server overlap,
+/// pause and crash.
 /// </summary>
 internal sealed class EtcdSimulation(World world)
 {
@@ -33,10 +34,14 @@ internal sealed class EtcdSimulation(World world)
     /// <summary>Until when the holder of each lease may rely on it.</summary>
     private readonly Dictionary<long, TimeSpan> _promises = [];
 
-    /// <summary>The position of each watcher in the journal: the index of the next write that it must receive.</summary>
+    /// <summary>
+    /// The position of each watcher in the journal: the index of the next write that it must receive.
+    /// </summary>
     private readonly int[] _positions = new int[Watchers];
 
-    /// <summary>The longest pause between two writes. Without writes, two incarnations can serve for a long time.</summary>
+    /// <summary>
+    /// The longest pause between two writes. Without writes, two incarnations can serve for a long time.
+    /// </summary>
     private readonly double _writePause = world.Pick([0.2, 1, 30]);
 
     /// <summary>The probability that a request goes to the oldest living incarnation, not to the newest.</summary>
@@ -66,7 +71,9 @@ internal sealed class EtcdSimulation(World world)
             world.Step();
     }
 
-    /// <summary>Ends faults, writes and renewals. Then all leases have to expire, and all watchers have to catch up.</summary>
+    /// <summary>
+    /// Ends faults, writes and renewals. Then all leases have to expire, and all watchers have to catch up.
+    /// </summary>
     private void Recover()
     {
         _isHealed = true;

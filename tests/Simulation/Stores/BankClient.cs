@@ -5,14 +5,15 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Moves money between accounts at both ends of the key space. All accounts, read at one timestamp, must have the same sum as at
-/// the beginning.
+/// Moves money between accounts at both ends of the key space. All accounts, read at one timestamp, must have the same
+/// sum as at the beginning.
 /// </summary>
 internal sealed class BankClient(StoreCluster cluster, int number) : TransactionClient(cluster, $"bank client {number}")
 {
     private const int Opening = 100;
 
-    // None of these keys is raw in either API mode. The raw keys lie between them, so that splits put the accounts into different regions.
+    // None of these keys is raw in either API mode. The raw keys lie between them, so that splits put the accounts into
+    // different regions.
     private static readonly ByteString[] Accounts =
     [
         .. new[] { "j0", "j1", "s0", "s1" }.Select(ByteString.CopyFromUtf8),

@@ -5,8 +5,9 @@ using TiKvActors.Storage.Data;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// The disk of a data engine, and the effects of a crash. Batches become visible at once, and durable with the next sync. A power failure
-/// removes all batches after some moment since that sync. An ingested file is durable by itself, even if batches before it are lost.
+/// The disk of a data engine, and the effects of a crash. Batches become visible at once, and durable with the next
+/// sync. A power failure removes all batches after some moment since that sync. An ingested file is durable by itself,
+/// even if batches before it are lost.
 /// </summary>
 internal sealed class DataDisk
 {
@@ -57,7 +58,9 @@ internal sealed class DataDisk
             _deleted[folder] = staged;
     }
 
-    /// <summary>Ends the process, but not the machine: the operating system still writes everything that it was given.</summary>
+    /// <summary>
+    /// Ends the process, but not the machine: the operating system still writes everything that it was given.
+    /// </summary>
     public void Kill() => _deleted.Clear();
 
     public void LosePower(World world)

@@ -44,7 +44,8 @@ internal sealed record DataState
         };
 
     /// <summary>
-    /// Returns a hash of everything that replicas must agree on at the same applied index: the region itself, and its rows in all families.
+    /// Returns a hash of everything that replicas must agree on at the same applied index: the region itself, and its
+    /// rows in all families.
     /// </summary>
     public ulong HashOf(Protocol.Metapb.Region region)
     {

@@ -39,8 +39,8 @@ internal sealed class FaultPlan(StoreCluster cluster)
                 .Order(StringComparer.Ordinal),
         ];
 
-    // An exception at these fail points would end the store's own actors, or the journal and with it the process. The nemesis kills the
-    // process there instead.
+    // An exception at these fail points would end the store's own actors, or the journal and with it the process. The
+    // nemesis kills the process there instead.
     private static readonly HashSet<string> CannotThrow =
     [
         .. typeof(StoreFailPoints)
@@ -59,7 +59,9 @@ internal sealed class FaultPlan(StoreCluster cluster)
 
     public static bool CanThrow(string name) => !CannotThrow.Contains(name);
 
-    /// <param name="store">The store that gets the fault, or null for the first store that reaches the fail point.</param>
+    /// <param name="store">
+    /// The store that gets the fault, or null for the first store that reaches the fail point.
+    /// </param>
     /// <param name="skip">How often the fail point is passed before the fault happens.</param>
     public void Add(SimStore? store, string name, PointFault fault, int skip)
     {

@@ -5,9 +5,9 @@ using TiKvActors.Stress.Check;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Reads some registers and lists, and writes unique values to some of them. The values that are read show in which order transactions took
-/// effect, and <see cref="IsolationChecker"/> checks whether snapshot isolation allows it. Some transactions lock keys that they only read,
-/// some write without reading.
+/// Reads some registers and lists, and writes unique values to some of them. The values that are read show in which
+/// order transactions took effect, and <see cref="IsolationChecker"/> checks whether snapshot isolation allows it. Some
+/// transactions lock keys that they only read, some write without reading.
 /// </summary>
 internal sealed class HistoryClient(StoreCluster cluster, int number)
     : TransactionClient(cluster, $"history client {number}")
@@ -39,7 +39,8 @@ internal sealed class HistoryClient(StoreCluster cluster, int number)
         var keys = Keys.ToArray();
         World.Random.Shuffle(keys);
         keys = keys[..World.Random.Next(1, keys.Length + 1)];
-        // Write skew occurs between transactions that read more keys than they write, without locks. So often only one key is changed.
+        // Write skew occurs between transactions that read more keys than they write, without locks. So often only one
+        // key is changed.
         var changed = keys[..World.Pick([1, World.Random.Next(1, keys.Length + 1)])];
         var isPessimistic = World.Chance(0.4);
         var isLocked = isPessimistic || World.Chance(0.1);
@@ -68,8 +69,8 @@ internal sealed class HistoryClient(StoreCluster cluster, int number)
     }
 
     /// <summary>
-    /// Records a transaction for the checker. PD's timestamps serve as its clock: a snapshot must contain every commit that was
-    /// acknowledged before the snapshot's timestamp was issued.
+    /// Records a transaction for the checker. PD's timestamps serve as its clock: a snapshot must contain every commit
+    /// that was acknowledged before the snapshot's timestamp was issued.
     /// </summary>
     private void Record(
         ulong start,

@@ -12,8 +12,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Imports the same keys again and again, by the steps in docs/internals/backup.md, and deletes them in between. Meanwhile imports that
-/// have ended repeat their requests, and readers ask any replica. They must see the rows of committed imports, and no others.
+/// Imports the same keys again and again, by the steps in docs/internals/backup.md, and deletes them in between.
+/// Meanwhile imports that have ended repeat their requests, and readers ask any replica. They must see the rows of
+/// committed imports, and no others.
 /// </summary>
 internal sealed class ImportRun
 {
@@ -278,7 +279,10 @@ internal sealed class ImportRun
             ),
         };
 
-    /// <summary>Repeats a request until it succeeds. It finds regions only in PD's table, which must therefore follow the fences.</summary>
+    /// <summary>
+    /// Repeats a request until it succeeds. It finds regions only in PD's table, which must therefore follow the
+    /// fences.
+    /// </summary>
     private async Task<(IRegionResponse Answer, Region Region)> AskAsync(
         ByteString regionKey,
         Func<Region, IRegionRequest> build

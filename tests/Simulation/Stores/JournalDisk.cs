@@ -3,7 +3,9 @@ using TiKvActors.Protocol.Eraftpb;
 
 namespace TiKvActors.Simulation.Stores;
 
-/// <summary>The durable content of all journals of a store. Changed only by <see cref="SimJournal"/>, in whole batches.</summary>
+/// <summary>
+/// The durable content of all journals of a store. Changed only by <see cref="SimJournal"/>, in whole batches.
+/// </summary>
 internal sealed class JournalDisk
 {
     /// <summary>The journal of one persistence id.</summary>
@@ -12,8 +14,8 @@ internal sealed class JournalDisk
         private readonly SortedDictionary<long, RaftAdvanced> _events = [];
         private readonly SortedDictionary<long, RaftTruncated> _snapshots = [];
 
-        // The terms of the entries that a replay of the events would find, from _firstIndex on. They are kept up to date, because the
-        // checker asks for them whenever a peer applies entries.
+        // The terms of the entries that a replay of the events would find, from _firstIndex on. They are kept up to
+        // date, because the checker asks for them whenever a peer applies entries.
         private readonly List<ulong> _terms = [];
         private ulong _firstIndex;
 
@@ -43,7 +45,9 @@ internal sealed class JournalDisk
         public bool Holds(ulong index, ulong term) =>
             (Snapshot is { } truncated && index < truncated.Index) || TermAt(index) == term;
 
-        /// <summary>Returns the events of a range. Stops after <paramref name="maxBytes"/>, but returns at least one event.</summary>
+        /// <summary>
+        /// Returns the events of a range. Stops after <paramref name="maxBytes"/>, but returns at least one event.
+        /// </summary>
         public IEnumerable<RaftAdvanced> Read(long from, long to, long maxBytes)
         {
             foreach (var (_, advanced) in _events.Where(e => e.Key >= from && e.Key <= to))

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// The raw keys of a run, as request keys, region keys and names. In mode V1, every third key is in another column family than the
-/// default one.
+/// The raw keys of a run, as request keys, region keys and names. In mode V1, every third key is in another column
+/// family than the default one.
 /// </summary>
 internal sealed class KeySpace
 {
@@ -47,7 +47,8 @@ internal sealed class KeySpace
             };
 
     /// <summary>
-    /// Returns whether a region key belongs to a raw row. The keys of the <see cref="TransactionClient"/>s begin with other letters.
+    /// Returns whether a region key belongs to a raw row. The keys of the <see cref="TransactionClient"/>s begin with
+    /// other letters.
     /// </summary>
     public static bool IsRaw(ByteString regionKey) => regionKey[0] is (byte)'k' or RawKeySpace.RawPrefix;
 

@@ -2,7 +2,10 @@ using Google.Protobuf;
 
 namespace TiKvActors.Simulation.Stores;
 
-/// <summary>An immutable ordered map from region keys to values. A change copies the map, which costs little because it is small.</summary>
+/// <summary>
+/// An immutable ordered map from region keys to values. A change copies the map, which costs little because it is
+/// small.
+/// </summary>
 internal sealed class Rows
 {
     public static readonly Rows Empty = new([]);

@@ -6,7 +6,9 @@ using TiKvActors.Storage.Data;
 
 namespace TiKvActors.Simulation.Stores;
 
-/// <summary>A data engine that was opened on a <see cref="DataDisk"/>. It throws on each use after its process has ended.</summary>
+/// <summary>
+/// A data engine that was opened on a <see cref="DataDisk"/>. It throws on each use after its process has ended.
+/// </summary>
 internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkBytes, Action<bool, Func<string>> check)
     : IDataEngine
 {
@@ -18,8 +20,8 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
     public bool IsClosed { get; set; }
 
     /// <summary>
-    /// Called after each batch, with the regions whose applied index or state it changed, and with the values of the raw rows that
-    /// it wrote.
+    /// Called after each batch, with the regions whose applied index or state it changed, and with the values of the
+    /// raw rows that it wrote.
     /// </summary>
     public Action<IReadOnlyList<ulong>, IReadOnlyList<byte[]>>? Written { get; set; }
 
@@ -202,8 +204,8 @@ internal sealed class SimEngine(DataDisk disk, FailPoints failPoints, int chunkB
     }
 
     /// <summary>
-    /// The rows of a snapshot in its staging folder. The folder is found by its name, as on a real disk: if one object deletes it, it is
-    /// gone for all of them.
+    /// The rows of a snapshot in its staging folder. The folder is found by its name, as on a real disk: if one object
+    /// deletes it, it is gone for all of them.
     /// </summary>
     private sealed class StagedRows(
         SimEngine engine,

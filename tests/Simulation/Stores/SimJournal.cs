@@ -3,8 +3,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Simulates the group commit of a store's journal. All waiting writes form one batch, which becomes durable as a whole or not at all.
-/// Journal and snapshot store are two actors, so messages to one may overtake messages to the other.
+/// Simulates the group commit of a store's journal. All waiting writes form one batch, which becomes durable as a whole
+/// or not at all. Journal and snapshot store are two actors, so messages to one may overtake messages to the other.
 /// </summary>
 internal sealed class SimJournal
 {
@@ -30,7 +30,9 @@ internal sealed class SimJournal
         _snapshots = store.NewMailbox();
     }
 
-    /// <param name="write">Changes the content of the disk. It is called when the batch of this write becomes durable.</param>
+    /// <param name="write">
+    /// Changes the content of the disk. It is called when the batch of this write becomes durable.
+    /// </param>
     /// <param name="done">Called after the batch has become durable.</param>
     public void Write(Action<JournalDisk> write, Action done) => _journal.Post(() => Submit(write, done));
 
@@ -47,8 +49,8 @@ internal sealed class SimJournal
         });
 
     /// <summary>
-    /// Reads the disk for a recovery: first through the snapshot store, then through the journal. Each waits until all writes that were
-    /// submitted before are durable.
+    /// Reads the disk for a recovery: first through the snapshot store, then through the journal. Each waits until all
+    /// writes that were submitted before are durable.
     /// </summary>
     public void Read(Action<JournalDisk> read) =>
         _snapshots.Post(() => Enqueue(() => _journal.Post(() => Enqueue(() => read(_disk)))));
@@ -59,7 +61,9 @@ internal sealed class SimJournal
         Settle();
     }
 
-    /// <summary>Ends the journal with its process. The batch that is being written either survives or is lost.</summary>
+    /// <summary>
+    /// Ends the journal with its process. The batch that is being written either survives or is lost.
+    /// </summary>
     public void Crash()
     {
         if (_writing.Count == 0)

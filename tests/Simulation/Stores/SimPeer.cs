@@ -16,7 +16,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// One incarnation of a peer: the host of the real <see cref="PeerShell"/>, as <see cref="RegionPeer"/> is in the product.
+/// One incarnation of a peer: the host of the real <see cref="PeerShell"/>, as <see cref="RegionPeer"/> is in the
+/// product.
 /// </summary>
 internal sealed class SimPeer : IPeerHost
 {
@@ -26,7 +27,8 @@ internal sealed class SimPeer : IPeerHost
     private readonly string _persistenceId;
     private bool _isRecovered;
 
-    // Whether this incarnation's journal has been durably deleted. The next incarnation of the peer starts a new journal.
+    // Whether this incarnation's journal has been durably deleted. The next incarnation of the peer starts a new
+    // journal.
     private bool _isPurged;
 
     public SimPeer(SimStore store, PeerStart start)

@@ -6,7 +6,9 @@ using TiKvActors.Regions.Snapshots;
 
 namespace TiKvActors.Simulation.Stores;
 
-/// <summary>Receives a snapshot with the real <see cref="SnapshotPull"/>, as <see cref="SnapshotReceiver"/> does in the product.</summary>
+/// <summary>
+/// Receives a snapshot with the real <see cref="SnapshotPull"/>, as <see cref="SnapshotReceiver"/> does in the product.
+/// </summary>
 internal sealed class SimReceiver
 {
     private readonly SimStore _store;

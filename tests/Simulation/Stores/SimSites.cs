@@ -2,7 +2,9 @@ using TiKvActors.Regions;
 
 namespace TiKvActors.Simulation.Stores;
 
-/// <summary>Puts two stores into each site. The first two sites are near each other, and any further site is far away.</summary>
+/// <summary>
+/// Puts two stores into each site. The first two sites are near each other, and any further site is far away.
+/// </summary>
 internal static class SimSites
 {
     /// <summary>Returns zero in a run without sites.</summary>

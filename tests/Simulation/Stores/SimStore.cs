@@ -14,8 +14,8 @@ using TiKvActors.Storage;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Simulates one store in virtual time: the real logic of src/Regions on models of both engines. Each actor of src/Actors is a
-/// <see cref="Mailbox"/> here.
+/// Simulates one store in virtual time: the real logic of src/Regions on models of both engines. Each actor of
+/// src/Actors is a <see cref="Mailbox"/> here.
 /// <code>
 /// Down -> Loading -> Serving (-> paused -> Serving) -> Down
 /// </code>
@@ -51,8 +51,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     {
         Cluster = cluster;
         Id = id;
-        // The rates of any two clocks stay within the drift bound. The extremes are picked often, because they are the most likely to
-        // show bugs.
+        // The rates of any two clocks stay within the drift bound. The extremes are picked often, because they are the
+        // most likely to show bugs.
         var spread = 1 / (1 - cluster.Raft.ClockDriftBound) - 1;
         _clockRate = 1 + spread * World.Pick([0.0, 0.999, World.Random.NextDouble()]);
         FailPoints.SetAny(name => cluster.Hits.Hit(this, name));
@@ -70,7 +70,9 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
 
     public bool IsPaused { get; private set; }
 
-    /// <summary>Whether the store's machine is gone. A restart that an earlier fault has planned does not start the store again.</summary>
+    /// <summary>
+    /// Whether the store's machine is gone. A restart that an earlier fault has planned does not start the store again.
+    /// </summary>
     public bool IsGone { get; set; }
 
     public FailPoints FailPoints { get; } = new();
@@ -112,7 +114,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     public TimeSpan DiskLatency => World.Between(TimeSpan.Zero, Cluster.Timeout / 40) * DiskSlowness;
 
     /// <summary>
-    /// The delay before messages that are sent now leave the process: the rest of a pause in the middle of a step, or zero.
+    /// The delay before messages that are sent now leave the process: the rest of a pause in the middle of a step, or
+    /// zero.
     /// </summary>
     public TimeSpan DepartsIn => _heldUntil > World.Now ? _heldUntil - World.Now : TimeSpan.Zero;
 
@@ -230,7 +233,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     }
 
     /// <summary>
-    /// Handles the result of a job. If the job has failed, as after a disk error, the store stops instead, and restarts after a backoff.
+    /// Handles the result of a job. If the job has failed, as after a disk error, the store stops instead, and restarts
+    /// after a backoff.
     /// </summary>
     private Action<object> OrReopen(Action<object> then) =>
         result =>
@@ -268,9 +272,12 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
         Cluster.Checker.ObserveCrash(this);
     }
 
-    /// <summary>Stops the process until <see cref="Resume"/>. Its clock goes on, and messages wait in the mailboxes.</summary>
+    /// <summary>
+    /// Stops the process until <see cref="Resume"/>. Its clock goes on, and messages wait in the mailboxes.
+    /// </summary>
     /// <param name="midStep">
-    /// Whether the pause comes in the middle of a step, so that the step's messages leave the process only after the pause.
+    /// Whether the pause comes in the middle of a step, so that the step's messages leave the process only after the
+    /// pause.
     /// </param>
     public void Pause(TimeSpan length, bool midStep)
     {
@@ -304,8 +311,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     }
 
     /// <summary>
-    /// Runs an action outside of the process, such as a timer or the end of a disk write. It also runs while the process is paused, but not
-    /// after a crash.
+    /// Runs an action outside of the process, such as a timer or the end of a disk write. It also runs while the
+    /// process is paused, but not after a crash.
     /// </summary>
     public void Outside(TimeSpan delay, Action action)
     {
@@ -469,7 +476,8 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     // ---- hibernation
 
     /// <summary>
-    /// Handles the message of a peer that hibernates. As in Akka, it may arrive after the store has learned that the peer stopped.
+    /// Handles the message of a peer that hibernates. As in Akka, it may arrive after the store has learned that the
+    /// peer stopped.
     /// </summary>
     public void OnSlept(SimPeer peer, Hibernation hibernation) =>
         _mailbox.Post(() =>
@@ -487,12 +495,14 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     }
 
     /// <summary>
-    /// Tells this store that another store has left the cluster. This wakes the hibernating peers whose regions have a peer there.
+    /// Tells this store that another store has left the cluster. This wakes the hibernating peers whose regions have a
+    /// peer there.
     /// </summary>
     public void Miss(ulong storeId) => _mailbox.Post(() => _hibernated.Lost(storeId, WakeReason.Membership));
 
     /// <summary>
-    /// Stops the store gracefully: the process ends when all peers have handed over their leadership, or after <paramref name="patience"/>.
+    /// Stops the store gracefully: the process ends when all peers have handed over their leadership, or after
+    /// <paramref name="patience"/>.
     /// </summary>
     public void StopInOrder(TimeSpan patience, Action stopped)
     {
@@ -667,7 +677,9 @@ internal sealed partial class SimStore : IStoreHost<SimPeer>
     public SimPeer? PeerOf(ulong regionId) => _peers?.Find(regionId);
 }
 
-/// <summary>Thrown at a fail point where the process has just crashed, so that the rest of the work doesn't run.</summary>
+/// <summary>
+/// Thrown at a fail point where the process has just crashed, so that the rest of the work doesn't run.
+/// </summary>
 internal sealed class CrashException : Exception;
 
 /// <summary>An injected fault: a disk error, or a bug in a handler.</summary>

@@ -9,7 +9,8 @@ using ReadIndexResponse = TiKvActors.Protocol.Kvrpcpb.ReadIndexResponse;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Runs one watch with the client's real <see cref="WatchState"/>, over streams that stall and break, and records its updates.
+/// Runs one watch with the client's real <see cref="WatchState"/>, over streams that stall and break, and records its
+/// updates.
 /// </summary>
 internal sealed class SimWatcher(StoreCluster cluster, WatchedKeys keys, WatchOptions options)
 {

@@ -10,7 +10,9 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Simulation.Stores;
 
-/// <summary>Records what was committed, applied and answered in a run, and checks every store against it after every step.</summary>
+/// <summary>
+/// Records what was committed, applied and answered in a run, and checks every store against it after every step.
+/// </summary>
 internal sealed class StoreChecker(StoreCluster cluster)
 {
     private readonly Dictionary<(ulong Region, ulong Term), ulong> _leaders = [];
@@ -59,7 +61,9 @@ internal sealed class StoreChecker(StoreCluster cluster)
         Check(!peer.Shell.IsDamaged, () => $"{peer.Name} takes itself for damaged");
     }
 
-    /// <summary>Checks that a leader hibernates only when a majority has all entries, so that the next leader lacks none.</summary>
+    /// <summary>
+    /// Checks that a leader hibernates only when a majority has all entries, so that the next leader lacks none.
+    /// </summary>
     public void ObserveSlept(SimPeer leader)
     {
         var peer = leader.Shell.Peer!;
@@ -97,7 +101,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
     }
 
     /// <summary>
-    /// Checks that all peers apply the same committed entries, and that a peer's own journal holds the entries that it applies.
+    /// Checks that all peers apply the same committed entries, and that a peer's own journal holds the entries that it
+    /// applies.
     /// </summary>
     public void ObserveHandedOut(SimPeer peer, IReadOnlyList<Entry> entries)
     {
@@ -164,7 +169,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
     }
 
     /// <summary>
-    /// Checks that the log is truncated only up to an index whose data is synced. See 'Applied index' in docs/internals/architecture.md.
+    /// Checks that the log is truncated only up to an index whose data is synced. See 'Applied index' in
+    /// docs/internals/architecture.md.
     /// </summary>
     public void ObserveTruncation(SimPeer peer, RaftTruncated truncated)
     {
@@ -184,7 +190,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
     // ---- replicas
 
     /// <summary>
-    /// Checks the state after a batch: replicas with the same applied index have the same data, and the regions of a store don't overlap.
+    /// Checks the state after a batch: replicas with the same applied index have the same data, and the regions of a
+    /// store don't overlap.
     /// </summary>
     public void ObserveWritten(SimStore store, IReadOnlyList<ulong> regions, IReadOnlyList<byte[]> rows)
     {
@@ -222,7 +229,9 @@ internal sealed class StoreChecker(StoreCluster cluster)
             CheckRanges(store, state);
     }
 
-    /// <summary>Checks that a verification raises no false alarm: all replicas report the same hash for the same entry.</summary>
+    /// <summary>
+    /// Checks that a verification raises no false alarm: all replicas report the same hash for the same entry.
+    /// </summary>
     public void ObserveHash(SimPeer peer, ReportHashRequest report)
     {
         var key = (report.Region.Id, report.Index);
@@ -254,7 +263,9 @@ internal sealed class StoreChecker(StoreCluster cluster)
         CheckNoStrayRows(store, state);
     }
 
-    /// <summary>Checks that no rows are left of peers that were removed, ranges that were split off, or data that was replaced.</summary>
+    /// <summary>
+    /// Checks that no rows are left of peers that were removed, ranges that were split off, or data that was replaced.
+    /// </summary>
     private void CheckNoStrayRows(SimStore store, DataState state)
     {
         var regions = state
@@ -323,7 +334,8 @@ internal sealed class StoreChecker(StoreCluster cluster)
     }
 
     /// <summary>
-    /// Checks that a journal is deleted only when its peer cannot start again: without the journal, it would have forgotten its votes.
+    /// Checks that a journal is deleted only when its peer cannot start again: without the journal, it would have
+    /// forgotten its votes.
     /// </summary>
     public void ObservePurge(SimPeer peer)
     {

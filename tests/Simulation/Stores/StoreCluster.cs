@@ -8,7 +8,9 @@ using MetaPeer = TiKvActors.Protocol.Metapb.Peer;
 
 namespace TiKvActors.Simulation.Stores;
 
-/// <summary>The stores of a run, their network, PD, the clients, and the settings that were drawn from the seed.</summary>
+/// <summary>
+/// The stores of a run, their network, PD, the clients, and the settings that were drawn from the seed.
+/// </summary>
 internal sealed class StoreCluster
 {
     public const ulong ClusterId = 7;
@@ -116,7 +118,8 @@ internal sealed class StoreCluster
             client.Start();
         foreach (var client in TransactionClients)
             client.Start();
-        // Don't collect garbage in mode V1: there, the column families of transactions also contain raw rows (see KeySpace).
+        // Don't collect garbage in mode V1: there, the column families of transactions also contain raw rows (see
+        // KeySpace).
         if (profile.TransactionPairs > 0 && Mode == APIVersion.V2 && (!profile.HasWatchers || world.Chance(0.3)))
             new GarbageRun(this).Start();
         Imports = profile.HasImports ? new ImportRun(this) : null;
@@ -157,7 +160,8 @@ internal sealed class StoreCluster
     public TimeSpan QuietUntil { get; set; }
 
     /// <summary>
-    /// The first violation that a check has found. It is stored because the code under test may catch the exception of the check.
+    /// The first violation that a check has found. It is stored because the code under test may catch the exception of
+    /// the check.
     /// </summary>
     public string? Violation { get; set; }
 

@@ -3,7 +3,8 @@ using TiKvActors.Stress.Check;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Records the clients' operations on single keys, and the answers. At the end the history of each key must be linearizable.
+/// Records the clients' operations on single keys, and the answers. At the end the history of each key must be
+/// linearizable.
 /// </summary>
 internal sealed class StoreHistory(StoreCluster cluster)
 {

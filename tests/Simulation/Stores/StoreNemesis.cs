@@ -14,8 +14,8 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Injects faults at random times, so that some of them overlap. Also splits and merges regions, transfers leaderships and changes members
-/// at bad moments.
+/// Injects faults at random times, so that some of them overlap. Also splits and merges regions, transfers leaderships
+/// and changes members at bad moments.
 /// </summary>
 internal sealed class StoreNemesis
 {
@@ -98,7 +98,9 @@ internal sealed class StoreNemesis
             ScheduleFault();
         });
 
-    /// <summary>Has the replicas of a region hashed now and then, as PD's patrol does. The checker compares the hashes.</summary>
+    /// <summary>
+    /// Has the replicas of a region hashed now and then, as PD's patrol does. The checker compares the hashes.
+    /// </summary>
     private void ScheduleVerification() => Later(1, 8, () =>
         {
             if (IsDone)
@@ -145,8 +147,8 @@ internal sealed class StoreNemesis
         var powerFails = _world.Chance(0.6);
         Count($"{(powerFails ? "power failure" : "kill")} of {what}");
         store.Crash(powerFails);
-        // In half of the cases, restart the store almost at once. The data that it lost must not matter even if the other stores have not
-        // noticed the crash.
+        // In half of the cases, restart the store almost at once. The data that it lost must not matter even if the
+        // other stores have not noticed the crash.
         Later(0, _world.Chance(0.5) ? 0.1 : 4, store.Start);
     }
 
@@ -205,7 +207,9 @@ internal sealed class StoreNemesis
 
     // ---- hibernation
 
-    /// <summary>Stops the raw clients for a while, so that regions hibernate. Other faults often follow during this time.</summary>
+    /// <summary>
+    /// Stops the raw clients for a while, so that regions hibernate. Other faults often follow during this time.
+    /// </summary>
     private void BeQuiet()
     {
         Count("clients are quiet");
@@ -258,7 +262,8 @@ internal sealed class StoreNemesis
     private void FailPuller() => FailPuller(patience: 60);
 
     /// <summary>
-    /// Makes the next peer that pulls a snapshot fail, and isolates its store for a while. The snapshot's receiver then outlives the peer.
+    /// Makes the next peer that pulls a snapshot fail, and isolates its store for a while. The snapshot's receiver then
+    /// outlives the peer.
     /// </summary>
     private void FailPuller(int patience)
     {
@@ -282,8 +287,9 @@ internal sealed class StoreNemesis
     private SimPeer? AnyLeader() => _cluster.Leaders() is { Count: > 0 } leaders ? _world.Pick(leaders) : null;
 
     /// <summary>
-    /// Leaves the leader only the followers that it needs for its lease. Then isolates the leader, and restarts these followers or makes
-    /// them campaign. A follower that breaks its promise would elect another leader while the old lease still holds.
+    /// Leaves the leader only the followers that it needs for its lease. Then isolates the leader, and restarts these
+    /// followers or makes them campaign. A follower that breaks its promise would elect another leader while the old
+    /// lease still holds.
     /// </summary>
     private void AttackLease()
     {
@@ -336,7 +342,8 @@ internal sealed class StoreNemesis
     }
 
     /// <summary>
-    /// Transfers the leadership, and cuts all links to the old leader at once. The old leader must no longer serve reads by its lease.
+    /// Transfers the leadership, and cuts all links to the old leader at once. The old leader must no longer serve
+    /// reads by its lease.
     /// </summary>
     private void AttackTransfer()
     {
@@ -430,8 +437,8 @@ internal sealed class StoreNemesis
     }
 
     /// <summary>
-    /// Adds a learner, delays its snapshot, and splits the region meanwhile. The snapshots of the parent and of the new regions reach the
-    /// learner's store in any order.
+    /// Adds a learner, delays its snapshot, and splits the region meanwhile. The snapshots of the parent and of the new
+    /// regions reach the learner's store in any order.
     /// </summary>
     private void SplitUnderSnapshot()
     {
@@ -449,7 +456,8 @@ internal sealed class StoreNemesis
         );
         Ask(leader, context => new MembersRequest([learner], context, _world));
         Later(0.3, 1, () => SplitRegion(leader.RegionId));
-        // Also remove the learners of the new regions from that store, possibly before the parent's snapshot has arrived there.
+        // Also remove the learners of the new regions from that store, possibly before the parent's snapshot has
+        // arrived there.
         if (_world.Chance(0.5))
             Later(1, 3, () => RemoveParts(learner.Peer.StoreId, region.Id));
     }
@@ -467,7 +475,8 @@ internal sealed class StoreNemesis
     }
 
     /// <summary>
-    /// Removes a follower that has not applied a split yet. The leader cannot reach it, so it learns of its removal from another peer.
+    /// Removes a follower that has not applied a split yet. The leader cannot reach it, so it learns of its removal
+    /// from another peer.
     /// </summary>
     private void RemoveUnderSplit()
     {
@@ -498,7 +507,9 @@ internal sealed class StoreNemesis
 
     private void Merge() => TryMerge();
 
-    /// <summary>Merges a region into a neighbour. Sometimes the neighbour is described as PD knows it, which may be out of date.</summary>
+    /// <summary>
+    /// Merges a region into a neighbour. Sometimes the neighbour is described as PD knows it, which may be out of date.
+    /// </summary>
     private (SimPeer Leader, Region Target)? TryMerge()
     {
         var leaders = _cluster.Leaders();
@@ -573,8 +584,8 @@ internal sealed class StoreNemesis
     }
 
     /// <summary>
-    /// Isolates a store that has prepared the merge, and removes its peer from the target region. If the merge is committed nevertheless,
-    /// the store keeps a peer of the source region that no peer of the target takes over.
+    /// Isolates a store that has prepared the merge, and removes its peer from the target region. If the merge is
+    /// committed nevertheless, the store keeps a peer of the source region that no peer of the target takes over.
     /// </summary>
     private void LoseFollower(ulong sourceId, Region target, int patience)
     {

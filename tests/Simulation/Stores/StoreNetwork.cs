@@ -4,7 +4,8 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// The network between the stores. Drops, duplicates, delays and reorders messages; links can be cut in one direction or in both.
+/// The network between the stores. Drops, duplicates, delays and reorders messages; links can be cut in one direction
+/// or in both.
 /// </summary>
 internal sealed class StoreNetwork(StoreCluster cluster)
 {

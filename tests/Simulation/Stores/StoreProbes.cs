@@ -1,6 +1,8 @@
 namespace TiKvActors.Simulation.Stores;
 
-/// <summary>Situations that must occur in a run of many seeds of whole stores: every fail point, and these rare paths.</summary>
+/// <summary>
+/// Situations that must occur in a run of many seeds of whole stores: every fail point, and these rare paths.
+/// </summary>
 internal static class StoreProbes
 {
     /// <summary>Situations that must occur in a run of many seeds in which regions merge.</summary>

@@ -9,8 +9,8 @@ internal sealed record StoreProfile
     public double Straggle { get; init; } = 0.01;
 
     /// <summary>
-    /// Whether the profile is used only when it is asked for by name. Profiles that were added later need this, because seeds without a
-    /// name would otherwise change their profile.
+    /// Whether the profile is used only when it is asked for by name. Profiles that were added later need this, because
+    /// seeds without a name would otherwise change their profile.
     /// </summary>
     public bool NeedsName { get; init; }
 
@@ -125,8 +125,8 @@ internal sealed record StoreProfile
     ];
 
     /// <summary>
-    /// The profiles in which regions also merge. They have their own list, so that the seeds of the other profiles still mean the
-    /// same runs.
+    /// The profiles in which regions also merge. They have their own list, so that the seeds of the other profiles
+    /// still mean the same runs.
     /// </summary>
     public static readonly IReadOnlyList<StoreProfile> Merges =
     [
@@ -212,7 +212,8 @@ internal sealed record StoreProfile
     ];
 
     /// <summary>
-    /// Returns the profile with this name. Without a name, the seeds take the profiles in turn, so that a range of seeds covers them all.
+    /// Returns the profile with this name. Without a name, the seeds take the profiles in turn, so that a range of
+    /// seeds covers them all.
     /// </summary>
     public static StoreProfile For(int seed, string? name, IReadOnlyList<StoreProfile> of)
     {

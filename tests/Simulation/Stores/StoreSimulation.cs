@@ -5,7 +5,10 @@ using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Simulation.Stores;
 
-/// <summary>Runs one seed with whole stores: first a phase with faults, then a phase without, in which every region must recover.</summary>
+/// <summary>
+/// Runs one seed with whole stores: first a phase with faults, then a phase without, in which every region must
+/// recover.
+/// </summary>
 internal sealed class StoreSimulation
 {
     public const int MinFaults = 5;
@@ -103,7 +106,8 @@ internal sealed class StoreSimulation
     }
 
     /// <summary>
-    /// Loses a store while all regions hibernate. The regions that it led get other leaders, although no client sends a request.
+    /// Loses a store while all regions hibernate. The regions that it led get other leaders, although no client sends a
+    /// request.
     /// </summary>
     private void LoseStoreInSleep()
     {

@@ -8,16 +8,16 @@ using TiKvActors.Stress.Check;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Runs Percolator transactions with real requests. They commit in two phases, asynchronously, or in one phase. Sometimes the client dies
-/// between two requests, and other clients have to commit or roll back its transaction.
+/// Runs Percolator transactions with real requests. They commit in two phases, asynchronously, or in one phase.
+/// Sometimes the client dies between two requests, and other clients have to commit or roll back its transaction.
 /// </summary>
 internal abstract class TransactionClient(StoreCluster cluster, string name)
 {
     private readonly TxnCaller _requests = new(cluster, name);
 
     /// <summary>
-    /// The keys that the current transaction has locked in force-lock mode, which succeeds in spite of newer versions, and the for-update
-    /// timestamps of the locks.
+    /// The keys that the current transaction has locked in force-lock mode, which succeeds in spite of newer versions,
+    /// and the for-update timestamps of the locks.
     /// </summary>
     private readonly Dictionary<ByteString, ulong> _forced = [];
 
@@ -32,7 +32,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
     protected World World => cluster.World;
 
     /// <summary>
-    /// Starts the client. All code below runs on the simulation's only thread, which also decides when an awaiting method continues.
+    /// Starts the client. All code below runs on the simulation's only thread, which also decides when an awaiting
+    /// method continues.
     /// </summary>
     public async void Start()
     {
@@ -83,7 +84,9 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
 
     protected Task<ulong> TimestampAsync() => _requests.TimestampAsync();
 
-    /// <summary>Returns a new timestamp, or the safe timestamp of a random store, up to which its replicas answer stale reads.</summary>
+    /// <summary>
+    /// Returns a new timestamp, or the safe timestamp of a random store, up to which its replicas answer stale reads.
+    /// </summary>
     private async Task<ulong> PickTimestampAsync()
     {
         var safeTs = SafeTsOf(World.Pick(cluster.Stores));
@@ -94,13 +97,13 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         store.IsUp ? store.Progress.SafeTsOf(ByteString.Empty, ByteString.Empty) : 0;
 
     /// <summary>
-    /// Reads keys at the start timestamp, or locks them first and reads their newest values, which no other transaction can change before
-    /// the commit.
+    /// Reads keys at the start timestamp, or locks them first and reads their newest values, which no other transaction
+    /// can change before the commit.
     /// </summary>
     /// <param name="keys">The keys to read. The first one is the primary.</param>
     /// <returns>
-    /// The timestamp of the last lock, or 0 without locks, and the values, null for keys without one. Null if a lock failed or the
-    /// client died.
+    /// The timestamp of the last lock, or 0 without locks, and the values, null for keys without one. Null if a lock
+    /// failed or the client died.
     /// </returns>
     protected async Task<(ulong ForUpdate, List<string?> Values)?> ReadAsync(
         ulong start,
@@ -171,8 +174,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
     }
 
     /// <summary>
-    /// Rolls back the transaction, and resolves the lock that stopped it. Reads ignore pessimistic locks, so those of dead clients would
-    /// otherwise stay for ever.
+    /// Rolls back the transaction, and resolves the lock that stopped it. Reads ignore pessimistic locks, so those of
+    /// dead clients would otherwise stay for ever.
     /// </summary>
     private async Task<HistoryOutcome> GiveUpAsync(
         ulong start,
@@ -249,8 +252,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
             var answer = await AskAsync<PrewriteResponse>(mutation.Key, request);
             if (answer is not { Errors.Count: 0 })
             {
-                // An earlier attempt may have written the last lock, which commits an async transaction. Other clients may have found all
-                // locks, so they decide the outcome.
+                // An earlier attempt may have written the last lock, which commits an async transaction. Other clients
+                // may have found all locks, so they decide the outcome.
                 return isAsync && mutation == mutations[^1]
                     ? HistoryOutcome.Unknown
                     : await GiveUpAsync(start, mutations.Select(m => m.Key), answer?.Errors);
@@ -270,7 +273,8 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
     }
 
     /// <summary>
-    /// Rolls back a transaction that cannot be committed. The primary comes first, because its state decides the outcome.
+    /// Rolls back a transaction that cannot be committed. The primary comes first, because its state decides the
+    /// outcome.
     /// </summary>
     private async Task<HistoryOutcome> RollBackAsync(ulong start, IEnumerable<ByteString> keys)
     {
@@ -344,7 +348,9 @@ internal abstract class TransactionClient(StoreCluster cluster, string name)
         }
     }
 
-    /// <summary>Sends a read to a random peer. A follower asks its leader for the read index, unless it is a stale read.</summary>
+    /// <summary>
+    /// Sends a read to a random peer. A follower asks its leader for the read index, unless it is a stale read.
+    /// </summary>
     /// <returns>Null if the caller has to ask the leader.</returns>
     private async Task<GetResponse?> AskReplicaAsync(GetRequest get)
     {

@@ -7,8 +7,8 @@ using MetaPeer = TiKvActors.Protocol.Metapb.Peer;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Sends the requests of Percolator transactions, and repeats them if there is no answer. A store may receive a request twice or late. All
-/// code runs on the simulation's only thread.
+/// Sends the requests of Percolator transactions, and repeats them if there is no answer. A store may receive a request
+/// twice or late. All code runs on the simulation's only thread.
 /// </summary>
 internal sealed class TxnCaller(StoreCluster cluster, string name) : IRegionCaller
 {

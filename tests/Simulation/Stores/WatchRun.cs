@@ -10,8 +10,8 @@ using TiKvActors.Storage.Raw;
 namespace TiKvActors.Simulation.Stores;
 
 /// <summary>
-/// Keeps an immediate, an ordered and a raw watch running, and restarts them from their cursors now and then. At the end, what they saw
-/// must equal what the stores have written.
+/// Keeps an immediate, an ordered and a raw watch running, and restarts them from their cursors now and then. At the
+/// end, what they saw must equal what the stores have written.
 /// </summary>
 internal sealed class WatchRun(StoreCluster cluster)
 {
@@ -75,7 +75,9 @@ internal sealed class WatchRun(StoreCluster cluster)
             Record(erasure with { CommitTimestamp = region.ErasedAt, StartTimestamp = region.ErasedAt });
     }
 
-    /// <summary>Returns whether the transactional watches have passed a timestamp, and the raw one has the leaders' values.</summary>
+    /// <summary>
+    /// Returns whether the transactional watches have passed a timestamp, and the raw one has the leaders' values.
+    /// </summary>
     public bool HaveReached(ulong timestamp) =>
         _running.TrueForAll(watcher =>
             watcher.Options.Raw

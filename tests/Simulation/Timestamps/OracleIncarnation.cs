@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Simulation.Timestamps;
 
 /// <summary>
-/// One incarnation of PD, with the real state and the real timestamp oracle. It recovers, writes its start to the journal, and issues
-/// timestamps until it crashes, is fenced, or releases its lease.
+/// One incarnation of PD, with the real state and the real timestamp oracle. It recovers, writes its start to the
+/// journal, and issues timestamps until it crashes, is fenced, or releases its lease.
 /// </summary>
 internal sealed class OracleIncarnation(TimestampCluster cluster, OracleNode node, int id)
 {
@@ -122,7 +122,8 @@ internal sealed class OracleIncarnation(TimestampCluster cluster, OracleNode nod
             Next();
     }
 
-    // Handles one message in three steps: the input, the answers, the journal. The process may be paused between any two of them.
+    // Handles one message in three steps: the input, the answers, the journal. The process may be paused between any
+    // two of them.
     private void Next()
     {
         _isBusy = _mailbox.Count > 0;

@@ -7,9 +7,9 @@ internal enum WriteOutcome
 }
 
 /// <summary>
-/// Simulates the replicated journal of PD. It accepts an event only with the next sequence number, accepts the same event of the same
-/// writer again, and fences every other writer. A write is attempted repeatedly. Attempts and answers can get lost or arrive late, even
-/// after the writer has given up.
+/// Simulates the replicated journal of PD. It accepts an event only with the next sequence number, accepts the same
+/// event of the same writer again, and fences every other writer. A write is attempted repeatedly. Attempts and answers
+/// can get lost or arrive late, even after the writer has given up.
 /// </summary>
 internal sealed class OracleJournal(World world)
 {
@@ -66,7 +66,8 @@ internal sealed class OracleJournal(World world)
     }
 
     /// <summary>
-    /// Reads all events that are durable at some moment between the request and the answer, like a read with a read index.
+    /// Reads all events that are durable at some moment between the request and the answer, like a read with a read
+    /// index.
     /// </summary>
     public void Read(Func<bool> isCut, Action<IReadOnlyList<object>> done) => Travel(isCut, () =>
         {

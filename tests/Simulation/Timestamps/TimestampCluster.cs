@@ -80,7 +80,9 @@ internal sealed class TimestampCluster
         act?.Invoke(holder);
     }
 
-    /// <param name="node">The node on which the incarnation starts. An earlier incarnation on this node is stopped.</param>
+    /// <param name="node">
+    /// The node on which the incarnation starts. An earlier incarnation on this node is stopped.
+    /// </param>
     public void StartOn(OracleNode node)
     {
         node.Incarnation?.Crash();
@@ -123,8 +125,8 @@ internal sealed class TimestampCluster
             World.Coverage.Count("issued while the clock was far behind");
         _lastIssued = answer.Last;
         _requestsIssued++;
-        // The highest time that any clock may have shown so far. A clock's error counts even after it was corrected, because timestamps
-        // never go back.
+        // The highest time that any clock may have shown so far. A clock's error counts even after it was corrected,
+        // because timestamps never go back.
         var clocks =
             OracleNode.Epoch
             + (long)(World.Now * Nodes.Max(n => n.Rate)).TotalMilliseconds

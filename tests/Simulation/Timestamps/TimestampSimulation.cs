@@ -3,8 +3,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Simulation.Timestamps;
 
 /// <summary>
-/// Runs one seed with several incarnations of the timestamp oracle over a fenced journal. They are paused, partitioned, fenced, released
-/// and crashed, while clocks drift and jump.
+/// Runs one seed with several incarnations of the timestamp oracle over a fenced journal. They are paused, partitioned,
+/// fenced, released and crashed, while clocks drift and jump.
 /// </summary>
 internal sealed class TimestampSimulation
 {
@@ -55,8 +55,8 @@ internal sealed class TimestampSimulation
         _steps = steps;
         _world = new World(seed, trace);
         _cluster = new TimestampCluster(_world);
-        // The longest time between two faults, in leases. Long intervals let a lease run out between faults; with short ones, hardly any PD
-        // gets to issue timestamps.
+        // The longest time between two faults, in leases. Long intervals let a lease run out between faults; with short
+        // ones, hardly any PD gets to issue timestamps.
         _faultInterval = _world.Pick([0.7, 3, 6]);
         _faults =
         [
@@ -123,8 +123,8 @@ internal sealed class TimestampSimulation
             );
     }
 
-    // ---- Clients. Most requests go to the newest incarnation, some to an older one. A client that gets no answer in time sends a new
-    // request; the old one may still be answered.
+    // ---- Clients. Most requests go to the newest incarnation, some to an older one. A client that gets no answer in
+    // time sends a new request; the old one may still be answered.
 
     private void Ask(int client)
     {
@@ -189,8 +189,8 @@ internal sealed class TimestampSimulation
     private void Move() => _cluster.StartOn(AnyNode());
 
     /// <summary>
-    /// Pauses the newest incarnation in the middle of a step, and starts another one meanwhile. This is the worst case: the paused one
-    /// continues where it stopped.
+    /// Pauses the newest incarnation in the middle of a step, and starts another one meanwhile. This is the worst case:
+    /// the paused one continues where it stopped.
     /// </summary>
     private void MoveBesidePaused()
     {
@@ -252,8 +252,8 @@ internal sealed class TimestampSimulation
     }
 
     /// <summary>
-    /// Cuts the holder of the next lease off from the journal as soon as the lease has begun, but not from its clients. Another PD starts
-    /// on the machine with the fastest clock.
+    /// Cuts the holder of the next lease off from the journal as soon as the lease has begun, but not from its clients.
+    /// Another PD starts on the machine with the fastest clock.
     /// </summary>
     private void AttackLease() =>
         _cluster.OnLease = holder =>

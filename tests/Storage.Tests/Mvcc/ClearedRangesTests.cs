@@ -12,7 +12,9 @@ public sealed class ClearedRangesTests : IDisposable
 
     public void Dispose() => _rows.Dispose();
 
-    /// <summary>The test inserts items at the end of the queue and deletes them at its front, without garbage collection.</summary>
+    /// <summary>
+    /// The test inserts items at the end of the queue and deletes them at its front, without garbage collection.
+    /// </summary>
     [Fact]
     public void Scan_finds_the_front_of_a_queue_fast_after_many_deletions()
     {
@@ -38,7 +40,8 @@ public sealed class ClearedRangesTests : IDisposable
                 Assert.Equal(MvccRows.Key(Item(i)), scanner.Key);
             }
 
-            // The scan passes only the items that were deleted since the last range was added: two records of each item, and its lock.
+            // The scan passes only the items that were deleted since the last range was added: two records of each
+            // item, and its lock.
             Assert.InRange(snapshot.Moves, 1, 4 * _cleared.MinKeys);
             Write(Item(i), isPut: false);
             Write(Item(i + 10), isPut: true);
@@ -61,7 +64,9 @@ public sealed class ClearedRangesTests : IDisposable
         Assert.Equal([Item(1000)], Scan(_now, _cleared, out _));
     }
 
-    /// <summary>For example, a merge brings back keys that another region has written since they were split off.</summary>
+    /// <summary>
+    /// For example, a merge brings back keys that another region has written since they were split off.
+    /// </summary>
     [Fact]
     public void Scan_finds_keys_that_another_region_has_written_once_the_ranges_are_cleared()
     {

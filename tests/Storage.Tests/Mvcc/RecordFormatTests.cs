@@ -5,7 +5,8 @@ using TiKvActors.Tests.Shared;
 namespace TiKvActors.Storage.Tests.Mvcc;
 
 /// <summary>
-/// Compares encoded records with TiKV's format byte by byte. The hexadecimal strings were derived from that format by hand.
+/// Compares encoded records with TiKV's format byte by byte. The hexadecimal strings were derived from that format by
+/// hand.
 /// </summary>
 public class RecordFormatTests
 {

@@ -314,7 +314,10 @@ public sealed class SnapshotReadTests : IDisposable
 
     private void AssertSees(ulong readTs, params string[] expected) => AssertSees(new ReadView(readTs), expected);
 
-    /// <summary>Checks the visible rows with reads of single keys, and with scans in both directions that expect one key or many.</summary>
+    /// <summary>
+    /// Checks the visible rows with reads of single keys, and with scans in both directions that expect one key or
+    /// many.
+    /// </summary>
     private void AssertSees(ReadView view, params string[] expected)
     {
         using var snapshot = _rows.Snapshot();

@@ -13,8 +13,8 @@ namespace TiKvActors.Stress.Bench;
 internal sealed record RegionsStep(string Name, TimeSpan Time, TimeSpan Cpu, long MemoryBytes);
 
 /// <summary>
-/// Runs <c>tkv bench regions</c>: splits a cluster of three processes into many regions, restarts it, restarts one store after the other,
-/// and kills one.
+/// Runs <c>tkv bench regions</c>: splits a cluster of three processes into many regions, restarts it, restarts one
+/// store after the other, and kills one.
 /// </summary>
 internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<RegionsStep> done)
 {

@@ -143,7 +143,9 @@ internal sealed class SitesRun(
         }
     }
 
-    /// <summary>Writes from site b before, during and after a change, and then looks for every acknowledged write.</summary>
+    /// <summary>
+    /// Writes from site b before, during and after a change, and then looks for every acknowledged write.
+    /// </summary>
     private async Task WriteThroughAsync(string name, Func<Task> change)
     {
         var raw = new SteadyWriter(key => inB.Raw.PutAsync(key, key, null, stop));
@@ -223,7 +225,8 @@ internal sealed class SitesRun(
 
     private async Task EndureJitterAsync(TimeSpan duration)
     {
-        // A transfer or a merge would count as an election. The first load gives the meta group's leader time to follow PD.
+        // A transfer or a merge would count as an election. The first load gives the meta group's leader time to follow
+        // PD.
         await inA.Admin.ChangeSettingAsync("leader-schedule-limit", "0", cancellationToken: stop);
         await inA.Admin.ChangeSettingAsync("merge-schedule-limit", "0", cancellationToken: stop);
         await WriteAsync(seconds: 20);

@@ -77,9 +77,9 @@ internal sealed record StopMeasured(
 );
 
 /// <summary>
-/// Runs <c>tkv bench stops</c>: a cluster of processes under a steady load, in which a node is stopped again and again. It is started again
-/// once all clients are served. The gap in service is what the clients see: the time from the last answer before the interruption to the
-/// first one after it.
+/// Runs <c>tkv bench stops</c>: a cluster of processes under a steady load, in which a node is stopped again and again.
+/// It is started again once all clients are served. The gap in service is what the clients see: the time from the last
+/// answer before the interruption to the first one after it.
 /// </summary>
 internal sealed class StopsRun : IAsyncDisposable
 {
@@ -227,7 +227,9 @@ internal sealed class StopsRun : IAsyncDisposable
         return [target, .. others.Take(_options.Together - 1)];
     }
 
-    /// <summary>Returns the call that moves the leader of a region, or splits it. It completes when the change is done.</summary>
+    /// <summary>
+    /// Returns the call that moves the leader of a region, or splits it. It completes when the change is done.
+    /// </summary>
     private async Task<Func<Task>> ChangeOfRegionAsync(StopKind kind, CancellationToken cancellation)
     {
         if (kind == StopKind.Split)
@@ -343,8 +345,8 @@ internal sealed class StopsRun : IAsyncDisposable
     }
 
     /// <summary>
-    /// Waits until the store has applied what the other stores had applied when it was started. From then on it can be part of a majority
-    /// without delaying anyone.
+    /// Waits until the store has applied what the other stores had applied when it was started. From then on it can be
+    /// part of a majority without delaying anyone.
     /// </summary>
     private async Task CaughtUpAsync(NodeProcess node, CancellationToken cancellation)
     {
@@ -471,7 +473,9 @@ internal sealed class StopsRun : IAsyncDisposable
 
     private sealed class TimestampTaker(AdminApi admin) : Worker
     {
-        /// <summary>The greatest timestamp that any client has received. Every later request must get a greater one.</summary>
+        /// <summary>
+        /// The greatest timestamp that any client has received. Every later request must get a greater one.
+        /// </summary>
         private static ulong _greatest;
 
         protected override async Task CallAsync()

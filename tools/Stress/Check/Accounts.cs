@@ -4,7 +4,8 @@ using System.Text;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Defines what the transactions of a check write. Each key is an account, and transactions only move money between accounts. Pure.
+/// Defines what the transactions of a check write. Each key is an account, and transactions only move money between
+/// accounts. Pure.
 /// </summary>
 internal static class Accounts
 {
@@ -17,7 +18,9 @@ internal static class Accounts
 
     public static int BalanceOf(byte[]? value) => BalanceOf(value is null ? null : Encoding.ASCII.GetString(value));
 
-    /// <returns>A description of the first transaction that found a wrong sum over all accounts; null if there is none.</returns>
+    /// <returns>
+    /// A description of the first transaction that found a wrong sum over all accounts; null if there is none.
+    /// </returns>
     public static string? FindMissingMoney(IReadOnlyList<HistoryOperation> transactions)
     {
         var accounts = transactions.SelectMany(t => t.Keys).Distinct().Count();

@@ -6,8 +6,9 @@ using TiKvActors.Client;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Backs up the cluster under faults, and restores each backup at the end. The restored accounts join the history as a transaction that
-/// read them, so the checker proves that each backup is a snapshot with everything that was committed before the backup began.
+/// Backs up the cluster under faults, and restores each backup at the end. The restored accounts join the history as a
+/// transaction that read them, so the checker proves that each backup is a snapshot with everything that was committed
+/// before the backup began.
 /// </summary>
 internal sealed class CampaignBackups(
     TikvClient client,
@@ -41,7 +42,9 @@ internal sealed class CampaignBackups(
         }
     }
 
-    /// <summary>Restores each backup into a keyspace of its own. A restore compares the stores' checksums with the backup's.</summary>
+    /// <summary>
+    /// Restores each backup into a keyspace of its own. A restore compares the stores' checksums with the backup's.
+    /// </summary>
     /// <returns>The number of backups.</returns>
     public async Task<int> RestoreAllAsync(CancellationToken cancellation)
     {

@@ -2,10 +2,15 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Stress.Check;
 
-/// <summary>What <c>tkv bench campaign</c> adds to a check: a load of large values, backups, and samples of the resources in use.</summary>
+/// <summary>
+/// What <c>tkv bench campaign</c> adds to a check: a load of large values, backups, and samples of the resources in
+/// use.
+/// </summary>
 internal sealed class CampaignRun : IAsyncDisposable
 {
-    /// <summary>How many times farther apart faults are than in a check. The cluster needs quiet moments for GC and for backups.</summary>
+    /// <summary>
+    /// How many times farther apart faults are than in a check. The cluster needs quiet moments for GC and for backups.
+    /// </summary>
     public const int FaultSpacing = 6;
 
     private readonly TikvClient _client;
@@ -26,10 +31,14 @@ internal sealed class CampaignRun : IAsyncDisposable
         _sampler = new ResourceSampler(cluster, messages);
     }
 
-    /// <summary>The stores' settings. With little memory, their caches and write buffers fill early in the campaign.</summary>
+    /// <summary>
+    /// The stores' settings. With little memory, their caches and write buffers fill early in the campaign.
+    /// </summary>
     public static IReadOnlyList<string> Settings { get; } = ["tikv.resources.memory=512MiB"];
 
-    /// <returns>Completes after <see cref="CheckOptions.Duration"/>, when the calls that are under way have ended.</returns>
+    /// <returns>
+    /// Completes after <see cref="CheckOptions.Duration"/>, when the calls that are under way have ended.
+    /// </returns>
     public Task RunAsync(CancellationToken cancellation) =>
         Task.WhenAll(
             _load.RunAsync(_options.Duration, cancellation),

@@ -5,10 +5,10 @@ using TiKvActors.Client;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Runs the clients of one process of <c>tkv bench check</c>. They read and write a few keys in every way until they are told to stop; each
-/// value is written only once. Half of the clients wait until the end of the call for the store that they asked. One client sends reads
-/// continuously without waiting for answers: these reach a paused leader after another one has taken writes, and the client records what
-/// the old leader answers when it is resumed.
+/// Runs the clients of one process of <c>tkv bench check</c>. They read and write a few keys in every way until they
+/// are told to stop; each value is written only once. Half of the clients wait until the end of the call for the store
+/// that they asked. One client sends reads continuously without waiting for answers: these reach a paused leader after
+/// another one has taken writes, and the client records what the old leader answers when it is resumed.
 /// </summary>
 internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
 {
@@ -57,7 +57,9 @@ internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
             await TolerateAsync(() => last.GetAsync(Key(key)));
     }
 
-    /// <summary>Connects to the cluster. A process may start while no node can be reached: then it tries again until one can.</summary>
+    /// <summary>
+    /// Connects to the cluster. A process may start while no node can be reached: then it tries again until one can.
+    /// </summary>
     public static async Task<TikvClient> ConnectAsync(string endpoints, TikvClientOptions options)
     {
         while (true)

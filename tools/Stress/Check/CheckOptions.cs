@@ -9,7 +9,9 @@ internal sealed record CheckOptions
     /// <summary>One more than a region has replicas, so that replicas can move.</summary>
     public const int Stores = 4;
 
-    /// <summary>The majority of three replicas or sites. If so many are away, some region may be without its majority.</summary>
+    /// <summary>
+    /// The majority of three replicas or sites. If so many are away, some region may be without its majority.
+    /// </summary>
     public const int Majority = 2;
 
     /// <summary>The store whose process a campaign keeps alive, so that a leak in it has time to show.</summary>
@@ -20,7 +22,9 @@ internal sealed record CheckOptions
     /// <summary>Whether the check is a <see cref="CampaignRun"/>.</summary>
     public bool IsCampaign { get; init; }
 
-    /// <summary>How long no fault ends the process of <see cref="SparedStore"/>. Afterwards all stores can lose power at once.</summary>
+    /// <summary>
+    /// How long no fault ends the process of <see cref="SparedStore"/>. Afterwards all stores can lose power at once.
+    /// </summary>
     public TimeSpan SparingTime => IsCampaign ? Duration * 0.9 : TimeSpan.Zero;
 
     /// <summary>The number of clients in all processes together.</summary>
@@ -35,12 +39,16 @@ internal sealed record CheckOptions
 
     public required IReadOnlyList<FaultKind> Faults { get; init; }
 
-    /// <summary>If there are sites, a fault of a store affects its whole site, and the client processes are spread over them.</summary>
+    /// <summary>
+    /// If there are sites, a fault of a store affects its whole site, and the client processes are spread over them.
+    /// </summary>
     public SiteLayout? Sites { get; init; }
 
     public required int Seed { get; init; }
 
-    /// <summary>The file for the joined histories of all processes. Null: the history is kept only if the check fails.</summary>
+    /// <summary>
+    /// The file for the joined histories of all processes. Null: the history is kept only if the check fails.
+    /// </summary>
     public required string? HistoryFile { get; init; }
 
     /// <summary>Returns the value of <c>--workload</c>.</summary>

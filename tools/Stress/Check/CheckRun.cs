@@ -7,7 +7,9 @@ using TiKvActors.Stress.Disks;
 
 namespace TiKvActors.Stress.Check;
 
-/// <summary>Runs <c>tkv bench check</c>: starts a cluster and client processes, injects faults, then checks the history.</summary>
+/// <summary>
+/// Runs <c>tkv bench check</c>: starts a cluster and client processes, injects faults, then checks the history.
+/// </summary>
 internal static class CheckRun
 {
     /// <returns>Whether the check has passed.</returns>

@@ -25,8 +25,8 @@ internal sealed record CheckedFaults(
     public TimeSpan TimeWithoutMajority => Log.TimeWith(Away, CheckOptions.Majority);
 
     /// <summary>
-    /// Returns the times from the return of a majority to the next successful write, the longest first. Leaves out times in which another
-    /// fault was under way that can stop the service.
+    /// Returns the times from the return of a majority to the next successful write, the longest first. Leaves out
+    /// times in which another fault was under way that can stop the service.
     /// </summary>
     public IReadOnlyList<ServiceGap> Resumptions(IReadOnlyCollection<long> writes) =>
         [

@@ -2,7 +2,8 @@ namespace TiKvActors.Stress.Check;
 
 /// <summary>What a transaction found under a key before it wrote the key itself.</summary>
 /// <param name="Found">
-/// For a register, the value that was written last. For a list, all appended values in their order. Empty if the key was absent.
+/// For a register, the value that was written last. For a list, all appended values in their order. Empty if the key
+/// was absent.
 /// </param>
 /// <param name="IsLocked">
 /// Whether the transaction locked the key until its end, so that no other one could change it (SELECT FOR UPDATE).
@@ -17,8 +18,12 @@ public sealed record TxnRead(string Key, IReadOnlyList<string> Found, bool IsLoc
 /// <param name="Value">Unique among all writes of the key.</param>
 public readonly record struct TxnWrite(string Key, string Value);
 
-/// <param name="Outcome">If unknown, the transaction counts as committed once another one has found what it wrote.</param>
-/// <param name="Writes">In the order in which they were made. If a register is written several times, the last write counts.</param>
+/// <param name="Outcome">
+/// If unknown, the transaction counts as committed once another one has found what it wrote.
+/// </param>
+/// <param name="Writes">
+/// In the order in which they were made. If a register is written several times, the last write counts.
+/// </param>
 public sealed record CheckedTransaction(
     string Name,
     HistoryOutcome Outcome,
@@ -27,7 +32,8 @@ public sealed record CheckedTransaction(
 )
 {
     /// <summary>
-    /// A moment before the transaction's snapshot: the transaction must see everything that had ended by then. 0: it may read the past.
+    /// A moment before the transaction's snapshot: the transaction must see everything that had ended by then. 0: it
+    /// may read the past.
     /// </summary>
     public long Began { get; init; }
 

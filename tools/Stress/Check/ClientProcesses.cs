@@ -7,8 +7,8 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// The client processes of a check, each of which runs a <see cref="CheckLoad"/>. A process that is killed is replaced by another, which
-/// has its own name and its own history. Each process stops when its standard input is closed.
+/// The client processes of a check, each of which runs a <see cref="CheckLoad"/>. A process that is killed is replaced
+/// by another, which has its own name and its own history. Each process stops when its standard input is closed.
 /// </summary>
 /// <param name="certificates">The folder with the clients' certificate; null if the cluster has no TLS.</param>
 internal sealed class ClientProcesses(
@@ -21,7 +21,9 @@ internal sealed class ClientProcesses(
     /// <summary>What a process prints when its calls begin.</summary>
     public const string Connected = "connected";
 
-    /// <param name="Id">The process id, kept here because a disposed <see cref="System.Diagnostics.Process"/> can't tell it.</param>
+    /// <param name="Id">
+    /// The process id, kept here because a disposed <see cref="System.Diagnostics.Process"/> can't tell it.
+    /// </param>
     private sealed record Running(Process Process, int Id);
 
     private readonly ConcurrentDictionary<int, Running> _running = new();
@@ -35,7 +37,9 @@ internal sealed class ClientProcesses(
     /// <summary>The running processes by process id. Thread-safe.</summary>
     public IReadOnlyDictionary<int, Party> Parties => _running.ToDictionary(p => p.Value.Id, p => Party.Client(p.Key));
 
-    /// <exception cref="CommandException">A process has ended by itself. Until that happens, the task doesn't complete.</exception>
+    /// <exception cref="CommandException">
+    /// A process has ended by itself. Until that happens, the task doesn't complete.
+    /// </exception>
     public async Task EndAsync() => throw Failed(await _unexpectedEnd.Task);
 
     /// <returns>Completes when all processes are connected.</returns>
@@ -55,7 +59,9 @@ internal sealed class ClientProcesses(
         }
     }
 
-    /// <summary>Kills a process with SIGKILL. The calls that it was making stay without a completion in the history.</summary>
+    /// <summary>
+    /// Kills a process with SIGKILL. The calls that it was making stay without a completion in the history.
+    /// </summary>
     /// <returns>False if the process isn't running at the moment.</returns>
     public async Task<bool> KillAsync(int number)
     {

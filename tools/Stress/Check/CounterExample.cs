@@ -4,8 +4,9 @@ namespace TiKvActors.Stress.Check;
 public static class CounterExample
 {
     /// <summary>
-    /// Leaves out operations that the contradiction doesn't need. A read can always be left out. A write can be left out only if none of
-    /// the remaining operations has found its value: otherwise its absence would itself be a contradiction.
+    /// Leaves out operations that the contradiction doesn't need. A read can always be left out. A write can be left
+    /// out only if none of the remaining operations has found its value: otherwise its absence would itself be a
+    /// contradiction.
     /// </summary>
     /// <param name="operations">Operations that are not linearizable.</param>
     /// <param name="failedAt">The index that <see cref="RegisterChecker.Check"/> returned.</param>
@@ -37,8 +38,8 @@ public static class CounterExample
     }
 
     /// <summary>
-    /// Leaves out deletes if it doesn't matter whether they took place. They can't be left out like other writes, because many deletes can
-    /// explain the same absent key.
+    /// Leaves out deletes if it doesn't matter whether they took place. They can't be left out like other writes,
+    /// because many deletes can explain the same absent key.
     /// </summary>
     private static List<RegisterOperation> WithoutIrrelevantDeletes(List<RegisterOperation> all)
     {

@@ -9,7 +9,8 @@ internal enum DependencyKind
     WriteRead,
 
     /// <summary>
-    /// A transaction replaced a version that the other one read: an anti-dependency. The reader comes first, but may have ended later.
+    /// A transaction replaced a version that the other one read: an anti-dependency. The reader comes first, but may
+    /// have ended later.
     /// </summary>
     ReadWrite,
 
@@ -23,9 +24,9 @@ internal readonly record struct Dependency(int From, int To, DependencyKind Kind
 }
 
 /// <summary>
-/// A graph of which transaction must come before which. Without a cycle, the transactions could have run one after the other. Snapshot
-/// isolation allows only cycles with two anti-dependencies in a row, which are write skew (Cerone, Gotsman: Analysing Snapshot Isolation,
-/// 2016).
+/// A graph of which transaction must come before which. Without a cycle, the transactions could have run one after the
+/// other. Snapshot isolation allows only cycles with two anti-dependencies in a row, which are write skew (Cerone,
+/// Gotsman: Analysing Snapshot Isolation, 2016).
 /// </summary>
 internal sealed class DependencyGraph(int transactions)
 {
@@ -59,9 +60,9 @@ internal sealed class DependencyGraph(int transactions)
     }
 
     /// <summary>
-    /// The nodes of the search: two places for each transaction. An anti-dependency leads to a transaction's second place, which can be
-    /// left only by other dependencies. So no path has two anti-dependencies in a row. If such cycles are searched too, all dependencies
-    /// lead to the first place.
+    /// The nodes of the search: two places for each transaction. An anti-dependency leads to a transaction's second
+    /// place, which can be left only by other dependencies. So no path has two anti-dependencies in a row. If such
+    /// cycles are searched too, all dependencies lead to the first place.
     /// </summary>
     private sealed class Places(List<Dependency>[] after, bool withWriteSkew)
     {

@@ -24,8 +24,8 @@ internal sealed class FaultLog
     }
 
     /// <summary>
-    /// Returns how many faults of this kind could not be injected: the store was already in another fault, PD or the region's leader was
-    /// away, or there were enough regions.
+    /// Returns how many faults of this kind could not be injected: the store was already in another fault, PD or the
+    /// region's leader was away, or there were enough regions.
     /// </summary>
     public int Impossible(FaultKind kind)
     {
@@ -61,7 +61,9 @@ internal sealed class FaultLog
         }
     }
 
-    /// <summary>Returns for how long the faults under way had a total weight of at least <paramref name="least"/>.</summary>
+    /// <summary>
+    /// Returns for how long the faults under way had a total weight of at least <paramref name="least"/>.
+    /// </summary>
     public TimeSpan TimeWith(Func<FaultDone, int> weigh, int least)
     {
         var time = 0L;

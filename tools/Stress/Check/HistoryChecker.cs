@@ -12,7 +12,9 @@ public sealed record KeyFinding(
     IReadOnlyList<RegisterOperation> CounterExample
 )
 {
-    /// <summary>Describes the operations, with times in milliseconds since <paramref name="start"/> (nanoseconds).</summary>
+    /// <summary>
+    /// Describes the operations, with times in milliseconds since <paramref name="start"/> (nanoseconds).
+    /// </summary>
     public string Describe(long start)
     {
         if (Verdict == RegisterVerdict.Undecided)
@@ -47,16 +49,18 @@ public sealed record HistoryVerdict(int Operations, int Keys, IReadOnlyList<KeyF
     /// <summary>The anomaly that the transactions show; null if they could have run one after the other.</summary>
     public IsolationFinding? Isolation { get; init; }
 
-    /// <summary>A description of a transaction that found a wrong sum over all accounts; null if there is none.</summary>
+    /// <summary>
+    /// A description of a transaction that found a wrong sum over all accounts; null if there is none.
+    /// </summary>
     public string? MissingMoney { get; init; }
 
     public bool IsIsolated => Isolation is null or { IsAllowed: true } && MissingMoney is null;
 }
 
 /// <summary>
-/// Checks whether the operations on each key of a history are linearizable; every key is absent at first. If each single key is
-/// linearizable, all of them together are. For calls with several keys, nothing more is checked. Transactions use their own keys, and must
-/// keep snapshot isolation. Pure.
+/// Checks whether the operations on each key of a history are linearizable; every key is absent at first. If each
+/// single key is linearizable, all of them together are. For calls with several keys, nothing more is checked.
+/// Transactions use their own keys, and must keep snapshot isolation. Pure.
 /// </summary>
 public static class HistoryChecker
 {

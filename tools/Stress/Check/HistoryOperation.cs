@@ -28,12 +28,14 @@ public enum HistoryOutcome
 }
 
 /// <summary>
-/// One call of a client, as docs/internals/testing.md describes it. Keys and values are text, escaped as on the command line; null stands
-/// for an absent value.
+/// One call of a client, as docs/internals/testing.md describes it. Keys and values are text, escaped as on the command
+/// line; null stands for an absent value.
 /// </summary>
 public sealed record HistoryOperation
 {
-    /// <summary>The name of the client process. Together with <see cref="Number"/> it identifies the operation.</summary>
+    /// <summary>
+    /// The name of the client process. Together with <see cref="Number"/> it identifies the operation.
+    /// </summary>
     public required string Process { get; init; }
 
     public required long Number { get; init; }
@@ -52,14 +54,17 @@ public sealed record HistoryOperation
 
     public string? Error { get; init; }
 
-    /// <summary>The number of attempts of a write that were sent but never answered. Each of them may have taken effect too.</summary>
+    /// <summary>
+    /// The number of attempts of a write that were sent but never answered. Each of them may have taken effect too.
+    /// </summary>
     public int LostTries { get; init; }
 
     /// <summary>The keys that were asked for; for a scan, those that it found.</summary>
     public IReadOnlyList<string> Keys { get; init; } = [];
 
     /// <summary>
-    /// One value for each key: written or found. For a transaction that writes, the values found before. Empty for reads without a result.
+    /// One value for each key: written or found. For a transaction that writes, the values found before. Empty for
+    /// reads without a result.
     /// </summary>
     public IReadOnlyList<string?> Values { get; init; } = [];
 
@@ -83,10 +88,14 @@ public sealed record HistoryOperation
     /// <summary>The values that a transaction wrote, one for each key; null if it only read the key.</summary>
     public IReadOnlyList<string?> Written { get; init; } = [];
 
-    /// <summary>Whether a transaction locked its keys, so that no other one could change them between its reads and its commit.</summary>
+    /// <summary>
+    /// Whether a transaction locked its keys, so that no other one could change them between its reads and its commit.
+    /// </summary>
     public bool IsLocked { get; init; }
 
-    /// <summary>A moment before the transaction's snapshot, by the clock of <see cref="Invoked"/>; 0 if it reads the past.</summary>
+    /// <summary>
+    /// A moment before the transaction's snapshot, by the clock of <see cref="Invoked"/>; 0 if it reads the past.
+    /// </summary>
     public long Began { get; init; }
 
     public string Name => $"process {Process}, client {Client}, operation {Number}";

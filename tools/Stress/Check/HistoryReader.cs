@@ -5,7 +5,9 @@ namespace TiKvActors.Stress.Check;
 /// <summary>Reads histories that <see cref="HistoryWriter"/> has written.</summary>
 public static class HistoryReader
 {
-    /// <returns>The operations of all files. Operations without a completion are included, with an unknown outcome.</returns>
+    /// <returns>
+    /// The operations of all files. Operations without a completion are included, with an unknown outcome.
+    /// </returns>
     /// <exception cref="FormatException">A file is invalid; the message names the file and the line.</exception>
     public static IReadOnlyList<HistoryOperation> Read(IEnumerable<string> paths)
     {
@@ -20,7 +22,8 @@ public static class HistoryReader
     }
 
     /// <summary>
-    /// Joins the histories of several processes in one file, which <see cref="Read"/> also accepts. An incomplete last line is left out.
+    /// Joins the histories of several processes in one file, which <see cref="Read"/> also accepts. An incomplete last
+    /// line is left out.
     /// </summary>
     public static async Task JoinAsync(IEnumerable<string> paths, string into, CancellationToken cancellation)
     {

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Splits calls into effects on single keys. A batch or a scan is one call with many effects, each at its own moment within the time of the
-/// call: RawApi promises no more than that. Pure.
+/// Splits calls into effects on single keys. A batch or a scan is one call with many effects, each at its own moment
+/// within the time of the call: RawApi promises no more than that. Pure.
 /// </summary>
 public static class HistorySplitter
 {
@@ -161,7 +161,9 @@ public static class HistorySplitter
         }
     }
 
-    /// <summary>Whether the scan would have found the key. A full page says nothing about keys behind its last one.</summary>
+    /// <summary>
+    /// Whether the scan would have found the key. A full page says nothing about keys behind its last one.
+    /// </summary>
     private static bool Covers(HistoryOperation scan, string key)
     {
         if (Compare(key, scan.Start) < 0 || (scan.End.Length > 0 && Compare(key, scan.End) >= 0))

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Writes a history as JSON lines. Each invocation is written before the call is made, so that it is known even if the process is killed.
-/// The format is described in docs/internals/testing.md. Thread-safe.
+/// Writes a history as JSON lines. Each invocation is written before the call is made, so that it is known even if the
+/// process is killed. The format is described in docs/internals/testing.md. Thread-safe.
 /// </summary>
 public sealed class HistoryWriter : IDisposable
 {
@@ -61,7 +61,9 @@ public sealed class HistoryWriter : IDisposable
         }
     }
 
-    /// <summary>Records that an attempt was sent and will not be answered. Call it before the next attempt is sent.</summary>
+    /// <summary>
+    /// Records that an attempt was sent and will not be answered. Call it before the next attempt is sent.
+    /// </summary>
     public void AnswerLost(long number)
     {
         lock (_gate)
@@ -130,7 +132,8 @@ public sealed class HistoryWriter : IDisposable
             json.WriteStringValue(KeyText.Escape(bytes));
     }
 
-    // Each line is one write to the file, so a process that is killed leaves only whole lines, except perhaps the last one.
+    // Each line is one write to the file, so a process that is killed leaves only whole lines, except perhaps the last
+    // one.
     private void Write(Action<Utf8JsonWriter> members)
     {
         _line.SetLength(0);

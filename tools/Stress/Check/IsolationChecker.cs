@@ -1,10 +1,10 @@
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Checks whether a history of transactions satisfies snapshot isolation. It doesn't know the store's timestamps, only what each
-/// transaction found and wrote. A transaction that found a version and wrote the key made the next version, and a list shows the order of
-/// all its values. The dependencies between transactions follow from that. A write without a read before it leaves the order open, and what
-/// can't be known is not reported as an anomaly. Pure.
+/// Checks whether a history of transactions satisfies snapshot isolation. It doesn't know the store's timestamps, only
+/// what each transaction found and wrote. A transaction that found a version and wrote the key made the next version,
+/// and a list shows the order of all its values. The dependencies between transactions follow from that. A write
+/// without a read before it leaves the order open, and what can't be known is not reported as an anomaly. Pure.
 /// </summary>
 public sealed class IsolationChecker
 {
@@ -19,7 +19,8 @@ public sealed class IsolationChecker
     private readonly Dictionary<Version, Version> _successors = [];
 
     /// <summary>
-    /// Transactions, by key, that wrote the key without reading it. Their versions came after the time when the key was absent.
+    /// Transactions, by key, that wrote the key without reading it. Their versions came after the time when the key was
+    /// absent.
     /// </summary>
     private readonly Dictionary<string, List<int>> _blindWriters = [];
 
@@ -57,7 +58,10 @@ public sealed class IsolationChecker
 
     // ---- reads
 
-    /// <summary>Checks that transactions have read only committed values. That holds for transactions that were rolled back, too.</summary>
+    /// <summary>
+    /// Checks that transactions have read only committed values. That holds for transactions that were rolled back,
+    /// too.
+    /// </summary>
     private IsolationFinding? CheckReads()
     {
         foreach (var transaction in _history)
@@ -146,7 +150,8 @@ public sealed class IsolationChecker
     }
 
     /// <summary>
-    /// Returns the writers of versions that came after the one a reader found; only the writer of the next version, if that is known.
+    /// Returns the writers of versions that came after the one a reader found; only the writer of the next version, if
+    /// that is known.
     /// </summary>
     private IEnumerable<int> NextWriters(TxnRead read)
     {

@@ -1,8 +1,8 @@
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// The ways in which transactions can affect each other, named after Adya, Berenson and others. Snapshot isolation allows only the
-/// last one.
+/// The ways in which transactions can affect each other, named after Adya, Berenson and others. Snapshot isolation
+/// allows only the last one.
 /// </summary>
 public enum Anomaly
 {
@@ -12,14 +12,17 @@ public enum Anomaly
     /// <summary>G1a: a transaction found a value whose writer was rolled back.</summary>
     AbortedRead,
 
-    /// <summary>G1b: a transaction found a value that its writer replaced itself, or only a part of what the writer appended.</summary>
+    /// <summary>
+    /// G1b: a transaction found a value that its writer replaced itself, or only a part of what the writer appended.
+    /// </summary>
     IntermediateRead,
 
     /// <summary>Two transactions replaced the same version.</summary>
     LostUpdate,
 
     /// <summary>
-    /// A snapshot lacks something that was committed before it was taken: timestamps are not monotonic, or a write was lost.
+    /// A snapshot lacks something that was committed before it was taken: timestamps are not monotonic, or a write was
+    /// lost.
     /// </summary>
     StaleRead,
 

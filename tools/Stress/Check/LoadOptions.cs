@@ -30,6 +30,8 @@ internal sealed record LoadOptions(
 
     public Random RandomOf(int client) => new(unchecked(Seed * 1_000 + client));
 
-    /// <summary>Returns the beginning of a client's values. Followed by a number, it is a value that no other client writes.</summary>
+    /// <summary>
+    /// Returns the beginning of a client's values. Followed by a number, it is a value that no other client writes.
+    /// </summary>
     public string PrefixOf(int client) => string.Create(CultureInfo.InvariantCulture, $"{Process}.{client}.");
 }

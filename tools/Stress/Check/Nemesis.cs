@@ -10,8 +10,9 @@ using OperatorStatus = TiKvActors.Protocol.Pdpb.OperatorStatus;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Injects the planned faults into a cluster and its clients. The plan determines each fault and its time, but not what the cluster is
-/// doing at that moment. So the same seed gives the same faults, but not the same history. Every fault ends by itself.
+/// Injects the planned faults into a cluster and its clients. The plan determines each fault and its time, but not what
+/// the cluster is doing at that moment. So the same seed gives the same faults, but not the same history. Every fault
+/// ends by itself.
 /// </summary>
 internal sealed class Nemesis(
     RelayedCluster cluster,
@@ -46,8 +47,8 @@ internal sealed class Nemesis(
     public FaultLog Log { get; } = new();
 
     /// <summary>
-    /// Injects faults for <see cref="CheckOptions.Duration"/>, and waits until the last one has ended. Faults planned for later are
-    /// left out.
+    /// Injects faults for <see cref="CheckOptions.Duration"/>, and waits until the last one has ended. Faults planned
+    /// for later are left out.
     /// </summary>
     public async Task RunAsync(CancellationToken cancellation)
     {
@@ -70,7 +71,8 @@ internal sealed class Nemesis(
     }
 
     /// <summary>
-    /// Waits until few enough faults are under way. If the fault has to leave a majority alone, it also waits until that majority serves.
+    /// Waits until few enough faults are under way. If the fault has to leave a majority alone, it also waits until
+    /// that majority serves.
     /// </summary>
     private async Task ReadyAsync(
         PlannedFault fault,
@@ -215,7 +217,9 @@ internal sealed class Nemesis(
         }
     }
 
-    /// <summary>Returns stores, or whole sites, that no other fault has stopped; the given one comes first if it is free.</summary>
+    /// <summary>
+    /// Returns stores, or whole sites, that no other fault has stopped; the given one comes first if it is free.
+    /// </summary>
     private List<NodeProcess> Take(PlannedFault fault, NodeProcess first)
     {
         var count = fault.MeansAll ? _nodes.Count : 1;
@@ -412,7 +416,8 @@ internal sealed class Nemesis(
     }
 
     /// <summary>
-    /// Removes the schedulers of a shuffle, and returns the operators that PD remembers. Retries while other faults keep PD away.
+    /// Removes the schedulers of a shuffle, and returns the operators that PD remembers. Retries while other faults
+    /// keep PD away.
     /// </summary>
     private static async Task<IReadOnlyList<Operator>> EndShuffleAsync(AdminApi admin, CancellationToken cancellation)
     {
@@ -443,7 +448,8 @@ internal sealed class Nemesis(
     }
 
     /// <summary>
-    /// Waits until the regions with the clients' keys have reached the state, for a few seconds at most: other faults may prevent it.
+    /// Waits until the regions with the clients' keys have reached the state, for a few seconds at most: other faults
+    /// may prevent it.
     /// </summary>
     private async Task<bool> ComesTrueAsync(
         AdminApi admin,
@@ -463,7 +469,8 @@ internal sealed class Nemesis(
     }
 
     /// <summary>
-    /// Returns the regions with the clients' keys, or all regions if there are none. No client would notice a fault in other regions.
+    /// Returns the regions with the clients' keys, or all regions if there are none. No client would notice a fault in
+    /// other regions.
     /// </summary>
     private async Task<IReadOnlyList<Client.RegionInfo>> RegionsAsync(AdminApi admin, CancellationToken cancellation)
     {
@@ -472,7 +479,9 @@ internal sealed class Nemesis(
         return own.Count > 0 ? own : all;
     }
 
-    /// <summary>Returns the store of a region's leader if the fault is meant for one and PD knows it, else the planned store.</summary>
+    /// <summary>
+    /// Returns the store of a region's leader if the fault is meant for one and PD knows it, else the planned store.
+    /// </summary>
     private async Task<NodeProcess> FirstAsync(PlannedFault fault, CancellationToken cancellation)
     {
         var planned = _nodes[fault.Store - 1];

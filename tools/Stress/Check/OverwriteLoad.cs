@@ -6,8 +6,9 @@ using TiKvActors.Client;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Overwrites a fixed set of raw keys with large values, one key after the other. The live data keeps its size, so disk use levels off only
-/// if GC, compaction and the truncation of Raft logs keep up. Each key is read before it is overwritten, so a lost write is noticed.
+/// Overwrites a fixed set of raw keys with large values, one key after the other. The live data keeps its size, so disk
+/// use levels off only if GC, compaction and the truncation of Raft logs keep up. Each key is read before it is
+/// overwritten, so a lost write is noticed.
 /// </summary>
 internal sealed class OverwriteLoad(IRawClient client, int seed, Action<string> messages)
 {

@@ -14,7 +14,9 @@ public enum FaultKind
     /// <summary>A store is stopped in an orderly way and started again.</summary>
     Stop,
 
-    /// <summary>Data between stores no longer arrives, in both directions or in one. Sometimes every store is isolated.</summary>
+    /// <summary>
+    /// Data between stores no longer arrives, in both directions or in one. Sometimes every store is isolated.
+    /// </summary>
     Partition,
 
     /// <summary>Data between clients and a store no longer arrives, in both directions or in one.</summary>
@@ -56,10 +58,15 @@ public enum CutDirection
 
 /// <summary>One fault as determined by the seed. What the cluster is doing when it begins is not determined.</summary>
 /// <param name="Number">Counted from 1.</param>
-/// <param name="At">The time since the first fault could begin. The fault begins later if earlier ones were delayed.</param>
-/// <param name="Length">How long a store or client is away, a link is cut, or PD shuffles. Zero if the fault has no duration.</param>
+/// <param name="At">
+/// The time since the first fault could begin. The fault begins later if earlier ones were delayed.
+/// </param>
+/// <param name="Length">
+/// How long a store or client is away, a link is cut, or PD shuffles. Zero if the fault has no duration.
+/// </param>
 /// <param name="Store">
-/// The first store that the fault affects, from 1. If another fault has stopped it, the next free store takes its place.
+/// The first store that the fault affects, from 1. If another fault has stopped it, the next free store takes its
+/// place.
 /// </param>
 public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeSpan Length, int Store)
 {
@@ -67,7 +74,8 @@ public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeS
     public bool MeansLeader { get; init; }
 
     /// <summary>
-    /// Whether the fault may begin before the stores of earlier faults serve again. Together with those it may leave less than a majority.
+    /// Whether the fault may begin before the stores of earlier faults serve again. Together with those it may leave
+    /// less than a majority.
     /// </summary>
     public bool MayTakeMajority { get; init; }
 
@@ -79,7 +87,9 @@ public sealed record PlannedFault(int Number, FaultKind Kind, TimeSpan At, TimeS
 
     public CutDirection Direction { get; init; }
 
-    /// <summary>Whether connections are reset and refused. Otherwise they stay open, and data arrives after the end of the cut.</summary>
+    /// <summary>
+    /// Whether connections are reset and refused. Otherwise they stay open, and data arrives after the end of the cut.
+    /// </summary>
     public bool Resets { get; init; }
 
     /// <summary>A random number that chooses a region, a key, or what a power loss leaves.</summary>

@@ -3,7 +3,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// A <see cref="IRawClient"/> whose calls are recorded in a history. Results and exceptions are passed on unchanged. Thread-safe.
+/// A <see cref="IRawClient"/> whose calls are recorded in a history. Results and exceptions are passed on unchanged.
+/// Thread-safe.
 /// </summary>
 public sealed class RecordingClient(IRawClient client, HistoryWriter history, int number)
 {

@@ -11,25 +11,27 @@ public enum RegisterVerdict
 }
 
 /// <param name="FailedAt">
-/// If not linearizable, the index of the operation at whose completion no order was left. Everything that completed before it can
-/// be explained.
+/// If not linearizable, the index of the operation at whose completion no order was left. Everything that completed
+/// before it can be explained.
 /// </param>
 public readonly record struct RegisterResult(RegisterVerdict Verdict, int FailedAt = -1);
 
 /// <summary>
-/// Checks whether operations on one register, absent at first, are linearizable. They are if there is an order of their effects, each
-/// within the time of its operation, in which every read and swap finds the value that it did find. Pure.
+/// Checks whether operations on one register, absent at first, are linearizable. They are if there is an order of their
+/// effects, each within the time of its operation, in which every read and swap finds the value that it did find. Pure.
 /// </summary>
 /// <remarks>
-/// The search is Wing and Gong's with Lowe's two improvements: operations are put into order no earlier than a completion requires it, and
-/// equal configurations are searched only once. A configuration is the register's value together with the open operations that have taken
-/// place. Four rules keep the number of configurations small:
+/// The search is Wing and Gong's with Lowe's two improvements: operations are put into order no earlier than a
+/// completion requires it, and equal configurations are searched only once. A configuration is the register's value
+/// together with the open operations that have taken place. Four rules keep the number of configurations small:
 /// <list type="bullet">
 /// <item>A read takes place as soon as its value is there.</item>
 /// <item>An uncertain write whose value was never found has not taken place.</item>
-/// <item>A write may have been overwritten at once by another that took place while it was open. That needs no configuration of
-/// its own.</item>
-/// <item>A write whose readers are all still open takes place, together with them, right before the next write that does.</item>
+/// <item>A write may have been overwritten at once by another that took place while it was open. That needs no
+/// configuration of its own.</item>
+/// <item>
+/// A write whose readers are all still open takes place, together with them, right before the next write that does.
+/// </item>
 /// </list>
 /// </remarks>
 public static class RegisterChecker
@@ -81,7 +83,9 @@ public static class RegisterChecker
 
     private readonly record struct Event(long Time, bool IsCompletion, int Operation) : IComparable<Event>
     {
-        /// <summary>Sorts invocations before completions at the same time: such operations may have overlapped.</summary>
+        /// <summary>
+        /// Sorts invocations before completions at the same time: such operations may have overlapped.
+        /// </summary>
         public int CompareTo(Event other) =>
             (Time, IsCompletion, Operation).CompareTo((other.Time, other.IsCompletion, other.Operation));
     }
@@ -93,12 +97,14 @@ public static class RegisterChecker
         private readonly int[] _invokedAt;
 
         /// <summary>
-        /// The last event at which an operation completed that found the value, by value; -1 if the value was never found.
+        /// The last event at which an operation completed that found the value, by value; -1 if the value was never
+        /// found.
         /// </summary>
         private readonly int[] _lastFoundAt;
 
         /// <summary>
-        /// The number of reads that find a value, by value. -1 if a swap finds it too, or if not exactly one write makes it.
+        /// The number of reads that find a value, by value. -1 if a swap finds it too, or if not exactly one write
+        /// makes it.
         /// </summary>
         private readonly int[] _readers;
 
@@ -243,8 +249,8 @@ public static class RegisterChecker
                 return;
             }
 
-            // The write need not have taken place, or another write overwrote it at once. That it took place now matters only if its value
-            // is found later.
+            // The write need not have taken place, or another write overwrote it at once. That it took place now
+            // matters only if its value is found later.
             if (
                 !step.IsCertain
                 || (step.Action == RegisterAction.Write && configuration.BlindAt >= _invokedAt[operation])
@@ -274,7 +280,8 @@ public static class RegisterChecker
                         || (step.Action == RegisterAction.Swap && now.Configuration.Value != step.Found)
                     )
                         continue;
-                    // A write that is overwritten before any operation has found its value need not be in the order: see Complete.
+                    // A write that is overwritten before any operation has found its value need not be in the order:
+                    // see Complete.
                     if (step.Action == RegisterAction.Write && now.IsUnseenWrite)
                         continue;
                     // Of several equal operations that never complete, trying the first is enough.
@@ -321,7 +328,9 @@ public static class RegisterChecker
             && _readers[step.Value] > 0
             && _readers[step.Value] == _openReaders[step.Value];
 
-        /// <summary>Removes configurations from which nothing can be reached that another one can't reach too.</summary>
+        /// <summary>
+        /// Removes configurations from which nothing can be reached that another one can't reach too.
+        /// </summary>
         private HashSet<Configuration> WithoutDominated(HashSet<Configuration> all)
         {
             if (all.Count is 1 or > 2_000)

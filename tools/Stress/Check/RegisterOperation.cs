@@ -10,14 +10,15 @@ public enum RegisterAction
     Write,
 
     /// <summary>
-    /// Found <see cref="RegisterOperation.Found"/> and set the value to <see cref="RegisterOperation.Value"/>, in one atomic step.
+    /// Found <see cref="RegisterOperation.Found"/> and set the value to <see cref="RegisterOperation.Value"/>, in one
+    /// atomic step.
     /// </summary>
     Swap,
 }
 
 /// <summary>
-/// One read or write of one register (a key). Null stands for an absent key. All times are of one clock, in any unit. The operation takes
-/// effect at one moment from <see cref="Invoked"/> to <see cref="Completed"/>, both included.
+/// One read or write of one register (a key). Null stands for an absent key. All times are of one clock, in any unit.
+/// The operation takes effect at one moment from <see cref="Invoked"/> to <see cref="Completed"/>, both included.
 /// </summary>
 public sealed record RegisterOperation
 {
@@ -33,7 +34,9 @@ public sealed record RegisterOperation
 
     public long Completed { get; init; } = Never;
 
-    /// <summary>Whether the operation has certainly taken place. If false, it may have or not. Always true for a read.</summary>
+    /// <summary>
+    /// Whether the operation has certainly taken place. If false, it may have or not. Always true for a read.
+    /// </summary>
     public bool IsCertain { get; init; } = true;
 
     public string? Found { get; init; }

@@ -6,7 +6,9 @@ using TiKvActors.Stress.Disks;
 
 namespace TiKvActors.Stress.Check;
 
-/// <summary>A cluster of processes whose connections, among each other and with clients, go through relays in this process.</summary>
+/// <summary>
+/// A cluster of processes whose connections, among each other and with clients, go through relays in this process.
+/// </summary>
 internal sealed class RelayedCluster : IAsyncDisposable
 {
     private readonly List<StoreRelay> _relays;

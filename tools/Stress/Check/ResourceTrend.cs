@@ -1,6 +1,8 @@
 namespace TiKvActors.Stress.Check;
 
-/// <summary>The resources in use at one moment: by the process of the spared store, and on the disks of all stores together.</summary>
+/// <summary>
+/// The resources in use at one moment: by the process of the spared store, and on the disks of all stores together.
+/// </summary>
 /// <param name="MemoryBytes">Resident memory.</param>
 internal sealed record ResourceSample(TimeSpan At, long MemoryBytes, int Descriptors, int Threads, long DiskBytes);
 
@@ -8,7 +10,9 @@ internal sealed record ResourceSample(TimeSpan At, long MemoryBytes, int Descrip
 /// <param name="duration">The time that the samples cover.</param>
 internal sealed class ResourceTrend(IReadOnlyList<ResourceSample> samples, TimeSpan duration)
 {
-    /// <summary>The highest allowed ratio of the last third's mean to the middle third's. The first third is for warming up.</summary>
+    /// <summary>
+    /// The highest allowed ratio of the last third's mean to the middle third's. The first third is for warming up.
+    /// </summary>
     private const double AllowedGrowth = 1.1;
 
     /// <summary>GC runs every ten minutes, and needs a few runs to reach its steady state.</summary>
@@ -35,7 +39,9 @@ internal sealed class ResourceTrend(IReadOnlyList<ResourceSample> samples, TimeS
             ]
             : [];
 
-    /// <summary>Returns the samples in periods of equal length, each with the time of its end. Empty periods are left out.</summary>
+    /// <summary>
+    /// Returns the samples in periods of equal length, each with the time of its end. Empty periods are left out.
+    /// </summary>
     public List<IGrouping<TimeSpan, ResourceSample>> Periods(int count) =>
         [.. samples.GroupBy(sample => duration / count * (1 + (int)(sample.At / duration * count)))];
 }

@@ -9,7 +9,9 @@ public readonly record struct ServiceGap(long Began, long Ended)
 /// <summary>Finds the times in which no client was served, from the times at which calls succeeded. Pure.</summary>
 public static class ServiceGaps
 {
-    /// <returns>The <paramref name="count"/> longest times without a success between the two ends, the longest first.</returns>
+    /// <returns>
+    /// The <paramref name="count"/> longest times without a success between the two ends, the longest first.
+    /// </returns>
     public static IReadOnlyList<ServiceGap> Longest(IEnumerable<long> successes, long began, long ended, int count)
     {
         var gaps = new List<ServiceGap>();
@@ -23,7 +25,9 @@ public static class ServiceGaps
         return [.. gaps.OrderByDescending(g => g.Ended - g.Began).Take(count)];
     }
 
-    /// <returns>For each moment, the time until the next success. <paramref name="ended"/> counts as a success.</returns>
+    /// <returns>
+    /// For each moment, the time until the next success. <paramref name="ended"/> counts as a success.
+    /// </returns>
     public static IReadOnlyList<ServiceGap> After(
         IEnumerable<long> moments,
         IReadOnlyCollection<long> successes,

@@ -4,7 +4,9 @@ using System.Net.Sockets;
 
 namespace TiKvActors.Stress.Check;
 
-/// <summary>Finds out which process opened a connection on loopback, from the tables that Linux keeps in /proc.</summary>
+/// <summary>
+/// Finds out which process opened a connection on loopback, from the tables that Linux keeps in /proc.
+/// </summary>
 internal static class SocketOwners
 {
     private const string Table = "/proc/net/tcp";

@@ -5,9 +5,9 @@ using TiKvActors.Client;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Runs the transactions of one client process of <c>tkv bench check --workload txn</c>. Some move money between a few accounts; half of
-/// these are pessimistic, and some of the optimistic ones lock what they read. The others add up all accounts; some of these read the past,
-/// or from any replica.
+/// Runs the transactions of one client process of <c>tkv bench check --workload txn</c>. Some move money between a few
+/// accounts; half of these are pessimistic, and some of the optimistic ones lock what they read. The others add up all
+/// accounts; some of these read the past, or from any replica.
 /// </summary>
 internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
 {
@@ -60,7 +60,9 @@ internal sealed class TransactionLoad(LoadOptions load, HistoryWriter history)
             }
         }
 
-        /// <param name="age">The age of the snapshot. One that reads the past may miss what was committed before the read.</param>
+        /// <param name="age">
+        /// The age of the snapshot. One that reads the past may miss what was committed before the read.
+        /// </param>
         public Task AuditAsync(TimeSpan age)
         {
             TikvBytes[] all = [.. Enumerable.Range(0, keys).Select(k => (TikvBytes)CheckLoad.Key(k))];

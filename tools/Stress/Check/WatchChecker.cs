@@ -4,7 +4,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Stress.Check;
 
 /// <summary>
-/// Compares what a watch has seen since the cluster's start with the history of the clients, whose values are unique. Pure.
+/// Compares what a watch has seen since the cluster's start with the history of the clients, whose values are unique.
+/// Pure.
 /// </summary>
 internal static class WatchChecker
 {

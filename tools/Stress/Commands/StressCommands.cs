@@ -3,7 +3,9 @@ using System.CommandLine.Help;
 
 namespace TiKvActors.Stress.Commands;
 
-/// <summary>The command line of this program. Its root is named <c>tkv</c>, because that script forwards to it.</summary>
+/// <summary>
+/// The command line of this program. Its root is named <c>tkv</c>, because that script forwards to it.
+/// </summary>
 internal static class StressCommands
 {
     public static Command Root() =>

@@ -7,10 +7,12 @@ using TiKvActors.Host.Terminal;
 namespace TiKvActors.Stress.Comparison;
 
 /// <summary>
-/// Runs the same loads on this build and on etcd, in turns. The cluster whose turn it is not is paused, so that it uses no CPU time, and
-/// pays for its background work in its own turns.
+/// Runs the same loads on this build and on etcd, in turns. The cluster whose turn it is not is paused, so that it uses
+/// no CPU time, and pays for its background work in its own turns.
 /// </summary>
-/// <param name="warmup">How long this build runs each work before its first turn, while .NET compiles the code for it.</param>
+/// <param name="warmup">
+/// How long this build runs each work before its first turn, while .NET compiles the code for it.
+/// </param>
 internal sealed class ComparisonRun(string etcdProgram, int rounds, TimeSpan turn, TimeSpan warmup, Action<Row> done)
 {
     /// <summary>The load before each turn, in which a cluster recovers from its pause.</summary>
@@ -88,7 +90,9 @@ internal sealed class ComparisonRun(string etcdProgram, int rounds, TimeSpan tur
         return new Turn(result.PerSecond, result.Latencies.Percentile(0.99), (CpuOf(contender) - before) / result.Done);
     }
 
-    /// <summary>Waits until the splits and compactions of the preparation are done, and the servers use less than half a core.</summary>
+    /// <summary>
+    /// Waits until the splits and compactions of the preparation are done, and the servers use less than half a core.
+    /// </summary>
     private static async Task WaitForRestAsync(IContender contender, CancellationToken cancellation)
     {
         var interval = TimeSpan.FromSeconds(2);

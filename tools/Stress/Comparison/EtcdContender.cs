@@ -11,7 +11,9 @@ using WatchRange = TiKvActors.Client.WatchRange;
 
 namespace TiKvActors.Stress.Comparison;
 
-/// <summary>Three members of etcd with its defaults, and a larger quota. Requests go to the leader, and gets are linearizable.</summary>
+/// <summary>
+/// Three members of etcd with its defaults, and a larger quota. Requests go to the leader, and gets are linearizable.
+/// </summary>
 internal sealed class EtcdContender : IContender, IWatchable
 {
     private const int Members = 3;

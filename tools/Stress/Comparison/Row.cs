@@ -13,7 +13,9 @@ internal sealed record Row(Work Work, IReadOnlyList<(Turn Ours, Turn Other)> Rou
     /// <inheritdoc cref="Ours"/>
     public Turn Other => Medians([.. Rounds.Select(r => r.Other)]);
 
-    /// <summary>The ratio of the throughputs in each round. Neighbouring turns see the machine at about the same speed.</summary>
+    /// <summary>
+    /// The ratio of the throughputs in each round. Neighbouring turns see the machine at about the same speed.
+    /// </summary>
     public IEnumerable<double> Ratios => Rounds.Select(r => r.Ours.PerSecond / r.Other.PerSecond);
 
     public double Ratio => Median(Ratios);

@@ -19,8 +19,8 @@ internal sealed record Work(string Id, string Title, Request Request, int Client
     public const int FewKeys = 20_000;
 
     /// <summary>
-    /// All rows. Those of a group share their clusters, so they are in the order of their regions. Rows that leave much data behind have a
-    /// group of their own.
+    /// All rows. Those of a group share their clusters, so they are in the order of their regions. Rows that leave much
+    /// data behind have a group of their own.
     /// </summary>
     public static IReadOnlyList<IReadOnlyList<Work>> Groups { get; } =
     [

@@ -3,9 +3,9 @@ using System.Globalization;
 namespace TiKvActors.Stress.Disks;
 
 /// <summary>
-/// Puts the file-system layer faultfs.c around a directory. Processes that are started with the variables of <see cref="Environment"/> use
-/// the directory through this layer. The layer records what they have synced, and can make their operations fail, wait, or report success
-/// without effect. Needs Linux and gcc.
+/// Puts the file-system layer faultfs.c around a directory. Processes that are started with the variables of
+/// <see cref="Environment"/> use the directory through this layer. The layer records what they have synced, and can
+/// make their operations fail, wait, or report success without effect. Needs Linux and gcc.
 /// </summary>
 internal sealed class FaultFs : IDisposable
 {
@@ -22,7 +22,9 @@ internal sealed class FaultFs : IDisposable
     public FaultFs()
         : this(Directory.CreateTempSubdirectory("tkv-faults-"), root: null) { }
 
-    /// <param name="folder">For the layer's own files, on the file system of the root. <see cref="Dispose"/> deletes it.</param>
+    /// <param name="folder">
+    /// For the layer's own files, on the file system of the root. <see cref="Dispose"/> deletes it.
+    /// </param>
     /// <param name="root">Null for a directory in the folder.</param>
     public FaultFs(DirectoryInfo folder, string? root)
     {
@@ -46,8 +48,8 @@ internal sealed class FaultFs : IDisposable
         };
 
     /// <summary>
-    /// The operations that the layer made fail, wait or lie, such as "eio write store-1/raft/000012.log". Contains only the first few
-    /// hundred of each process.
+    /// The operations that the layer made fail, wait or lie, such as "eio write store-1/raft/000012.log". Contains only
+    /// the first few hundred of each process.
     /// </summary>
     public IReadOnlyList<string> Events =>
         File.Exists(Path.Combine(State, "events")) ? File.ReadAllLines(Path.Combine(State, "events")) : [];
@@ -64,10 +66,12 @@ internal sealed class FaultFs : IDisposable
     }
 
     /// <summary>
-    /// Brings <see cref="Root"/> into a state that a power loss could have left. Every process that used it must have ended.
+    /// Brings <see cref="Root"/> into a state that a power loss could have left. Every process that used it must have
+    /// ended.
     /// </summary>
     /// <param name="keepNames">
-    /// Whether files that were created, renamed or deleted without a sync of their directory stay so. Otherwise these changes are undone.
+    /// Whether files that were created, renamed or deleted without a sync of their directory stay so. Otherwise these
+    /// changes are undone.
     /// </param>
     /// <param name="tails">
     /// What happens to bytes that were appended but not synced: lost, prefix, torn, garbage, zeros, holes, random.
@@ -83,7 +87,9 @@ internal sealed class FaultFs : IDisposable
             seed.ToString(CultureInfo.InvariantCulture)
         );
 
-    /// <summary>Counts the open descriptors of a process, without the two that the layer keeps for each file that it tracks.</summary>
+    /// <summary>
+    /// Counts the open descriptors of a process, without the two that the layer keeps for each file that it tracks.
+    /// </summary>
     public int CountDescriptors(int processId)
     {
         var targets = Directory

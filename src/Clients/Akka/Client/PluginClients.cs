@@ -7,7 +7,9 @@ using Microsoft.Extensions.Logging;
 
 namespace TiKvActors.Client;
 
-/// <summary>Finds the clients of an actor system's plugins. Plugins with the same connection string share one. Thread-safe.</summary>
+/// <summary>
+/// Finds the clients of an actor system's plugins. Plugins with the same connection string share one. Thread-safe.
+/// </summary>
 internal sealed class PluginClients(ActorSystem system) : IExtension
 {
     private readonly Dictionary<string, TikvClient> _owned = [];

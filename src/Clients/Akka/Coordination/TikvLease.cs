@@ -7,17 +7,21 @@ using TiKvActors.Client.Locks;
 namespace TiKvActors.Coordination;
 
 /// <summary>
-/// A lease for Akka.NET's singletons, sharding and split-brain resolver, on a <see cref="TikvLock"/>. A call that can't reach the cluster
-/// fails with a <see cref="LeaseException"/>. Thread-safe.
+/// A lease for Akka.NET's singletons, sharding and split-brain resolver, on a <see cref="TikvLock"/>. A call that can't
+/// reach the cluster fails with a <see cref="LeaseException"/>. Thread-safe.
 /// </summary>
 public sealed class TikvLease : Lease
 {
-    /// <summary>The path of the lease's settings, which <c>use-lease</c> and <c>lease-implementation</c> name.</summary>
+    /// <summary>
+    /// The path of the lease's settings, which <c>use-lease</c> and <c>lease-implementation</c> name.
+    /// </summary>
     public const string ConfigPath = "akka.coordination.lease.tikv";
 
     private readonly TikvLock _lock;
 
-    /// <summary>Keeps calls in order. A shard that restarts acquires its lease while the release is still running.</summary>
+    /// <summary>
+    /// Keeps calls in order. A shard that restarts acquires its lease while the release is still running.
+    /// </summary>
     private readonly SemaphoreSlim _turn = new(1);
 
     private volatile TikvLockHandle? _handle;
@@ -50,7 +54,9 @@ public sealed class TikvLease : Lease
     public static Config DefaultConfiguration { get; } =
         ConfigurationFactory.FromResource<TikvLease>("TiKvActors.Coordination.reference.conf");
 
-    /// <summary>The latest acquisition, for its fencing token and its commits. Null before the first one, and after a release.</summary>
+    /// <summary>
+    /// The latest acquisition, for its fencing token and its commits. Null before the first one, and after a release.
+    /// </summary>
     public TikvLockHandle? Handle => _handle;
 
     /// <inheritdoc/>

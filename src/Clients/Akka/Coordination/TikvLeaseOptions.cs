@@ -8,17 +8,22 @@ namespace TiKvActors.Coordination;
 
 /// <summary>
 /// The options of <see cref="TikvLease"/>. Give them to <see cref="TikvLeaseExtensions.WithTikvLease"/>, and as the
-/// <c>LeaseImplementation</c> of each user of the lease. An option that is null keeps its value from HOCON. Not thread-safe.
+/// <c>LeaseImplementation</c> of each user of the lease. An option that is null keeps its value from HOCON. Not
+/// thread-safe.
 /// </summary>
 public sealed class TikvLeaseOptions : LeaseOptionBase
 {
-    /// <summary>The endpoints of PD, and options of the client. The default is the application's own client or node.</summary>
+    /// <summary>
+    /// The endpoints of PD, and options of the client. The default is the application's own client or node.
+    /// </summary>
     public string? ConnectionString { get; set; }
 
     /// <summary>The beginning of the leases' keys. The default is <c>leases/</c>.</summary>
     public string? KeyPrefix { get; set; }
 
-    /// <summary>How long a lease stays taken after its last renewal; 60 s by default. It is renewed six times in that time.</summary>
+    /// <summary>
+    /// How long a lease stays taken after its last renewal; 60 s by default. It is renewed six times in that time.
+    /// </summary>
     public TimeSpan? LeaseDuration { get; set; }
 
     /// <inheritdoc/>

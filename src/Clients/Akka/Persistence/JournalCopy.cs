@@ -49,12 +49,15 @@ public sealed class JournalCopy
     }
 
     /// <summary>
-    /// Copies each entity's events with their sequence numbers, timestamps and tags, its highest sequence number, and its latest snapshot.
-    /// Offsets, and the order between entities, are new. Another run brings the target up to date, deletions included. So run it again
-    /// after a failure, and once more after the source's writers have stopped, but never after the application has switched.
+    /// Copies each entity's events with their sequence numbers, timestamps and tags, its highest sequence number, and
+    /// its latest snapshot. Offsets, and the order between entities, are new. Another run brings the target up to date,
+    /// deletions included. So run it again after a failure, and once more after the source's writers have stopped, but
+    /// never after the application has switched.
     /// </summary>
     /// <exception cref="ArgumentException">The source is not another journal, or has event adapters.</exception>
-    /// <exception cref="InvalidOperationException">An entity could not be copied. The message names it, and the cause.</exception>
+    /// <exception cref="InvalidOperationException">
+    /// An entity could not be copied. The message names it, and the cause.
+    /// </exception>
     public static async Task<JournalCopyTotals> RunAsync(
         ActorSystem system,
         JournalCopyOptions options,
@@ -113,7 +116,9 @@ public sealed class JournalCopy
         }
     }
 
-    /// <summary>Checks what earlier runs have copied: no actor has written, nothing is lost, and the last event is equal.</summary>
+    /// <summary>
+    /// Checks what earlier runs have copied: no actor has written, nothing is lost, and the last event is equal.
+    /// </summary>
     private async Task<bool> IsUntouchedAsync(
         string id,
         long deletedTo,
@@ -145,7 +150,8 @@ public sealed class JournalCopy
             || await ReadAsync(id, next - 1, next - 1, cancellationToken).ConfigureAwait(false) is not [var original]
         )
             return true;
-        // Either may differ for the same event: not all sources have timestamps, and not all serializers repeat their bytes.
+        // Either may differ for the same event: not all sources have timestamps, and not all serializers repeat their
+        // bytes.
         return original.Row.Timestamp == last.Timestamp || original.Row.Payload.Equals(last.Payload);
 
         async Task<bool> SourceHasAsync(long from, long to) =>
@@ -175,7 +181,9 @@ public sealed class JournalCopy
         return count;
     }
 
-    /// <summary>Returns the source's first events in a range. Only a replay has manifests, and only a query has tags.</summary>
+    /// <summary>
+    /// Returns the source's first events in a range. Only a replay has manifests, and only a query has tags.
+    /// </summary>
     private async Task<List<StoredEvent>> ReadAsync(string id, long from, long to, CancellationToken cancellationToken)
     {
         var (events, _) = await ReplayAsync(id, from, to, EventsPerRead, cancellationToken).ConfigureAwait(false);

@@ -2,25 +2,33 @@ using Akka.Persistence.Query;
 
 namespace TiKvActors.Persistence;
 
-/// <summary>The source and the target of <see cref="JournalCopy.RunAsync"/>. The actor system must have the plugins of both.</summary>
+/// <summary>
+/// The source and the target of <see cref="JournalCopy.RunAsync"/>. The actor system must have the plugins of both.
+/// </summary>
 public sealed record JournalCopyOptions
 {
-    /// <summary>The id of the source's journal, such as <c>akka.persistence.journal.sql</c>. It must have no event adapters.</summary>
+    /// <summary>
+    /// The id of the source's journal, such as <c>akka.persistence.journal.sql</c>. It must have no event adapters.
+    /// </summary>
     public required string Journal { get; init; }
 
-    /// <summary>The id of the source's snapshot store. Null: no snapshots are copied, which is safe only if no event is deleted.</summary>
+    /// <summary>
+    /// The id of the source's snapshot store. Null: no snapshots are copied, which is safe only if no event is deleted.
+    /// </summary>
     public required string? SnapshotStore { get; init; }
 
     /// <summary>The source's read journal, which supplies the tags and the timestamps.</summary>
     public required ICurrentEventsByPersistenceIdQuery ReadJournal { get; init; }
 
     /// <summary>
-    /// The entities to copy. The source's <c>CurrentPersistenceIds</c> may not be enough: some plugins don't list an entity there that has
-    /// only a snapshot left.
+    /// The entities to copy. The source's <c>CurrentPersistenceIds</c> may not be enough: some plugins don't list an
+    /// entity there that has only a snapshot left.
     /// </summary>
     public required IEnumerable<string> PersistenceIds { get; init; }
 
-    /// <summary>Returns further tags of a stored event, for a source whose queries don't report tags. Called on many threads.</summary>
+    /// <summary>
+    /// Returns further tags of a stored event, for a source whose queries don't report tags. Called on many threads.
+    /// </summary>
     public Func<object, IEnumerable<string>>? GetTags { get; init; }
 
     /// <summary>The <see cref="TikvPersistenceOptions.Identifier"/> of the target.</summary>

@@ -16,10 +16,12 @@ public static class TikvPersistence
         ConfigurationFactory.FromResource<TikvReadJournal>("TiKvActors.Persistence.reference.conf");
 
     /// <summary>
-    /// Adds the plugins, and a health check under the id of the journal and of the snapshot store. Invalid options stop the application
-    /// when it starts. A cluster that is down does not.
+    /// Adds the plugins, and a health check under the id of the journal and of the snapshot store. Invalid options stop
+    /// the application when it starts. A cluster that is down does not.
     /// </summary>
-    /// <param name="connectionString">The endpoints of PD, and options of the client. Null: the application's own client or node.</param>
+    /// <param name="connectionString">
+    /// The endpoints of PD, and options of the client. Null: the application's own client or node.
+    /// </param>
     /// <param name="journalBuilder">Adds event adapters.</param>
     /// <returns><paramref name="builder"/>.</returns>
     public static AkkaConfigurationBuilder WithTikvPersistence(
@@ -29,7 +31,8 @@ public static class TikvPersistence
     ) =>
         builder.WithTikvPersistence(new TikvPersistenceOptions { ConnectionString = connectionString }, journalBuilder);
 
-    /// <inheritdoc cref="WithTikvPersistence(AkkaConfigurationBuilder, string, Action{AkkaPersistenceJournalBuilder})"/>
+    /// <inheritdoc cref="WithTikvPersistence(AkkaConfigurationBuilder, string,
+    /// Action{AkkaPersistenceJournalBuilder})"/>
     public static AkkaConfigurationBuilder WithTikvPersistence(
         this AkkaConfigurationBuilder builder,
         TikvPersistenceOptions options,

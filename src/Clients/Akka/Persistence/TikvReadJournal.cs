@@ -10,8 +10,9 @@ using TiKvActors.Persistence.Rows;
 namespace TiKvActors.Persistence;
 
 /// <summary>
-/// The queries of Akka.Persistence.Query. A current query has at least everything that was acknowledged before it began. Queries wait
-/// while the cluster is unavailable, and leave out deleted events. An envelope's timestamp is in ticks of UTC. Thread-safe.
+/// The queries of Akka.Persistence.Query. A current query has at least everything that was acknowledged before it
+/// began. Queries wait while the cluster is unavailable, and leave out deleted events. An envelope's timestamp is in
+/// ticks of UTC. Thread-safe.
 /// </summary>
 public sealed class TikvReadJournal
     : IPersistenceIdsQuery,
@@ -23,7 +24,9 @@ public sealed class TikvReadJournal
         IAllEventsQuery,
         ICurrentAllEventsQuery
 {
-    /// <summary>The plugin's id for <c>ReadJournalFor</c>. Its last part is <see cref="TikvPersistenceOptions.Identifier"/>.</summary>
+    /// <summary>
+    /// The plugin's id for <c>ReadJournalFor</c>. Its last part is <see cref="TikvPersistenceOptions.Identifier"/>.
+    /// </summary>
     public const string Identifier = "akka.persistence.query.journal.tikv";
 
     private readonly JournalQueries _live;
@@ -56,7 +59,9 @@ public sealed class TikvReadJournal
     /// <summary>Returns each persistence id that has ever written, once.</summary>
     public Source<string, NotUsed> CurrentPersistenceIds() => ToSource(_current.PersistenceIds);
 
-    /// <summary>Returns an entity's events in a range that includes both ends, and waits for those that are not written yet.</summary>
+    /// <summary>
+    /// Returns an entity's events in a range that includes both ends, and waits for those that are not written yet.
+    /// </summary>
     public Source<EventEnvelope, NotUsed> EventsByPersistenceId(
         string persistenceId,
         long fromSequenceNr,
@@ -71,12 +76,13 @@ public sealed class TikvReadJournal
     ) => ToSource(() => _current.EventsOfEntityAsync(persistenceId, fromSequenceNr, toSequenceNr));
 
     /// <summary>
-    /// Returns the events with a tag, and then waits for new ones. It skips none. All readers see the same order, in which an event comes
-    /// after those that were acknowledged before it was written.
+    /// Returns the events with a tag, and then waits for new ones. It skips none. All readers see the same order, in
+    /// which an event comes after those that were acknowledged before it was written.
     /// </summary>
     /// <param name="offset">
-    /// The offset of the last event that the caller has from this query, <see cref="NoOffset"/>, or <see cref="FromEnd"/>. The stream
-    /// fails with an <see cref="InvalidDataException"/> if the journal was set back to before that event.
+    /// The offset of the last event that the caller has from this query, <see cref="NoOffset"/>, or
+    /// <see cref="FromEnd"/>. The stream fails with an <see cref="InvalidDataException"/> if the journal was set back
+    /// to before that event.
     /// </param>
     public Source<EventEnvelope, NotUsed> EventsByTag(string tag, Offset? offset = null) =>
         Events(_live, IndexName.OfTag(tag), offset);
@@ -99,7 +105,9 @@ public sealed class TikvReadJournal
     private static Source<EventEnvelope, NotUsed> Events(JournalQueries queries, IndexName index, Offset? offset) =>
         ToSource(() => queries.EventsOfIndexAsync(index, offset));
 
-    /// <remarks>The buffer reads a page ahead. It also lets the stream complete without demand for one more element.</remarks>
+    /// <remarks>
+    /// The buffer reads a page ahead. It also lets the stream complete without demand for one more element.
+    /// </remarks>
     private static Source<T, NotUsed> ToSource<T>(Func<IAsyncEnumerable<IEnumerable<T>>> pages) =>
         Source.From(pages).Buffer(1, OverflowStrategy.Backpressure).SelectMany(page => page);
 

@@ -1,8 +1,9 @@
 namespace TiKvActors.Persistence;
 
 /// <summary>
-/// The stored state of a persistent actor has changed since it recovered, usually because another incarnation has written. Nothing was
-/// written or deleted. After a refused event, Akka stops the actor. After a refused snapshot or deletion, the actor should stop itself.
+/// The stored state of a persistent actor has changed since it recovered, usually because another incarnation has
+/// written. Nothing was written or deleted. After a refused event, Akka stops the actor. After a refused snapshot or
+/// deletion, the actor should stop itself.
 /// </summary>
 public sealed class WriterFencedException : Exception
 {

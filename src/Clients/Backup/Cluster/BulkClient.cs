@@ -13,10 +13,14 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Backup.Cluster;
 
-/// <summary>Sends the requests of long jobs to PD, and to the regions of any keyspace. All of them may be repeated. Thread-safe.</summary>
+/// <summary>
+/// Sends the requests of long jobs to PD, and to the regions of any keyspace. All of them may be repeated. Thread-safe.
+/// </summary>
 internal sealed class BulkClient
 {
-    /// <summary>A job waits this many times as long as other calls, so that it outlasts the failover of a store and of PD.</summary>
+    /// <summary>
+    /// A job waits this many times as long as other calls, so that it outlasts the failover of a store and of PD.
+    /// </summary>
     private const int Patience = 3;
 
     private const int RegionsAtATime = 8;
@@ -34,7 +38,9 @@ internal sealed class BulkClient
 
     public APIVersion ApiVersion => Connection.Keys.ApiVersion;
 
-    /// <summary>Connects, and runs a job on the thread pool. So no job ever returns to its caller's synchronization context.</summary>
+    /// <summary>
+    /// Connects, and runs a job on the thread pool. So no job ever returns to its caller's synchronization context.
+    /// </summary>
     public static Task<T> RunAsync<T>(
         TikvClient client,
         Func<BulkClient, Task<T>> job,
@@ -213,7 +219,8 @@ internal sealed class BulkClient
                         throw KeyErrors.ToException(page.Error, call, Connection.Keys);
                     if (page.Locks.Count > 0)
                         await take(page.Locks, token);
-                    // The next page begins with the last lock again, because the key after it may be too long for a request.
+                    // The next page begins with the last lock again, because the key after it may be too long for a
+                    // request.
                     rest = rest.After(page.Locks.Count == LocksPerPage ? page.Locks[^1].Key : request.EndKey);
                     call = Start("looking for locks", token);
                 }
@@ -241,7 +248,8 @@ internal sealed class BulkClient
 
     private async Task<bool> TrySplitAsync(Call call, RowRange range, CachedRegion region, IEnumerable<ByteString> keys)
     {
-        // In API mode v2 both kinds of keys are encoded alike, and only a transactional split accepts the bounds of keyspaces.
+        // In API mode v2 both kinds of keys are encoded alike, and only a transactional split accepts the bounds of
+        // keyspaces.
         var isRaw = range.Kind == KeyKind.Raw && ApiVersion != APIVersion.V2;
         return await RouterOf(range)
             .TryAsync<SplitRegionResponse>(call, region, () =>

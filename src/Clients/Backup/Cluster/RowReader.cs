@@ -9,7 +9,9 @@ namespace TiKvActors.Backup.Cluster;
 
 /// <summary>Reads the rows of a range page by page, and resolves the locks in its way. Not thread-safe.</summary>
 /// <param name="template">The fields that all requests have in common.</param>
-/// <param name="isForBackup">If true, reads from followers, and reads the raw pages of each region from one snapshot.</param>
+/// <param name="isForBackup">
+/// If true, reads from followers, and reads the raw pages of each region from one snapshot.
+/// </param>
 internal sealed class RowReader(
     BulkClient cluster,
     RowRange range,
@@ -17,7 +19,9 @@ internal sealed class RowReader(
     bool isForBackup = false
 )
 {
-    /// <summary>Raw keys that expire within this time are not compared, because a store may drop them before it is asked.</summary>
+    /// <summary>
+    /// Raw keys that expire within this time are not compared, because a store may drop them before it is asked.
+    /// </summary>
     private static readonly TimeSpan _expiryMargin = TimeSpan.FromMinutes(2);
 
     private readonly PassedLocks _passed = new();
@@ -30,7 +34,9 @@ internal sealed class RowReader(
     /// <summary>The keys that are not read yet; null at the end.</summary>
     public RowRange? Rest { get; private set; } = range;
 
-    /// <summary>Sums packed rows, and the rows that the cluster has in their range, both without those that expire soon.</summary>
+    /// <summary>
+    /// Sums packed rows, and the rows that the cluster has in their range, both without those that expire soon.
+    /// </summary>
     /// <param name="importId">The import that has closed the range; 0 if it is open.</param>
     public static async Task<(RowSum Expected, RowSum Found)> CompareAsync(
         BulkClient cluster,
@@ -63,7 +69,9 @@ internal sealed class RowReader(
         return (RowSum.Of(rows.Span, aliveAt), found);
     }
 
-    /// <summary>Returns the next page. After a page with <see cref="ExportRowsResponse.SnapshotLost"/>, the reader is useless.</summary>
+    /// <summary>
+    /// Returns the next page. After a page with <see cref="ExportRowsResponse.SnapshotLost"/>, the reader is useless.
+    /// </summary>
     public async Task<ExportRowsResponse> ReadAsync(CancellationToken cancellation)
     {
         var rest = Rest ?? throw new InvalidOperationException("all pages are read");
@@ -118,7 +126,8 @@ internal sealed class RowReader(
         _passed.AddTo(request.Context);
         if (!isForBackup || rest.Kind != KeyKind.Raw)
             return request;
-        // Each attempt at a first page has an id of its own, because an attempt without an answer may have pinned another snapshot.
+        // Each attempt at a first page has an id of its own, because an attempt without an answer may have pinned
+        // another snapshot.
         if (!_continues)
             _snapshotId = (ulong)Random.Shared.NextInt64(1, long.MaxValue);
         request.SnapshotId = _snapshotId;

@@ -3,7 +3,9 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Backup.Cluster;
 
-/// <summary>Keeps the versions at a timestamp while a job runs, and for a limited time after it was interrupted.</summary>
+/// <summary>
+/// Keeps the versions at a timestamp while a job runs, and for a limited time after it was interrupted.
+/// </summary>
 internal sealed class VersionHold(BulkClient cluster, string id, ulong timestamp, TimeSpan ttl)
 {
     public static readonly TimeSpan RenewalInterval = TimeSpan.FromSeconds(20);

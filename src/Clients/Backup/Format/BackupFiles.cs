@@ -29,7 +29,9 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
 
     private readonly ConcurrentQueue<string> _written = [];
 
-    /// <summary>The data files that this object has written, and that no progress, manifest or segment can list.</summary>
+    /// <summary>
+    /// The data files that this object has written, and that no progress, manifest or segment can list.
+    /// </summary>
     private readonly ConcurrentDictionary<string, bool> _unlisted = [];
 
     public string Name => name;
@@ -72,7 +74,9 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
             : (manifest, content);
     }
 
-    /// <summary>Also refuses a plain backup if there is a key: it could be a forgery in the place of the encrypted one.</summary>
+    /// <summary>
+    /// Also refuses a plain backup if there is a key: it could be a forgery in the place of the encrypted one.
+    /// </summary>
     public Content ContentOf(Manifest manifest) =>
         key is not null && !manifest.IsEncrypted
             ? throw new BackupException($"backup {this} is not encrypted, but an encryption key was given")
@@ -109,7 +113,9 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         }
     }
 
-    /// <summary>Frees the room of the data files that a failed or cancelled job has written in vain, if the storage allows it.</summary>
+    /// <summary>
+    /// Frees the room of the data files that a failed or cancelled job has written in vain, if the storage allows it.
+    /// </summary>
     public async Task DeleteUnlistedAsync()
     {
         // The time limit is for each file, so that only a storage that doesn't answer ends the work.
@@ -147,7 +153,9 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
             throw new JobEndedException($"backup {this} was deleted while it ran");
     }
 
-    /// <summary>Deletes the data files that this object has written, unless a manifest or a progress may refer to them.</summary>
+    /// <summary>
+    /// Deletes the data files that this object has written, unless a manifest or a progress may refer to them.
+    /// </summary>
     public async Task DeleteStrayFilesAsync(CancellationToken cancellation)
     {
         if (
@@ -167,8 +175,8 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         // If the manifest fails, the next attempt resumes with all files.
         if (content.AllFiles().Any(file => _unlisted.ContainsKey(file.Name)))
             await WriteProgressAsync(summary with { EndTimestamp = 0 }, content, cancellation);
-        // If two jobs write the same backup, only one may delete the files that it doesn't know. The manifest that exists may
-        // also be this one, from an attempt whose answer was lost.
+        // If two jobs write the same backup, only one may delete the files that it doesn't know. The manifest that
+        // exists may also be this one, from an attempt whose answer was lost.
         var bytes = ManifestCodec.Encode(summary, content, key);
         if (
             !await storage.WriteAsync(PathOf(ManifestFile), bytes, overwrite: false, cancellation)
@@ -186,7 +194,9 @@ internal sealed partial class BackupFiles(IBackupStorage storage, string name, B
         return lost is null ? null : storage.Describe(PathOf(lost.Name));
     }
 
-    /// <summary>Deletes the backup's own files, the manifest first, so that what an interruption leaves doesn't look complete.</summary>
+    /// <summary>
+    /// Deletes the backup's own files, the manifest first, so that what an interruption leaves doesn't look complete.
+    /// </summary>
     /// <returns>False if there were none.</returns>
     public async Task<bool> DeleteAsync(CancellationToken cancellation)
     {

@@ -8,8 +8,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup.Format;
 
 /// <summary>
-/// Lists the data files that have all changes after <see cref="From"/> up to <see cref="To"/>. They may have other changes, too, and some
-/// of them twice.
+/// Lists the data files that have all changes after <see cref="From"/> up to <see cref="To"/>. They may have other
+/// changes, too, and some of them twice.
 /// </summary>
 internal sealed record LogSegment(string File, Manifest Manifest)
 {
@@ -40,13 +40,17 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     /// <summary>The beginning of the names of the full backups that the log's feed makes.</summary>
     public string BackupPrefix => BackupPrefixOf(name);
 
-    /// <summary>The file with a timestamp that the newest segment has reached. It reveals the loss of that segment.</summary>
+    /// <summary>
+    /// The file with a timestamp that the newest segment has reached. It reveals the loss of that segment.
+    /// </summary>
     private string EndPath => $"{name}/end";
 
     public static bool IsName(string name) =>
         name.EndsWith(Suffix, StringComparison.Ordinal) && BackupFiles.IsName(name[..^Suffix.Length]);
 
-    /// <summary>Returns the name of a feed's log. A feed begins one with a higher number when its cluster was set back.</summary>
+    /// <summary>
+    /// Returns the name of a feed's log. A feed begins one with a higher number when its cluster was set back.
+    /// </summary>
     public static string NameOf(FeedRecord feed, uint number) =>
         $"{feed.Spec.Name}-{feed.CreatedAt}{(number == 0 ? "" : $"_{number:000}")}{Suffix}";
 
@@ -73,7 +77,9 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
     public static string DescribeLoss(string log, ulong after) =>
         $"log {log} lacks changes after timestamp {after}: a segment is missing. Put it back, or restore a time that the log still has";
 
-    /// <summary>Creates the file of the log's end before the first segment, so that a log without it has lost it.</summary>
+    /// <summary>
+    /// Creates the file of the log's end before the first segment, so that a log without it has lost it.
+    /// </summary>
     public async Task EnsureEndAsync(CancellationToken cancellation)
     {
         if (await storage.ReadAsync(EndPath, cancellation) is null)
@@ -167,8 +173,8 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
         ];
 
     /// <summary>
-    /// Lets each segment begin after the last change in its data files that are missing or have another size. Without the key, the files
-    /// of an encrypted log are unknown.
+    /// Lets each segment begin after the last change in its data files that are missing or have another size. Without
+    /// the key, the files of an encrypted log are unknown.
     /// </summary>
     public async Task<List<LogSegment>> WithoutLossesAsync(
         IEnumerable<LogSegment> segments,
@@ -194,7 +200,9 @@ internal sealed partial class LogFiles(IBackupStorage storage, string name, Back
         }
     }
 
-    /// <summary>Deletes the segments that end before a timestamp, and then the data files that only they may need.</summary>
+    /// <summary>
+    /// Deletes the segments that end before a timestamp, and then the data files that only they may need.
+    /// </summary>
     public async Task TrimAsync(IReadOnlyList<LogSegment> segments, ulong timestamp, CancellationToken cancellation)
     {
         var first = segments.Where(s => s.To >= timestamp).Select(s => s.From).Append(timestamp).Min();

@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Format;
 
 /// <summary>
-/// A change in a data file of a log. It is a packed row with a request key, and with the commit timestamp in the place of the expiry. Its
-/// value begins with a letter for the kind of change.
+/// A change in a data file of a log. It is a packed row with a request key, and with the commit timestamp in the place
+/// of the expiry. Its value begins with a letter for the kind of change.
 /// </summary>
 internal readonly ref struct LogRow(PackedRow row)
 {

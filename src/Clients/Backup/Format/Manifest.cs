@@ -24,11 +24,15 @@ internal sealed record Summary(
     long StoredBytes = 0
 )
 {
-    /// <summary>Set in a segment with which a feed has begun anew: its checkpoint before the gap, or 0 if it had none.</summary>
+    /// <summary>
+    /// Set in a segment with which a feed has begun anew: its checkpoint before the gap, or 0 if it had none.
+    /// </summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public ulong? GapFrom { get; init; }
 
-    /// <summary>The commit timestamps of the imports whose transactional rows are left out, because they were not committed yet.</summary>
+    /// <summary>
+    /// The commit timestamps of the imports whose transactional rows are left out, because they were not committed yet.
+    /// </summary>
     public IReadOnlyList<ulong> PendingImports { get; init; } = [];
 
     /// <summary>The ids of all imports whose ranges a full backup has left out, also those of raw keys.</summary>
@@ -42,7 +46,9 @@ internal sealed record Summary(
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
     public long LeadMillis { get; init; }
 
-    /// <summary>The cluster's timeline when the manifest was written. Null if an earlier build has written it.</summary>
+    /// <summary>
+    /// The cluster's timeline when the manifest was written. Null if an earlier build has written it.
+    /// </summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public Timeline? Timeline { get; init; }
 }

@@ -10,7 +10,9 @@ namespace TiKvActors.Backup.Format;
 /// <summary>A range of request keys of one kind. An empty end is the end of all keys.</summary>
 /// <param name="Keyspace">The name of the keyspace; null for keys that belong to none.</param>
 /// <param name="Prefix">The prefix of the keyspace, which packed rows leave out.</param>
-/// <param name="ColumnFamily">Empty, except for raw keys that clients of API mode v1 have put into another family.</param>
+/// <param name="ColumnFamily">
+/// Empty, except for raw keys that clients of API mode v1 have put into another family.
+/// </param>
 internal sealed record RowRange(
     KeyKind Kind,
     string? Keyspace,
@@ -32,7 +34,9 @@ internal sealed record RowRange(
     public static RowRange Of(ImportRange range) =>
         new(range.Kind, null, ByteString.Empty, range.StartKey, range.EndKey);
 
-    /// <summary>Checks the bounds that a caller has given. They become borders of regions, so they must leave room for a prefix.</summary>
+    /// <summary>
+    /// Checks the bounds that a caller has given. They become borders of regions, so they must leave room for a prefix.
+    /// </summary>
     /// <exception cref="InvalidRequestException">The range is empty or inverted, or a bound is too long.</exception>
     public static void Check(TikvBytes start, TikvBytes end)
     {
@@ -47,7 +51,9 @@ internal sealed record RowRange(
 
     public bool IsOf(KeyKinds kinds) => kinds.HasFlag(Kind == KeyKind.Raw ? KeyKinds.Raw : KeyKinds.Transactional);
 
-    /// <summary>Returns the range in each column family that clients can write. Only raw keys without a keyspace have several.</summary>
+    /// <summary>
+    /// Returns the range in each column family that clients can write. Only raw keys without a keyspace have several.
+    /// </summary>
     public RowRange[] InAllFamilies() =>
         Kind == KeyKind.Raw && Prefix.IsEmpty
             ? [this, this with { ColumnFamily = "lock" }, this with { ColumnFamily = "write" }]

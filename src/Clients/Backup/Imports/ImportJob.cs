@@ -10,8 +10,9 @@ using StoreState = TiKvActors.Protocol.Metapb.StoreState;
 namespace TiKvActors.Backup.Imports;
 
 /// <summary>
-/// Fills empty ranges so that clients see nothing or everything: closes their regions, writes and verifies each piece, commits in PD, and
-/// opens the regions. After an interruption, a job with the same plan goes on. See docs/internals/backup.md.
+/// Fills empty ranges so that clients see nothing or everything: closes their regions, writes and verifies each piece,
+/// commits in PD, and opens the regions. After an interruption, a job with the same plan goes on. See
+/// docs/internals/backup.md.
 /// </summary>
 internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
 {
@@ -128,7 +129,9 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         return await AdvanceAsync(writing, cancellation);
     }
 
-    /// <param name="importId">The import that has closed the ranges; 0 if they are open, so that locks can still be resolved.</param>
+    /// <param name="importId">
+    /// The import that has closed the ranges; 0 if they are open, so that locks can still be resolved.
+    /// </param>
     /// <returns>False if a closed range has old versions of deleted keys.</returns>
     private async Task<bool> CheckEmptyAsync(
         IReadOnlyList<RowRange> ranges,
@@ -168,8 +171,8 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
     }
 
     /// <summary>
-    /// Checks that the keyspace has no lock whose key or primary key is in the range. An abort deletes the records of primary keys, and
-    /// the remaining locks of a committed transaction would then be rolled back.
+    /// Checks that the keyspace has no lock whose key or primary key is in the range. An abort deletes the records of
+    /// primary keys, and the remaining locks of a committed transaction would then be rolled back.
     /// </summary>
     private async Task CheckLocksAsync(RowRange range, bool isClosed, CancellationToken cancellation)
     {
@@ -220,7 +223,9 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
             cancellation
         );
 
-    /// <summary>Writes all pieces. If a store is removed meanwhile, as by an unsafe recovery, checks them again.</summary>
+    /// <summary>
+    /// Writes all pieces. If a store is removed meanwhile, as by an unsafe recovery, checks them again.
+    /// </summary>
     private async Task FillAsync(Import import, ImportPlan plan, CancellationToken cancellation)
     {
         while (true)

@@ -5,7 +5,9 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Backup.Imports;
 
-/// <summary>Keeps PD's records of imports, and closes and opens regions as they say. PD alone decides between commit and abort.</summary>
+/// <summary>
+/// Keeps PD's records of imports, and closes and opens regions as they say. PD alone decides between commit and abort.
+/// </summary>
 internal sealed class ImportRecords(BulkClient cluster)
 {
     public async Task<IReadOnlyList<Import>> ListAsync(CancellationToken cancellation) =>
@@ -20,7 +22,9 @@ internal sealed class ImportRecords(BulkClient cluster)
     public async Task<Import?> FindOverlappingAsync(IReadOnlyList<RowRange> ranges, CancellationToken cancellation) =>
         (await ListAsync(cancellation)).FirstOrDefault(import => Overlaps(import, ranges));
 
-    /// <summary>Waits until none of some imports is closing or opening its regions, and returns those that are writing.</summary>
+    /// <summary>
+    /// Waits until none of some imports is closing or opening its regions, and returns those that are writing.
+    /// </summary>
     public async Task<List<Import>> WaitUntilWritingAsync(Func<Import, bool> matters, CancellationToken cancellation)
     {
         var call = cluster.Start("waiting for an import", cancellation);
@@ -76,7 +80,9 @@ internal sealed class ImportRecords(BulkClient cluster)
         return import;
     }
 
-    /// <returns>The record after the request, which may have another state than the requested one; null if the import has ended.</returns>
+    /// <returns>
+    /// The record after the request, which may have another state than the requested one; null if the import has ended.
+    /// </returns>
     public async Task<Import?> AdvanceAsync(AdvanceImportRequest request, CancellationToken cancellation) =>
         (await cluster.AskPdAsync<ImportResponse>($"updating import {request.Id}", request.Clone, cancellation)).Import;
 
@@ -91,7 +97,9 @@ internal sealed class ImportRecords(BulkClient cluster)
     public Task CloseAsync(Import import, CancellationToken cancellation) =>
         FenceAsync(import, Fence.Types.Change.Close, cancellation);
 
-    /// <summary>Opens the regions of an import that is committed or aborted, and removes its record, which it returns.</summary>
+    /// <summary>
+    /// Opens the regions of an import that is committed or aborted, and removes its record, which it returns.
+    /// </summary>
     public async Task<Import> FinishAsync(Import import, CancellationToken cancellation)
     {
         var change = import switch

@@ -9,7 +9,10 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Backup.Imports;
 
-/// <summary>Splits and scatters regions before an import, so that all stores share its writes and no data has to move afterwards.</summary>
+/// <summary>
+/// Splits and scatters regions before an import, so that all stores share its writes and no data has to move
+/// afterwards.
+/// </summary>
 internal sealed class RegionSpreader(BulkClient cluster, Action<string>? notice)
 {
     // Somewhat less than half of the defaults of tikv.region.split-size and split-keys. Rows are larger in a store.

@@ -7,12 +7,14 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Imports;
 
 /// <summary>
-/// Sorts more rows than fit into memory: writes sorted runs to a temporary file, and merges them. Of rows with the same key, the last one
-/// that was added stays. Not thread-safe; blocks on the disk.
+/// Sorts more rows than fit into memory: writes sorted runs to a temporary file, and merges them. Of rows with the same
+/// key, the last one that was added stays. Not thread-safe; blocks on the disk.
 /// </summary>
 internal sealed class RowSorter : IDisposable
 {
-    /// <summary>A run consists of blocks of about this size, each after its length. The merge keeps one block of each run.</summary>
+    /// <summary>
+    /// A run consists of blocks of about this size, each after its length. The merge keeps one block of each run.
+    /// </summary>
     private const int BlockBytes = 32 << 10;
 
     private const int SamplesPerRun = 64;

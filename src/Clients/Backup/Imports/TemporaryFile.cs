@@ -2,7 +2,9 @@ namespace TiKvActors.Backup.Imports;
 
 internal static class TemporaryFile
 {
-    /// <summary>Creates a file without a buffer and without a name. It is gone when it is closed, even if the process is killed.</summary>
+    /// <summary>
+    /// Creates a file without a buffer and without a name. It is gone when it is closed, even if the process is killed.
+    /// </summary>
     public static FileStream Create(string folder)
     {
         var path = Path.Combine(folder, $"tikv-sort-{Guid.NewGuid():N}");

@@ -9,7 +9,9 @@ using TiKvActors.Protocol.Rows;
 
 namespace TiKvActors.Backup.Jobs;
 
-/// <summary>Makes or resumes one backup (docs/internals/backup.md). Progress is kept by key range, so regions may change freely.</summary>
+/// <summary>
+/// Makes or resumes one backup (docs/internals/backup.md). Progress is kept by key range, so regions may change freely.
+/// </summary>
 internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOptions options)
 {
     /// <summary>How often a region is begun again because its store has lost the pinned snapshot.</summary>
@@ -33,7 +35,8 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         var meter = await CreateMeterAsync(content, cancellation);
         meter.Add(0, summary.Bytes);
         var barrier = BarrierOf(summary, content);
-        // A raw key is left out only if it has expired by the cluster's clock and by this machine's, whichever store reads it.
+        // A raw key is left out only if it has expired by the cluster's clock and by this machine's, whichever store
+        // reads it.
         var aliveAt = Math.Min(
             (await cluster.ClockAsync(cancellation)).Time.ToUnixTimeMilliseconds(),
             cluster.Connection.Environment.Time.GetUtcNow().ToUnixTimeMilliseconds()
@@ -150,7 +153,9 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         );
     }
 
-    /// <summary>Returns the manifest of the unfinished backup if it can be resumed, or else a new one. Sets its barrier.</summary>
+    /// <summary>
+    /// Returns the manifest of the unfinished backup if it can be resumed, or else a new one. Sets its barrier.
+    /// </summary>
     private async Task<(Summary Summary, Content Content)> BeginAsync(CancellationToken cancellation)
     {
         var found = await files.FindManifestAsync(cancellation);
@@ -237,7 +242,9 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
     }
 
     /// <summary>Writes the rows from the beginning of a range to the end of its first region.</summary>
-    /// <returns>Null if the store has lost its snapshot. The files that were written until then are deleted at the end.</returns>
+    /// <returns>
+    /// Null if the store has lost its snapshot. The files that were written until then are deleted at the end.
+    /// </returns>
     private async Task<List<Part>?> TryCopyRegionAsync(
         RowRange range,
         ulong timestamp,

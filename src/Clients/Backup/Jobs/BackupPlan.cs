@@ -56,7 +56,9 @@ internal static class BackupPlan
         );
     }
 
-    /// <summary>Returns whether a backup of one scope has all transactional keys of another scope, which is no range.</summary>
+    /// <summary>
+    /// Returns whether a backup of one scope has all transactional keys of another scope, which is no range.
+    /// </summary>
     public static bool Covers(string scope, string other)
     {
         return Owner(scope) == "the cluster" || Owner(scope) == Owner(other);
@@ -64,7 +66,9 @@ internal static class BackupPlan
         static string Owner(string scope) => scope.Replace("transactional keys of ", "", StringComparison.Ordinal);
     }
 
-    /// <summary>Returns whether two backups are known to be of the same keys. The range of an encrypted backup is unknown.</summary>
+    /// <summary>
+    /// Returns whether two backups are known to be of the same keys. The range of an encrypted backup is unknown.
+    /// </summary>
     public static bool HaveSameScope(BackupInfo a, BackupInfo b)
     {
         if (a.Scope != b.Scope)
@@ -96,7 +100,9 @@ internal static class BackupPlan
         };
     }
 
-    /// <summary>Returns the keys of transactional clients of API V1, and those with the id of a keyspace that was never created.</summary>
+    /// <summary>
+    /// Returns the keys of transactional clients of API V1, and those with the id of a keyspace that was never created.
+    /// </summary>
     private static IEnumerable<RowRange> OutsideOfKeyspaces(BulkClient cluster, SavedKeyspace last)
     {
         RowRange[] ranges =

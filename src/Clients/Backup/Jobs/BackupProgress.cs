@@ -7,10 +7,14 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Backup.Jobs;
 
-/// <summary>Collects the parts of a running backup, and saves them from time to time so that it can be resumed. Thread-safe.</summary>
+/// <summary>
+/// Collects the parts of a running backup, and saves them from time to time so that it can be resumed. Thread-safe.
+/// </summary>
 internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summary summary, Content content)
 {
-    /// <summary>The progress grows with the backup. Saving it takes at most one part in this many of the time.</summary>
+    /// <summary>
+    /// The progress grows with the backup. Saving it takes at most one part in this many of the time.
+    /// </summary>
     private const int PauseToSaveRatio = 20;
 
     private readonly Lock _gate = new();
@@ -24,7 +28,9 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
     private TimeSpan _nextSave;
     private TimelineMark? _mark = summary.Mark;
 
-    /// <summary>Records the unread ranges of an import that is writing as empty, which they are for clients. No read may run.</summary>
+    /// <summary>
+    /// Records the unread ranges of an import that is writing as empty, which they are for clients. No read may run.
+    /// </summary>
     /// <returns>False if the import is not in the backup's way.</returns>
     public bool LeaveOut(Import import)
     {
@@ -69,7 +75,9 @@ internal sealed class BackupProgress(BulkClient cluster, BackupFiles files, Summ
             _nextSave = began + (PauseToSaveRatio * (_watch.Elapsed - began));
     }
 
-    /// <summary>Returns the manifest of the parts so far, with a mark from after they were read. One call at a time.</summary>
+    /// <summary>
+    /// Returns the manifest of the parts so far, with a mark from after they were read. One call at a time.
+    /// </summary>
     /// <exception cref="BackupException">The parts may be of two histories.</exception>
     public async Task<(Summary Summary, Content Content)> MarkAsync(CancellationToken cancellation)
     {

@@ -12,7 +12,9 @@ using TiKvActors.Protocol.Rows;
 
 namespace TiKvActors.Backup.Jobs;
 
-/// <summary>Sorts rows, and imports them into the range from their smallest to their greatest key, in the client's keyspace.</summary>
+/// <summary>
+/// Sorts rows, and imports them into the range from their smallest to their greatest key, in the client's keyspace.
+/// </summary>
 internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
 {
     /// <summary>The bounds of the range become borders of regions, which are kept short.</summary>
@@ -37,7 +39,8 @@ internal sealed class BulkLoadJob(BulkClient cluster, BulkLoadOptions options)
             meter.Add(1, row.Key.Length + row.Value.Length);
             if (!sorter.IsRunFull)
                 continue;
-            // Find out early if the target has keys. Only the whole input tells whether an import there is an earlier attempt of this one.
+            // Find out early if the target has keys. Only the whole input tells whether an import there is an earlier
+            // attempt of this one.
             var isFirst = sorter.Bounds is null;
             RowRange[] known = [EndRun(sorter, folder)];
             if (isFirst && await new ImportRecords(cluster).FindOverlappingAsync(known, cancellation) is null)

@@ -10,12 +10,14 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Backup.Jobs;
 
 /// <summary>
-/// Gives the transactional keys of a range the values that they had at a timestamp. All regions are closed before the commit timestamp is
-/// chosen, so no snapshot sees only a part of the change.
+/// Gives the transactional keys of a range the values that they had at a timestamp. All regions are closed before the
+/// commit timestamp is chosen, so no snapshot sees only a part of the change.
 /// </summary>
 internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong version)
 {
-    /// <summary>How long an interrupted flashback can be repeated with the same timestamp. Its regions stay closed until it is.</summary>
+    /// <summary>
+    /// How long an interrupted flashback can be repeated with the same timestamp. Its regions stay closed until it is.
+    /// </summary>
     private static readonly TimeSpan _barrierTtl = TimeSpan.FromDays(1);
 
     /// <returns>A timestamp from just before the flashback.</returns>
@@ -93,7 +95,9 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
             );
     }
 
-    /// <summary>Reads a row of each region, so that no region is closed if one of them lacks the old versions.</summary>
+    /// <summary>
+    /// Reads a row of each region, so that no region is closed if one of them lacks the old versions.
+    /// </summary>
     private async Task CheckVersionsAsync(CancellationToken cancellation)
     {
         await foreach (var part in cluster.DivideAsync([range], cancellation))
@@ -115,7 +119,9 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         }
     }
 
-    /// <summary>Commits the locks that committed transactions have left, so that undoing the flashback restores their values.</summary>
+    /// <summary>
+    /// Commits the locks that committed transactions have left, so that undoing the flashback restores their values.
+    /// </summary>
     private async Task ResolveEndedTransactionsAsync(ulong startTs, CancellationToken cancellation)
     {
         try
@@ -128,7 +134,9 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         }
     }
 
-    /// <summary>A flashback rolls back all locks, but those that are older than its timestamp may stand for committed values.</summary>
+    /// <summary>
+    /// A flashback rolls back all locks, but those that are older than its timestamp may stand for committed values.
+    /// </summary>
     private async Task WaitForOldTransactionsAsync(CancellationToken cancellation)
     {
         var call = cluster.Start("waiting for older transactions", cancellation);

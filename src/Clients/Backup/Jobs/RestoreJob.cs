@@ -12,7 +12,9 @@ using TiKvActors.Protocol.Rows;
 
 namespace TiKvActors.Backup.Jobs;
 
-/// <summary>Finds the place of a backup's keys in a cluster, and restores them there or compares them with what is there.</summary>
+/// <summary>
+/// Finds the place of a backup's keys in a cluster, and restores them there or compares them with what is there.
+/// </summary>
 internal sealed class RestoreJob
 {
     private readonly BulkClient _cluster;
@@ -194,7 +196,9 @@ internal sealed class RestoreJob
     private IEnumerable<SavedKeyspace> SelectedKeyspaces() =>
         _content.Keyspaces.IntersectBy(_sections.Select(s => s.Range.Keyspace), k => k.Name);
 
-    /// <summary>Returns the range in the cluster for a range of the backup; null if the cluster lacks the keyspace.</summary>
+    /// <summary>
+    /// Returns the range in the cluster for a range of the backup; null if the cluster lacks the keyspace.
+    /// </summary>
     private RowRange? FindPlaceOf(RowRange saved)
     {
         if (saved.Keyspace is null)
@@ -214,7 +218,9 @@ internal sealed class RestoreJob
         FindPlaceOf(saved)
         ?? throw new BackupException($"the cluster has no keyspace named {_options.IntoKeyspace ?? saved.Keyspace}");
 
-    /// <summary>Creates the missing keyspaces in the order of their ids, so that they get the same ids in a new cluster.</summary>
+    /// <summary>
+    /// Creates the missing keyspaces in the order of their ids, so that they get the same ids in a new cluster.
+    /// </summary>
     private async Task CreateKeyspacesAsync(CancellationToken cancellation)
     {
         foreach (var saved in SelectedKeyspaces().Where(k => !_keyspaces.ContainsKey(_options.IntoKeyspace ?? k.Name)))
@@ -222,7 +228,8 @@ internal sealed class RestoreJob
             var created = await _cluster.Admin.CreateKeyspaceAsync(_options.IntoKeyspace ?? saved.Name, cancellation);
             _keyspaces.Add(created.Name, created.Id);
             _options.OnNotice?.Invoke($"created keyspace {created.Name} with id {created.Id}");
-            // A keyspace goes through its states one by one. A copy under another name is made to be read, so it stays enabled.
+            // A keyspace goes through its states one by one. A copy under another name is made to be read, so it stays
+            // enabled.
             for (var state = KeyspaceState.Disabled; _options.IntoKeyspace is null && state <= saved.State; state++)
                 await _cluster.Admin.SetKeyspaceStateAsync(created.Id, state, cancellation);
         }
@@ -253,7 +260,9 @@ internal sealed class RestoreJob
         await _cluster.Admin.ChangePlacementRulesAsync(changes, cancellation);
     }
 
-    /// <summary>Returns a rule for the same keys in the cluster; null if they aren't restored, or are no longer one range.</summary>
+    /// <summary>
+    /// Returns a rule for the same keys in the cluster; null if they aren't restored, or are no longer one range.
+    /// </summary>
     private PlacementRule? FindPlaceOf(PlacementRule rule)
     {
         if (_content.Keyspaces.Count == 0 || (rule.StartKey.IsEmpty && rule.EndKey.IsEmpty))

@@ -66,7 +66,8 @@ internal sealed partial class FolderStorage(string root) : IBackupStorage
                 DurableFile.Sync(stream);
             }
 
-            // On Unix, File.Move looks for the file and then renames, so two writers can both succeed. Not all file systems have links.
+            // On Unix, File.Move looks for the file and then renames, so two writers can both succeed. Not all file
+            // systems have links.
             if (overwrite || OperatingSystem.IsWindows() || Link(temporary, file) != 0)
                 File.Move(temporary, file, overwrite);
         }

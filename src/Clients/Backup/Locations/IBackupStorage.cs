@@ -1,8 +1,8 @@
 namespace TiKvActors.Backup.Locations;
 
 /// <summary>
-/// The files of a location. Paths are relative and use slashes. A file is either whole or absent, and durable once it is written. Every
-/// failure is a <see cref="BackupException"/> that names the file. Thread-safe.
+/// The files of a location. Paths are relative and use slashes. A file is either whole or absent, and durable once it
+/// is written. Every failure is a <see cref="BackupException"/> that names the file. Thread-safe.
 /// </summary>
 internal interface IBackupStorage : IDisposable
 {

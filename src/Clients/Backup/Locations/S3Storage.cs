@@ -11,8 +11,8 @@ using InvalidRequestException = TiKvActors.Client.InvalidRequestException;
 namespace TiKvActors.Backup.Locations;
 
 /// <summary>
-/// A location in S3, or in a server with its API. The SDK finds the credentials. Calls are repeated here instead of in the SDK, whose
-/// retries and time limit don't cover the body of a response.
+/// A location in S3, or in a server with its API. The SDK finds the credentials. Calls are repeated here instead of in
+/// the SDK, whose retries and time limit don't cover the body of a response.
 /// </summary>
 internal sealed class S3Storage : IBackupStorage
 {
@@ -23,7 +23,9 @@ internal sealed class S3Storage : IBackupStorage
     private readonly string _prefix;
 
     /// <param name="url">s3://BUCKET/PREFIX?endpoint=URL&amp;region=NAME</param>
-    /// <exception cref="InvalidRequestException">The URL is malformed. The message doesn't quote it, in case it has a secret.</exception>
+    /// <exception cref="InvalidRequestException">
+    /// The URL is malformed. The message doesn't quote it, in case it has a secret.
+    /// </exception>
     public S3Storage(string url, AWSCredentials? credentials = null)
     {
         if (
@@ -134,7 +136,8 @@ internal sealed class S3Storage : IBackupStorage
 
     private static AmazonS3Config Configure(string? endpoint, string? region)
     {
-        // The signature covers the SHA-256 of each upload, and the manifest has that of each file. Many servers know no other checksum.
+        // The signature covers the SHA-256 of each upload, and the manifest has that of each file. Many servers know no
+        // other checksum.
         var config = new AmazonS3Config
         {
             HttpClientFactory = new S3HttpClientFactory(),
@@ -223,7 +226,8 @@ internal sealed class S3Storage : IBackupStorage
                     or 409
                     or 429
                     or (>= 500 and not (501 or 507))
-                // The SDK says NotFound if the body is cut short, which would tell whether the file or the bucket is missing.
+                // The SDK says NotFound if the body is cut short, which would tell whether the file or the bucket is
+                // missing.
                 || e.ErrorCode is "RequestTimeout" or "NotFound",
             _ => failure
                 is HttpRequestException

@@ -7,7 +7,9 @@ using TiKvActors.Protocol.Rows;
 
 namespace TiKvActors.Backup.Logs;
 
-/// <summary>Finds each key's last change within a time, from rows in any order. Sorts on the disk. Not thread-safe.</summary>
+/// <summary>
+/// Finds each key's last change within a time, from rows in any order. Sorts on the disk. Not thread-safe.
+/// </summary>
 /// <param name="after">Changes up to this timestamp are ignored, as are those after <paramref name="upTo"/>.</param>
 internal sealed class LastChanges(ulong after, ulong upTo, string folder) : IDisposable
 {
@@ -42,7 +44,9 @@ internal sealed class LastChanges(ulong after, ulong upTo, string folder) : IDis
     public List<(ByteString Start, ByteString End, ulong Ts)> ErasuresIn(RowRange range) =>
         [.. _erasures.Where(erased => KeyRanges.Overlaps(erased.Start, erased.End, range.Start, range.End))];
 
-    /// <summary>Returns the last put or delete of each key in the order of the keys, as the parts of a <see cref="LogRow"/>.</summary>
+    /// <summary>
+    /// Returns the last put or delete of each key in the order of the keys, as the parts of a <see cref="LogRow"/>.
+    /// </summary>
     public IEnumerable<(byte[] Key, byte[] Value, long CommitTs)> Sorted()
     {
         if (_hasRows)

@@ -4,7 +4,9 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Backup.Logs;
 
-/// <summary>Finds the logs that a restore may use. The time never decides between clusters or keyspaces. Does no I/O.</summary>
+/// <summary>
+/// Finds the logs that a restore may use. The time never decides between clusters or keyspaces. Does no I/O.
+/// </summary>
 internal static class LogChoice
 {
     /// <exception cref="InvalidRequestException">The options leave several clusters or keyspaces.</exception>

@@ -5,7 +5,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>Says which times a log and the full backups beside it can restore. Does no I/O.</summary>
-/// <param name="Segments">In the order of their beginnings. They overlap where a writer has repeated the work of another one.</param>
+/// <param name="Segments">
+/// In the order of their beginnings. They overlap where a writer has repeated the work of another one.
+/// </param>
 /// <param name="Backups">All backups of the location, the oldest one first.</param>
 internal sealed record LogHistory(
     string Name,
@@ -40,7 +42,9 @@ internal sealed record LogHistory(
         && backup.IsEncrypted == log.IsEncrypted
         && BackupPlan.Covers(backup.Scope, log.Summary.Scope);
 
-    /// <summary>Returns the complete backups of the log's keys that were made within a time, the oldest one first.</summary>
+    /// <summary>
+    /// Returns the complete backups of the log's keys that were made within a time, the oldest one first.
+    /// </summary>
     public IEnumerable<BackupInfo> BasesIn(RestoreWindow time) =>
         Backups.Where(backup =>
             Suits(backup)
@@ -53,8 +57,8 @@ internal sealed record LogHistory(
         );
 
     /// <summary>
-    /// Returns the timestamp after which a backup needs the log. That is before its own if the log has rows there of an import that
-    /// the backup has left out.
+    /// Returns the timestamp after which a backup needs the log. That is before its own if the log has rows there of an
+    /// import that the backup has left out.
     /// </summary>
     public ulong ReplayStartOf(BackupInfo backup) =>
         backup
@@ -109,7 +113,9 @@ internal sealed record LogHistory(
             [.. Problems, .. FindLosses()]
         );
 
-    /// <summary>Asks the segments from the backup on. Earlier ones can't know at which point the cluster was set back.</summary>
+    /// <summary>
+    /// Asks the segments from the backup on. Earlier ones can't know at which point the cluster was set back.
+    /// </summary>
     private bool IsOfThisHistory(BackupInfo backup) =>
         Segments
             .Where(segment => segment.To >= backup.Timestamp)

@@ -12,7 +12,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// Runs a named feed: watches its keys, and writes their changes to its log. If changes are lost, the log gets a gap and a new full backup.
+/// Runs a named feed: watches its keys, and writes their changes to its log. If changes are lost, the log gets a gap
+/// and a new full backup.
 /// </summary>
 /// <param name="report">Gets the progress once it is durable, one call at a time.</param>
 internal sealed class LogJob(
@@ -81,7 +82,9 @@ internal sealed class LogJob(
         }
     }
 
-    /// <summary>Leaves a log that has changes of another history. It stays as it is, so that history can still be restored.</summary>
+    /// <summary>
+    /// Leaves a log that has changes of another history. It stays as it is, so that history can still be restored.
+    /// </summary>
     /// <returns>Why the feed can't go on from its checkpoint; null if it can.</returns>
     private async Task<string?> ChooseLogAsync(CancellationToken cancellation)
     {

@@ -6,8 +6,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// Makes the full backups that a feed's log needs, and deletes what is older than the feed keeps. It relies only on its own backups,
-/// because others may be deleted at any time.
+/// Makes the full backups that a feed's log needs, and deletes what is older than the feed keeps. It relies only on its
+/// own backups, because others may be deleted at any time.
 /// </summary>
 internal sealed class LogKeeper(
     BulkClient cluster,
@@ -17,7 +17,9 @@ internal sealed class LogKeeper(
     TimeSpan keepFor
 )
 {
-    /// <param name="report">Gets the timestamp from which the end of the log can be restored; 0 if it lacks a full backup.</param>
+    /// <param name="report">
+    /// Gets the timestamp from which the end of the log can be restored; 0 if it lacks a full backup.
+    /// </param>
     public async Task TendAsync(Action<ulong> report, CancellationToken cancellation)
     {
         var (segments, problems) = await log.ReadSegmentsAsync(cancellation);

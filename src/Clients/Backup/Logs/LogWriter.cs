@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// Appends changes to a log. Each checkpoint writes a data file, and then replaces the file of the current segment. Neither is shared with
-/// another writer, so one that has been replaced and still runs does no harm. Not thread-safe.
+/// Appends changes to a log. Each checkpoint writes a data file, and then replaces the file of the current segment.
+/// Neither is shared with another writer, so one that has been replaced and still runs does no harm. Not thread-safe.
 /// </summary>
 /// <param name="from">The writer gets all changes after this timestamp.</param>
 /// <param name="segmentLength">The difference of timestamps after which a new segment begins.</param>
@@ -48,7 +48,8 @@ internal sealed class LogWriter(LogFiles log, ulong from, ulong segmentLength)
         summary = summary with { Timestamp = _segment.From, EndTimestamp = timestamp, StoredBytes = _storedBytes };
         if (_segment.From != _from)
             summary = summary with { GapFrom = null };
-        // A restore to a time before a keyspace was disabled, or a setting was changed, must not repeat that. So a change ends the segment.
+        // A restore to a time before a keyspace was disabled, or a setting was changed, must not repeat that. So a
+        // change ends the segment.
         var before = _lastCheckpoint?.Content ?? content;
         var keyspaces = before.Keyspaces.UnionBy(content.Keyspaces, keyspace => keyspace.Id);
         await log.WriteSegmentAsync(

@@ -10,8 +10,8 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// The uncommitted imports whose ranges one watch of a feed leaves out, because they would hold it up (docs/internals/backup.md).
-/// Not thread-safe.
+/// The uncommitted imports whose ranges one watch of a feed leaves out, because they would hold it up
+/// (docs/internals/backup.md). Not thread-safe.
 /// </summary>
 internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
 {
@@ -38,7 +38,9 @@ internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
         /// <summary>The watch has reached a further import.</summary>
         Begun,
 
-        /// <summary>A range that the watch leaves out may be open. So its progress marks are no checkpoints any more.</summary>
+        /// <summary>
+        /// A range that the watch leaves out may be open. So its progress marks are no checkpoints any more.
+        /// </summary>
         Ended,
     }
 
@@ -54,7 +56,9 @@ internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
     public async Task BeginAsync(CancellationToken cancellation) =>
         All.AddRange(FindNew(await ListAsync(cancellation), ulong.MaxValue));
 
-    /// <summary>Chooses the imports for a watch from a checkpoint, and writes the rows of those that have ended since.</summary>
+    /// <summary>
+    /// Chooses the imports for a watch from a checkpoint, and writes the rows of those that have ended since.
+    /// </summary>
     /// <exception cref="HistoryLostException">These rows cannot be read any more.</exception>
     public async Task ResumeAsync(
         ulong checkpoint,
@@ -99,7 +103,9 @@ internal sealed class PendingImports(BulkClient cluster, WatchedKeys keys)
             ),
         ];
 
-    /// <summary>Returns the further imports whose ranges have no changes after a mark; none if nothing would be left to watch.</summary>
+    /// <summary>
+    /// Returns the further imports whose ranges have no changes after a mark; none if nothing would be left to watch.
+    /// </summary>
     private List<Import> FindNew(List<Import> writing, ulong mark)
     {
         var found = writing.FindAll(import => !Has(All, import) && import.Id - 1 <= mark);

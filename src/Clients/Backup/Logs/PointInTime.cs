@@ -7,7 +7,9 @@ namespace TiKvActors.Backup.Logs;
 /// <summary>Finds the full backup and the log that lead to a timestamp, and replays them.</summary>
 internal static class PointInTime
 {
-    /// <summary>Calls <paramref name="use"/> with the backup that <see cref="RestoreOptions.ToTimestamp"/> stands for.</summary>
+    /// <summary>
+    /// Calls <paramref name="use"/> with the backup that <see cref="RestoreOptions.ToTimestamp"/> stands for.
+    /// </summary>
     /// <exception cref="BackupNotFoundException">No log covers the timestamp.</exception>
     public static async Task<T> UseAsync<T>(
         BackupLocation location,

@@ -9,14 +9,17 @@ using TiKvActors.Protocol.Rows;
 namespace TiKvActors.Backup.Logs;
 
 /// <summary>
-/// The full backup that would have been made at a timestamp. Where nothing has changed, its files are those of an earlier backup. The
-/// others are merged from these and from the log's last changes whenever they are read, so only the changes need temporary space.
+/// The full backup that would have been made at a timestamp. Where nothing has changed, its files are those of an
+/// earlier backup. The others are merged from these and from the log's last changes whenever they are read, so only the
+/// changes need temporary space.
 /// </summary>
 internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChanges changes, string folder)
     : IRowFiles,
         IDisposable
 {
-    /// <summary>The rows of a full backup's file within a range, and the place of their changes in the temporary file.</summary>
+    /// <summary>
+    /// The rows of a full backup's file within a range, and the place of their changes in the temporary file.
+    /// </summary>
     /// <param name="Prefix">What the keys in the file lack.</param>
     private sealed record Recipe(RowRange Range, DataFile? File, ByteString Prefix, long Offset = 0, int Length = 0);
 
@@ -107,7 +110,10 @@ internal sealed class ReplayedBackup(BackupFiles full, ulong timestamp, LastChan
 
     public void Dispose() => _changeFile.Dispose();
 
-    /// <summary>Divides a range at the borders of the full backup's parts. A later keyspace lies within a part of another prefix.</summary>
+    /// <summary>
+    /// Divides a range at the borders of the full backup's parts. A later keyspace lies within a part of another
+    /// prefix.
+    /// </summary>
     private static IEnumerable<(RowRange Whole, Recipe Recipe)> Divide(Content saved, RowRange range) =>
         (
             from section in saved.Sections

@@ -42,7 +42,9 @@ public sealed class AccessApi
 
     /// <summary>Gives a user a grant. Giving it again does no harm.</summary>
     /// <returns>HOST:PORT of the nodes that have not confirmed the change. They get it when they reach PD.</returns>
-    /// <exception cref="ServerErrorException">The change is invalid, or would leave the caller without the grant admin.</exception>
+    /// <exception cref="ServerErrorException">
+    /// The change is invalid, or would leave the caller without the grant admin.
+    /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task<IReadOnlyList<string>> GrantAsync(UserGrant grant, CancellationToken cancellationToken = default) =>
         ChangeAsync(new ChangeAccessRequest { Grant = ToMessage(grant) }, cancellationToken);
@@ -57,7 +59,9 @@ public sealed class AccessApi
     public Task<IReadOnlyList<string>> RemoveUserAsync(string user, CancellationToken cancellationToken = default) =>
         ChangeAsync(new ChangeAccessRequest { RemoveUser = user }, cancellationToken);
 
-    /// <summary>Turns access control on or off. Turning it on needs TLS, and the caller must have the grant admin.</summary>
+    /// <summary>
+    /// Turns access control on or off. Turning it on needs TLS, and the caller must have the grant admin.
+    /// </summary>
     /// <inheritdoc cref="GrantAsync"/>
     public Task<IReadOnlyList<string>> SetEnabledAsync(bool isEnabled, CancellationToken cancellationToken = default) =>
         ChangeAsync(new ChangeAccessRequest { Enable = isEnabled }, cancellationToken);

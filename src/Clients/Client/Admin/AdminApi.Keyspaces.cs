@@ -51,8 +51,8 @@ public sealed partial class AdminApi
     }
 
     /// <summary>
-    /// Changes the state of a keyspace. Only an enabled keyspace can be opened. Clients that have already opened it are not affected.
-    /// Repeating the call does no harm.
+    /// Changes the state of a keyspace. Only an enabled keyspace can be opened. Clients that have already opened it are
+    /// not affected. Repeating the call does no harm.
     /// </summary>
     /// <exception cref="ServerErrorException">The keyspace is unknown, is DEFAULT, or is archived.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>

@@ -7,14 +7,17 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// A lock that a transaction holds. The lock of the transaction's primary key decides whether the whole transaction is committed.
+/// A lock that a transaction holds. The lock of the transaction's primary key decides whether the whole transaction is
+/// committed.
 /// </summary>
-/// <param name="Key">The locked key. It begins with the prefix of its keyspace, unless that is the client's own.</param>
+/// <param name="Key">
+/// The locked key. It begins with the prefix of its keyspace, unless that is the client's own.
+/// </param>
 /// <param name="Primary">The primary key of the transaction, in the same form.</param>
 /// <param name="Transaction">The start timestamp of the transaction.</param>
 /// <param name="Ttl">
-/// The time from the transaction's start until the lock expires. Other clients may then roll the transaction back. Heartbeats prolong only
-/// the lock of the primary key.
+/// The time from the transaction's start until the lock expires. Other clients may then roll the transaction back.
+/// Heartbeats prolong only the lock of the primary key.
 /// </param>
 /// <param name="Kind">The operation that the transaction is about to perform on the key.</param>
 public sealed record HeldLock(byte[] Key, byte[] Primary, ulong Transaction, TimeSpan Ttl, Op Kind)
@@ -28,8 +31,8 @@ public sealed partial class AdminApi
     private const uint LocksPerPage = 1024;
 
     /// <summary>
-    /// Lists the oldest locks in all keyspaces, oldest first. They belong to transactions that are still running, or whose client has died.
-    /// This call sends requests to every region.
+    /// Lists the oldest locks in all keyspaces, oldest first. They belong to transactions that are still running, or
+    /// whose client has died. This call sends requests to every region.
     /// </summary>
     /// <param name="limit">The maximum number of locks to return; at least 1.</param>
     public async Task<IReadOnlyList<HeldLock>> ListOldestLocksAsync(

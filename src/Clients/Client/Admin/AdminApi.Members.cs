@@ -12,7 +12,8 @@ public sealed class NoSuchMemberException(string message) : TikvException(messag
 public sealed partial class AdminApi
 {
     /// <summary>
-    /// Lists the present and former members of the meta group by id. That is the Raft group in which PD keeps its state. Works without PD
+    /// Lists the present and former members of the meta group by id. That is the Raft group in which PD keeps its
+    /// state. Works without PD
     ///.
     /// </summary>
     public Task<IReadOnlyList<Member>> ListMembersAsync(CancellationToken cancellationToken = default) =>
@@ -24,11 +25,13 @@ public sealed partial class AdminApi
         );
 
     /// <summary>
-    /// Adds a member to the meta group. Returns once the change is recorded; the group then carries it out by itself, and
-    /// <see cref="ListMembersAsync"/> shows the progress. Repeating the call does no harm. Works without PD
+    /// Adds a member to the meta group. Returns once the change is recorded; the group then carries it out by itself,
+    /// and <see cref="ListMembersAsync"/> shows the progress. Repeating the call does no harm. Works without PD
     ///.
     /// </summary>
-    /// <param name="address">The address of the node that is configured as this member: HOST:PORT of its actor protocol.</param>
+    /// <param name="address">
+    /// The address of the node that is configured as this member: HOST:PORT of its actor protocol.
+    /// </param>
     /// <exception cref="InvalidRequestException">The address is malformed.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
     public Task<IReadOnlyList<Member>> AddMemberAsync(
@@ -47,8 +50,8 @@ public sealed partial class AdminApi
         );
 
     /// <summary>
-    /// Removes a member from the meta group. Its id can never be used again. Like <see cref="AddMemberAsync"/>, the call returns once the
-    /// change is recorded, and works without PD.
+    /// Removes a member from the meta group. Its id can never be used again. Like <see cref="AddMemberAsync"/>, the
+    /// call returns once the change is recorded, and works without PD.
     /// </summary>
     /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
@@ -64,7 +67,9 @@ public sealed partial class AdminApi
     /// Replaces a member of the meta group by a new one, as soon as the new member has received all data. Like
     /// <see cref="AddMemberAsync"/>, the call returns once the change is recorded, and works without PD.
     /// </summary>
-    /// <param name="address">The address of the node that is configured as the new member: HOST:PORT of its actor protocol.</param>
+    /// <param name="address">
+    /// The address of the node that is configured as the new member: HOST:PORT of its actor protocol.
+    /// </param>
     /// <exception cref="InvalidRequestException">The address is malformed.</exception>
     /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
@@ -110,8 +115,8 @@ public sealed partial class AdminApi
         {
             Verdict.Accepted => response.Members,
             Verdict.NotFound => throw new NoSuchMemberException(response.Why),
-            // This also holds after a lost answer: the group accepts a repeated change, so a refusal means that the change was
-            // not recorded.
+            // This also holds after a lost answer: the group accepts a repeated change, so a refusal means that the
+            // change was not recorded.
             _ => throw new ServerErrorException($"{what} was refused: {response.Why}"),
         };
     }

@@ -6,7 +6,8 @@ namespace TiKvActors.Client;
 public sealed partial class AdminApi
 {
     /// <summary>
-    /// Returns everything that is stored for a transactional key, for debugging: its lock, write records and values, newest first.
+    /// Returns everything that is stored for a transactional key, for debugging: its lock, write records and values,
+    /// newest first.
     /// </summary>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     public async Task<MvccInfo> GetMvccAsync(TikvBytes key, CancellationToken cancellationToken = default)
@@ -23,8 +24,8 @@ public sealed partial class AdminApi
     }
 
     /// <summary>
-    /// Searches for the keys of a transaction. Returns, for each region, the first key that the transaction has locked or written, with
-    /// everything that is stored for that key. This is slow, because it reads all records.
+    /// Searches for the keys of a transaction. Returns, for each region, the first key that the transaction has locked
+    /// or written, with everything that is stored for that key. This is slow, because it reads all records.
     /// </summary>
     public async IAsyncEnumerable<(byte[] Key, MvccInfo Info)> FindMvccAsync(
         ulong startTimestamp,

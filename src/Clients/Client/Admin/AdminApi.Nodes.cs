@@ -20,8 +20,8 @@ public sealed partial class AdminApi
         );
 
     /// <summary>
-    /// Asks a node whether every region, and PD's meta group, keeps a majority of up-to-date replicas if it stops now. The answer reserves
-    /// nothing: two nodes may each be safe to stop, but not together. Works without PD.
+    /// Asks a node whether every region, and PD's meta group, keeps a majority of up-to-date replicas if it stops now.
+    /// The answer reserves nothing: two nodes may each be safe to stop, but not together. Works without PD.
     /// </summary>
     /// <param name="node">HOST:PORT of the node's actor protocol, as <see cref="GetNodesAsync"/> shows it.</param>
     /// <returns>The reasons why the node should not stop; empty if it may.</returns>
@@ -43,8 +43,8 @@ public sealed partial class AdminApi
     }
 
     /// <summary>
-    /// Shuts a node down gracefully: it transfers its leaderships to other nodes and leaves the cluster. Returns as soon as the node has
-    /// begun to leave. Works without PD.
+    /// Shuts a node down gracefully: it transfers its leaderships to other nodes and leaves the cluster. Returns as
+    /// soon as the node has begun to leave. Works without PD.
     /// </summary>
     /// <param name="node">HOST:PORT of the node's actor protocol, as <see cref="GetNodesAsync"/> shows it.</param>
     /// <exception cref="ServerErrorException">There is no such node.</exception>
@@ -53,22 +53,25 @@ public sealed partial class AdminApi
         ChangeNodeAsync(ClusterChangeRequest.Types.Change.Leave, node, cancellationToken);
 
     /// <summary>
-    /// Removes a node that does not answer, without waiting for the failure detector. If the node is still running, it restarts its actor
-    /// system and joins the cluster again. Works without PD.
+    /// Removes a node that does not answer, without waiting for the failure detector. If the node is still running, it
+    /// restarts its actor system and joins the cluster again. Works without PD.
     /// </summary>
     /// <inheritdoc cref="LeaveNodeAsync"/>
     public Task DownNodeAsync(string node, CancellationToken cancellationToken = default) =>
         ChangeNodeAsync(ClusterChangeRequest.Types.Change.Down, node, cancellationToken);
 
     /// <summary>
-    /// Keeps PD from raising the cluster version when all nodes support a newer one. The nodes can then go back to their former release.
+    /// Keeps PD from raising the cluster version when all nodes support a newer one. The nodes can then go back to
+    /// their former release.
     /// </summary>
     /// <returns>The versions of the cluster and of its nodes.</returns>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task<ClusterVersionStatus> HoldClusterVersionAsync(CancellationToken cancellationToken = default) =>
         ChangeHoldAsync(isHeld: true, cancellationToken);
 
-    /// <summary>Lets PD raise the cluster version as soon as all nodes support a newer one, perhaps at once. A raise is final.</summary>
+    /// <summary>
+    /// Lets PD raise the cluster version as soon as all nodes support a newer one, perhaps at once. A raise is final.
+    /// </summary>
     /// <inheritdoc cref="HoldClusterVersionAsync"/>
     public Task<ClusterVersionStatus> ReleaseClusterVersionAsync(CancellationToken cancellationToken = default) =>
         ChangeHoldAsync(isHeld: false, cancellationToken);

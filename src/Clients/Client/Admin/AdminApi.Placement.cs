@@ -5,7 +5,9 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Client;
 
 /// <summary>A placement rule with its range as the caller's own keys.</summary>
-/// <param name="Range">The keys of the rule, in the form of <see cref="RegionInfo"/>. Its other properties are not set.</param>
+/// <param name="Range">
+/// The keys of the rule, in the form of <see cref="RegionInfo"/>. Its other properties are not set.
+/// </param>
 public sealed record PlacementRuleInfo(PlacementRuleStatus Status, RegionInfo Range);
 
 public sealed partial class AdminApi
@@ -14,7 +16,8 @@ public sealed partial class AdminApi
     public SiteApi Sites => new(this);
 
     /// <summary>
-    /// Lists the placement rules, which say how many replicas a key range has, and on which stores, in the order in which they apply.
+    /// Lists the placement rules, which say how many replicas a key range has, and on which stores, in the order in
+    /// which they apply.
     /// </summary>
     public async Task<IReadOnlyList<PlacementRuleInfo>> ListPlacementRulesAsync(
         CancellationToken cancellationToken = default
@@ -44,7 +47,9 @@ public sealed partial class AdminApi
     public Task SetPlacementRuleAsync(PlacementRule rule, CancellationToken cancellationToken = default) =>
         ChangePlacementRulesAsync([new PlacementRuleChanged { Rule = rule }], cancellationToken);
 
-    /// <summary>Adds, replaces and removes rules and groups, all at once or not at all. Removing a missing rule is no error.</summary>
+    /// <summary>
+    /// Adds, replaces and removes rules and groups, all at once or not at all. Removing a missing rule is no error.
+    /// </summary>
     /// <inheritdoc cref="SetPlacementRuleAsync" path="/exception"/>
     public Task ChangePlacementRulesAsync(
         IReadOnlyList<PlacementRuleChanged> changes,

@@ -4,7 +4,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Selects regions for <see cref="AdminApi.ListRegionsAsync(RegionFilter, CancellationToken)"/>. By default, all regions in key order.
+/// Selects regions for <see cref="AdminApi.ListRegionsAsync(RegionFilter, CancellationToken)"/>. By default, all
+/// regions in key order.
 /// </summary>
 public sealed record RegionFilter
 {
@@ -26,7 +27,9 @@ public sealed record RegionFilter
 
 public sealed partial class AdminApi
 {
-    /// <summary>Lists regions with their sizes, loads and problems, as their leaders last reported them to PD.</summary>
+    /// <summary>
+    /// Lists regions with their sizes, loads and problems, as their leaders last reported them to PD.
+    /// </summary>
     /// <returns>The regions, and whether there are more of them than the limit allows.</returns>
     public async Task<(IReadOnlyList<RegionInfo> Regions, bool HasMore)> ListRegionsAsync(
         RegionFilter filter,
@@ -54,7 +57,8 @@ public sealed partial class AdminApi
         );
 
     /// <summary>
-    /// Returns what each checker and scheduler of PD concludes about a region: why it moves, or what keeps it where it is.
+    /// Returns what each checker and scheduler of PD concludes about a region: why it moves, or what keeps it where it
+    /// is.
     /// </summary>
     /// <exception cref="ServerErrorException">There is no such region.</exception>
     public async Task<(RegionInfo Region, IReadOnlyList<RegionFinding> Findings)> ExplainRegionAsync(
@@ -87,9 +91,12 @@ public sealed partial class AdminApi
         ).Operators;
 
     /// <summary>
-    /// Moves the leadership of a region to the peer on another store. The transfer has only begun when this call returns.
+    /// Moves the leadership of a region to the peer on another store. The transfer has only begun when this call
+    /// returns.
     /// </summary>
-    /// <exception cref="ServerErrorException">The region has no voter on that store, or the store is not up.</exception>
+    /// <exception cref="ServerErrorException">
+    /// The region has no voter on that store, or the store is not up.
+    /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task<Operator> TransferLeaderAsync(
         ulong regionId,
@@ -102,7 +109,9 @@ public sealed partial class AdminApi
             cancellationToken
         );
 
-    /// <summary>Moves a peer of a region from one store to another. The move has only begun when this call returns.</summary>
+    /// <summary>
+    /// Moves a peer of a region from one store to another. The move has only begun when this call returns.
+    /// </summary>
     /// <exception cref="ServerErrorException">
     /// The region has no peer on the first store, or already has one on the second; or the second store is not up.
     /// </exception>
@@ -125,9 +134,12 @@ public sealed partial class AdminApi
         );
 
     /// <summary>
-    /// Moves the peers and the leader of a region to stores that have few of them. The moves have only begun when this call returns.
+    /// Moves the peers and the leader of a region to stores that have few of them. The moves have only begun when this
+    /// call returns.
     /// </summary>
-    /// <exception cref="ServerErrorException">There is no such region, or no leader of it has reported since PD started.</exception>
+    /// <exception cref="ServerErrorException">
+    /// There is no such region, or no leader of it has reported since PD started.
+    /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task<Operator> ScatterRegionAsync(ulong regionId, CancellationToken cancellationToken = default) =>
         AddOperatorAsync(
@@ -137,8 +149,8 @@ public sealed partial class AdminApi
         );
 
     /// <summary>
-    /// Merges a region into an adjacent one. First the region's replicas move to the stores of the other region. The merge has only begun
-    /// when this call returns; when it is done, the region no longer exists.
+    /// Merges a region into an adjacent one. First the region's replicas move to the stores of the other region. The
+    /// merge has only begun when this call returns; when it is done, the region no longer exists.
     /// </summary>
     /// <exception cref="ServerErrorException">
     /// The regions are not adjacent, or must stay apart because their keys belong to different keyspaces.
@@ -155,7 +167,9 @@ public sealed partial class AdminApi
             cancellationToken
         );
 
-    /// <summary>Cancels the operator of a region. Steps that are done stay done, unless PD's checkers undo them.</summary>
+    /// <summary>
+    /// Cancels the operator of a region. Steps that are done stay done, unless PD's checkers undo them.
+    /// </summary>
     /// <exception cref="ServerErrorException">The region has no operator.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public async Task<Operator> CancelOperatorAsync(ulong regionId, CancellationToken cancellationToken = default) =>
@@ -198,14 +212,20 @@ public sealed partial class AdminApi
             cancellationToken
         );
 
-    /// <summary>Converts a raw key to a region key. The key range of a <see cref="Scheduler"/> consists of region keys.</summary>
+    /// <summary>
+    /// Converts a raw key to a region key. The key range of a <see cref="Scheduler"/> consists of region keys.
+    /// </summary>
     /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
     public ByteString RegionKeyOf(TikvBytes key) => Keys.ToRegionKey(RequestKey(Keys, key));
 
-    /// <summary>Reverses <see cref="RegionKeyOf"/>. A key of another keyspace begins with the prefix of that keyspace.</summary>
+    /// <summary>
+    /// Reverses <see cref="RegionKeyOf"/>. A key of another keyspace begins with the prefix of that keyspace.
+    /// </summary>
     public byte[] KeyOf(ByteString regionKey) => Boundary(null, regionKey);
 
-    /// <summary>Returns the settings that can be changed while the cluster runs: those of PD, or those of one store.</summary>
+    /// <summary>
+    /// Returns the settings that can be changed while the cluster runs: those of PD, or those of one store.
+    /// </summary>
     /// <param name="storeId">0: the settings of PD.</param>
     /// <exception cref="ServerErrorException">There is no such store.</exception>
     public async Task<IReadOnlyList<PdSetting>> GetSettingsAsync(
@@ -219,8 +239,12 @@ public sealed partial class AdminApi
                 .ConfigureAwait(false)
         ).Settings;
 
-    /// <summary>Changes a setting of PD or of a store. The change takes effect at once, and outlasts restarts.</summary>
-    /// <param name="value">The value as in the configuration file. Empty: the value of the configuration file again.</param>
+    /// <summary>
+    /// Changes a setting of PD or of a store. The change takes effect at once, and outlasts restarts.
+    /// </summary>
+    /// <param name="value">
+    /// The value as in the configuration file. Empty: the value of the configuration file again.
+    /// </param>
     /// <param name="storeId">0: a setting of PD.</param>
     /// <exception cref="ServerErrorException">There is no such setting, or the value is not valid.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>

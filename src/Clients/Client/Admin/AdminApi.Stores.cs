@@ -26,14 +26,16 @@ public sealed partial class AdminApi
     }
 
     /// <summary>
-    /// Removes a store: PD moves its replicas to other stores and does not let it return. The removal has only begun when this call
-    /// returns; the store's status shows the progress. Repeating the call does no harm.
+    /// Removes a store: PD moves its replicas to other stores and does not let it return. The removal has only begun
+    /// when this call returns; the store's status shows the progress. Repeating the call does no harm.
     /// </summary>
     /// <param name="physicallyDestroyed">
-    /// True if the store will never run again. A new store may then use its address at once. Refused while the store is alive.
+    /// True if the store will never run again. A new store may then use its address at once. Refused while the store is
+    /// alive.
     /// </param>
     /// <exception cref="ServerErrorException">
-    /// The store is unknown, already removed, or the last one; or it is alive, although <paramref name="physicallyDestroyed"/> is true.
+    /// The store is unknown, already removed, or the last one; or it is alive, although
+    /// <paramref name="physicallyDestroyed"/> is true.
     /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task RemoveStoreAsync(
@@ -47,8 +49,12 @@ public sealed partial class AdminApi
             cancellationToken
         );
 
-    /// <summary>Cancels the removal of a store. PD then balances the stores again, so the store gets its share of the data.</summary>
-    /// <exception cref="ServerErrorException">The store is unknown, or its removal cannot be cancelled any more.</exception>
+    /// <summary>
+    /// Cancels the removal of a store. PD then balances the stores again, so the store gets its share of the data.
+    /// </summary>
+    /// <exception cref="ServerErrorException">
+    /// The store is unknown, or its removal cannot be cancelled any more.
+    /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task CancelStoreRemovalAsync(ulong storeId, CancellationToken cancellationToken = default) =>
         ChangeAsync<CancelStoreRemovalResponse>(
@@ -58,9 +64,9 @@ public sealed partial class AdminApi
         );
 
     /// <summary>
-    /// Has a store rewrite all its files without deleted, overwritten and expired data, and waits for the end. Stores return most of that
-    /// space by themselves, so this is rarely needed. The call has no time limit as long as the store answers. If it is cancelled, the
-    /// store goes on.
+    /// Has a store rewrite all its files without deleted, overwritten and expired data, and waits for the end. Stores
+    /// return most of that space by themselves, so this is rarely needed. The call has no time limit as long as the
+    /// store answers. If it is cancelled, the store goes on.
     /// </summary>
     /// <param name="progress">Receives the part that is done, from 0 to 1.</param>
     /// <exception cref="ArgumentOutOfRangeException">The id is 0.</exception>
@@ -88,10 +94,12 @@ public sealed partial class AdminApi
     }
 
     /// <summary>
-    /// Sets how many replicas every region has, each on a different store. PD has only begun to add replicas when this call returns:
-    /// <see cref="GetReplicationAsync"/> shows the progress. Repeating the call does no harm.
+    /// Sets how many replicas every region has, each on a different store. PD has only begun to add replicas when this
+    /// call returns: <see cref="GetReplicationAsync"/> shows the progress. Repeating the call does no harm.
     /// </summary>
-    /// <exception cref="ServerErrorException">Regions already have more replicas than that, or too few stores are up.</exception>
+    /// <exception cref="ServerErrorException">
+    /// Regions already have more replicas than that, or too few stores are up.
+    /// </exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task SetReplicasAsync(int replicas, CancellationToken cancellationToken = default)
     {
@@ -103,7 +111,9 @@ public sealed partial class AdminApi
         );
     }
 
-    /// <summary>Returns how many replicas each region should have, how many regions have fewer, and what endangers the cluster.</summary>
+    /// <summary>
+    /// Returns how many replicas each region should have, how many regions have fewer, and what endangers the cluster.
+    /// </summary>
     public async Task<Replication> GetReplicationAsync(CancellationToken cancellationToken = default) =>
         (
             await AskForStatusAsync(Start("reading the number of replicas", cancellationToken), 0).ConfigureAwait(false)

@@ -12,8 +12,8 @@ namespace TiKvActors.Client;
 
 /// <summary>A region as PD knows it.</summary>
 /// <param name="StartKey">
-/// The first key that the region can hold. It begins with the prefix of its keyspace, unless that is the client's own or
-/// <see cref="RegionInfo.Keyspace"/> is set. Empty: the region begins with its keyspace, or before all keys.
+/// The first key that the region can hold. It begins with the prefix of its keyspace, unless that is the client's own
+/// or <see cref="RegionInfo.Keyspace"/> is set. Empty: the region begins with its keyspace, or before all keys.
 /// </param>
 /// <param name="EndKey">
 /// The exclusive end of the region, in the same form. Empty: the region ends with its keyspace, or after all keys.
@@ -22,8 +22,8 @@ namespace TiKvActors.Client;
 public sealed record RegionInfo(Protocol.Metapb.Region Region, byte[] StartKey, byte[] EndKey, Peer? Leader)
 {
     /// <summary>
-    /// The keyspace of the region, and whether its keys are raw or transactional. Set only in API mode v2, for regions that can hold keys
-    /// of a single keyspace and kind; null for all others.
+    /// The keyspace of the region, and whether its keys are raw or transactional. Set only in API mode v2, for regions
+    /// that can hold keys of a single keyspace and kind; null for all others.
     /// </summary>
     public (KeyspaceId Id, KeyKind Keys)? Keyspace { get; init; }
 
@@ -32,11 +32,12 @@ public sealed record RegionInfo(Protocol.Metapb.Region Region, byte[] StartKey, 
 }
 
 /// <summary>
-/// Manages the stores, regions, keyspaces, safe points, PD members and nodes of a cluster, and returns timestamps. <see cref="TikvClient"/>
-/// describes timeouts and errors. Some calls work only with TiKvActors, because TiKV's PD has no gRPC method for them. Thread-safe.
+/// Manages the stores, regions, keyspaces, safe points, PD members and nodes of a cluster, and returns timestamps.
+/// <see cref="TikvClient"/> describes timeouts and errors. Some calls work only with TiKvActors, because TiKV's PD has
+/// no gRPC method for them. Thread-safe.
 /// <para>
-/// The members that are not asynchronous need a client that has connected (<see cref="TikvClient.ConnectAsync"/>). Otherwise they throw an
-/// <see cref="InvalidOperationException"/>.
+/// The members that are not asynchronous need a client that has connected (<see cref="TikvClient.ConnectAsync"/>).
+/// Otherwise they throw an <see cref="InvalidOperationException"/>.
 /// </para>
 /// </summary>
 public sealed partial class AdminApi
@@ -46,8 +47,8 @@ public sealed partial class AdminApi
     internal AdminApi(ClusterConnection cluster) => _cluster = cluster;
 
     /// <summary>
-    /// Whether a cluster of API mode v1 holds raw or transactional keys. Its first write decides that. The client learns the value when it
-    /// connects, and updates it with each call about regions.
+    /// Whether a cluster of API mode v1 holds raw or transactional keys. Its first write decides that. The client
+    /// learns the value when it connects, and updates it with each call about regions.
     /// </summary>
     public KeyKind KeyKind => _cluster.KeyKind;
 
@@ -58,7 +59,8 @@ public sealed partial class AdminApi
     public APIVersion ApiVersion => _cluster.Keys.ApiVersion;
 
     /// <summary>
-    /// The keys by which region boundaries are described: transactional ones if the cluster has no others, otherwise raw ones.
+    /// The keys by which region boundaries are described: transactional ones if the cluster has no others, otherwise
+    /// raw ones.
     /// </summary>
     private KeySpace Keys => KeyKind == KeyKind.Transactional ? _cluster.TxnKeys : _cluster.Keys;
 
@@ -153,8 +155,8 @@ public sealed partial class AdminApi
     ) => SplitRegionsAsync([key], kind, cancellationToken);
 
     /// <summary>
-    /// Splits regions so that a region begins at each of the keys. A region that holds several of the keys is split at up to 256 of them
-    /// at once.
+    /// Splits regions so that a region begins at each of the keys. A region that holds several of the keys is split at
+    /// up to 256 of them at once.
     /// </summary>
     /// <param name="keys">The keys, in any order. Duplicates are ignored.</param>
     /// <param name="kind">Whether the keys are raw or transactional, for clusters that have both kinds.</param>
@@ -215,8 +217,8 @@ public sealed partial class AdminApi
     }
 
     /// <summary>
-    /// Returns a timestamp from PD. It is greater than every timestamp that PD has given to any client before this call. Concurrent calls
-    /// share requests.
+    /// Returns a timestamp from PD. It is greater than every timestamp that PD has given to any client before this
+    /// call. Concurrent calls share requests.
     /// </summary>
     /// <returns>The upper bits are the milliseconds since 1970 UTC; the lower 18 bits are a counter.</returns>
     public Task<ulong> GetTimestampAsync(CancellationToken cancellationToken = default) =>

@@ -66,7 +66,9 @@ public sealed class BackupScheduleApi
         );
     }
 
-    /// <summary>Begins a backup now, even if the schedule is paused, unless one is running. Does not wait for the backup.</summary>
+    /// <summary>
+    /// Begins a backup now, even if the schedule is paused, unless one is running. Does not wait for the backup.
+    /// </summary>
     /// <exception cref="ServerErrorException">There is no such schedule.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public async Task<BackupScheduleInfo> RunAsync(string name, CancellationToken cancellationToken = default) =>

@@ -74,7 +74,9 @@ public sealed class BackupScheduleInfo
     /// <summary>The newest complete backup; null if the schedule has made none.</summary>
     public ScheduledBackup? LastGood { get; }
 
-    /// <summary>The last ten backups that were completed or given up, newest first. Some may have been deleted since.</summary>
+    /// <summary>
+    /// The last ten backups that were completed or given up, newest first. Some may have been deleted since.
+    /// </summary>
     public IReadOnlyList<ScheduledBackup> History { get; }
 
     private static string? NullIfEmpty(string text) => text.Length == 0 ? null : text;
@@ -113,7 +115,9 @@ public sealed class ScheduledBackup
     /// <summary>The size of the keys and values so far.</summary>
     public long Bytes => _progress?.Bytes ?? _run.Bytes;
 
-    /// <summary>The size of all keys and values. It is an estimate while the backup runs, or 0 if there is none.</summary>
+    /// <summary>
+    /// The size of all keys and values. It is an estimate while the backup runs, or 0 if there is none.
+    /// </summary>
     public long TotalBytes => _progress?.TotalBytes ?? _run.Bytes;
 
     /// <summary>The size of the backup's files; 0 unless it is complete.</summary>

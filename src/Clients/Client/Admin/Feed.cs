@@ -14,7 +14,9 @@ public sealed record Feed
     /// <inheritdoc cref="BackupSchedule.Keyspace"/>
     public string? Keyspace { get; init; }
 
-    /// <summary>How far back restores can go, at least. The feed makes a full backup this often, and deletes what is older.</summary>
+    /// <summary>
+    /// How far back restores can go, at least. The feed makes a full backup this often, and deletes what is older.
+    /// </summary>
     public TimeSpan KeepFor { get; init; } = TimeSpan.FromDays(7);
 
     /// <summary>The lag up to which the feed holds garbage collection back. Beyond it, the log may get a gap.</summary>
@@ -72,7 +74,9 @@ public sealed class FeedInfo
     /// <summary>The age of the checkpoint, or of the feed if it has none.</summary>
     public TimeSpan Lag => TimeSpan.FromMilliseconds(_status.LagMillis);
 
-    /// <summary>Every timestamp from this one up to the checkpoint can be restored. 0 while the log lacks a full backup.</summary>
+    /// <summary>
+    /// Every timestamp from this one up to the checkpoint can be restored. 0 while the log lacks a full backup.
+    /// </summary>
     public ulong RestorableFrom => Progress.RestorableFrom;
 
     /// <summary>What holds the checkpoint back; null if nothing does.</summary>
@@ -81,7 +85,10 @@ public sealed class FeedInfo
     /// <summary>Why the feed fails; otherwise null.</summary>
     public string? Error => OrNull(Progress.Error);
 
-    /// <summary>Why the log has a gap before <see cref="RestorableFrom"/>; null if it has none within <see cref="Feed.KeepFor"/>.</summary>
+    /// <summary>
+    /// Why the log has a gap before <see cref="RestorableFrom"/>; null if it has none within
+    /// <see cref="Feed.KeepFor"/>.
+    /// </summary>
     public string? GapReason => OrNull(Progress.GapReason);
 
     private FeedSpec Spec => _status.Record.Spec;

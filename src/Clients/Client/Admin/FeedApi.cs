@@ -30,7 +30,9 @@ public sealed class FeedApi
     public async Task<FeedInfo?> GetAsync(string name, CancellationToken cancellationToken = default) =>
         (await ListAsync(cancellationToken).ConfigureAwait(false)).FirstOrDefault(info => info.Feed.Name == name);
 
-    /// <summary>Creates a feed, which begins after the call has returned. Creating the same one again does no harm.</summary>
+    /// <summary>
+    /// Creates a feed, which begins after the call has returned. Creating the same one again does no harm.
+    /// </summary>
     /// <exception cref="ServerErrorException">The feed is invalid, or a different one has its name.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task CreateAsync(Feed feed, CancellationToken cancellationToken = default)

@@ -6,8 +6,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client;
 
 /// <summary>
-/// Reads what the nodes have recorded about the cluster. The first endpoint that answers gathers it, even without PD and without a majority
-/// of the nodes. Thread-safe.
+/// Reads what the nodes have recorded about the cluster. The first endpoint that answers gathers it, even without PD
+/// and without a majority of the nodes. Thread-safe.
 /// </summary>
 public sealed class MonitoringApi
 {

@@ -6,7 +6,9 @@ using TiKvActors.Protocol.Metapb;
 
 namespace TiKvActors.Client;
 
-/// <summary>Spreads a cluster over sites. A plan is stored as the placement rules that carry it out. Thread-safe.</summary>
+/// <summary>
+/// Spreads a cluster over sites. A plan is stored as the placement rules that carry it out. Thread-safe.
+/// </summary>
 public sealed class SiteApi
 {
     private readonly AdminApi _admin;
@@ -34,8 +36,12 @@ public sealed class SiteApi
         }
     }
 
-    /// <summary>Replaces the plan of the cluster or of a keyspace. Replicas, leaders and PD move after the call has returned.</summary>
-    /// <exception cref="InvalidRequestException">The stores can't satisfy the plan, or the keyspace doesn't exist.</exception>
+    /// <summary>
+    /// Replaces the plan of the cluster or of a keyspace. Replicas, leaders and PD move after the call has returned.
+    /// </summary>
+    /// <exception cref="InvalidRequestException">
+    /// The stores can't satisfy the plan, or the keyspace doesn't exist.
+    /// </exception>
     /// <exception cref="ServerErrorException">The plan contradicts other placement rules.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public async Task SetAsync(SitePlan plan, CancellationToken cancellationToken = default)
@@ -53,7 +59,9 @@ public sealed class SiteApi
         await ReplaceAsync(plan.Keyspace, plan, cancellationToken).ConfigureAwait(false);
     }
 
-    /// <summary>Removes the plan of a keyspace, or that of the cluster if <paramref name="keyspace"/> is null.</summary>
+    /// <summary>
+    /// Removes the plan of a keyspace, or that of the cluster if <paramref name="keyspace"/> is null.
+    /// </summary>
     /// <exception cref="InvalidRequestException">There is no such plan.</exception>
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task RemoveAsync(string? keyspace, CancellationToken cancellationToken = default) =>

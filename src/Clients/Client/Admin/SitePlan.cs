@@ -6,17 +6,23 @@ namespace TiKvActors.Client;
 /// <summary>The largest failure through which data must stay available.</summary>
 public enum SurvivalGoal
 {
-    /// <summary>The loss of any one site. The voters are in three sites, so a write waits for a round trip to another site.</summary>
+    /// <summary>
+    /// The loss of any one site. The voters are in three sites, so a write waits for a round trip to another site.
+    /// </summary>
     Site,
 
-    /// <summary>The loss of a node. All voters are in the primary site, so writes are fast, but stop if that site is lost.</summary>
+    /// <summary>
+    /// The loss of a node. All voters are in the primary site, so writes are fast, but stop if that site is lost.
+    /// </summary>
     Node,
 }
 
-/// <summary>Where the replicas and leaders of the cluster, or of one keyspace, should be. See docs/operating/sites.md.</summary>
+/// <summary>
+/// Where the replicas and leaders of the cluster, or of one keyspace, should be. See docs/operating/sites.md.
+/// </summary>
 /// <param name="Sites">
-/// The sites, the preferred one first. To survive the loss of a site, the first three share the voters. A site without voters gets a
-/// learner.
+/// The sites, the preferred one first. To survive the loss of a site, the first three share the voters. A site without
+/// voters gets a learner.
 /// </param>
 /// <param name="Primary">The site that has the leaders. If it fails, they go to the first other one.</param>
 /// <param name="Voters">The number of voters of each region: 3, 5, 7 or 9.</param>
@@ -25,7 +31,9 @@ public sealed record SitePlan(IReadOnlyList<string> Sites, string Primary, Survi
     private const string IdPrefix = "sites.";
     private const int VotingSites = 3;
 
-    /// <summary>The name of the keyspace. Null: the plan is for PD, and for all keys that have no plan of their own.</summary>
+    /// <summary>
+    /// The name of the keyspace. Null: the plan is for PD, and for all keys that have no plan of their own.
+    /// </summary>
     public string? Keyspace { get; init; }
 
     /// <summary>Returns the number of voters that each region has in a site.</summary>

@@ -3,8 +3,8 @@ using Microsoft.Extensions.Hosting;
 namespace TiKvActors.Client.Caching;
 
 /// <summary>
-/// Fails the start of an application whose cluster can't expire keys. If the cluster is down, the application starts, and the check stops
-/// it when the cluster answers.
+/// Fails the start of an application whose cluster can't expire keys. If the cluster is down, the application starts,
+/// and the check stops it when the cluster answers.
 /// </summary>
 internal sealed class ApiModeCheck(ITikvClient client) : BackgroundService
 {

@@ -6,7 +6,9 @@ namespace TiKvActors.Client.Caching;
 /// <summary>When a cache entry expires. It is stored in front of the entry's value. Times are ticks in UTC.</summary>
 /// <param name="At">The first moment at which the entry is absent.</param>
 /// <param name="Limit">The absolute expiry, which a refresh can't pass.</param>
-/// <param name="Sliding">How long the entry lasts after a refresh; <see cref="Never"/> if it has no sliding expiry.</param>
+/// <param name="Sliding">
+/// How long the entry lasts after a refresh; <see cref="Never"/> if it has no sliding expiry.
+/// </param>
 internal readonly record struct Expiry(long At, long Limit, long Sliding)
 {
     public const int Bytes = 25;
@@ -54,7 +56,8 @@ internal readonly record struct Expiry(long At, long Limit, long Sliding)
     public Expiry Refreshed(long now) => this with { At = Math.Max(At, Math.Min(Limit, Add(now, Sliding))) };
 
     /// <summary>
-    /// Returns the TTL of the raw key, which only frees the space. It has a margin, because stores count whole seconds on their own clocks.
+    /// Returns the TTL of the raw key, which only frees the space. It has a margin, because stores count whole seconds
+    /// on their own clocks.
     /// </summary>
     public TimeSpan? Ttl(long now)
     {

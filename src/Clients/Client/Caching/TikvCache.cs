@@ -4,8 +4,8 @@ using Microsoft.Extensions.Caching.Distributed;
 namespace TiKvActors.Client.Caching;
 
 /// <summary>
-/// A distributed cache on raw keys. Entries expire exactly, by the application's clock, and are never evicted before that. Calls fail with
-/// the client's <see cref="TikvException"/>. Thread-safe.
+/// A distributed cache on raw keys. Entries expire exactly, by the application's clock, and are never evicted before
+/// that. Calls fail with the client's <see cref="TikvException"/>. Thread-safe.
 /// </summary>
 public sealed class TikvCache : IBufferDistributedCache
 {
@@ -105,7 +105,9 @@ public sealed class TikvCache : IBufferDistributedCache
     public void Remove(string key) => RemoveAsync(key).GetAwaiter().GetResult();
 #pragma warning restore VSTHRD002
 
-    /// <summary>Reports a cancelled write as the users of <see cref="IDistributedCache"/> expect it, even if it was sent.</summary>
+    /// <summary>
+    /// Reports a cancelled write as the users of <see cref="IDistributedCache"/> expect it, even if it was sent.
+    /// </summary>
     private static async Task AwaitWriteAsync(Task write, CancellationToken token)
     {
         try
@@ -118,7 +120,9 @@ public sealed class TikvCache : IBufferDistributedCache
         }
     }
 
-    /// <summary>Reads an entry, and moves its sliding expiry. That is a compare-and-swap, so it undoes no other write.</summary>
+    /// <summary>
+    /// Reads an entry, and moves its sliding expiry. That is a compare-and-swap, so it undoes no other write.
+    /// </summary>
     /// <returns>The expiry and the value; null if the entry is absent or has expired.</returns>
     private async Task<byte[]?> ReadAndRefreshAsync(string key, CancellationToken token)
     {

@@ -8,10 +8,13 @@ namespace TiKvActors.Client.Caching;
 public static class TikvCacheServices
 {
     /// <summary>
-    /// Adds a <see cref="TikvCache"/> as the singletons <see cref="IDistributedCache"/> and <see cref="IBufferDistributedCache"/>. The
-    /// application doesn't start if it has no client, or if its cluster's API mode has no TTLs.
+    /// Adds a <see cref="TikvCache"/> as the singletons <see cref="IDistributedCache"/> and
+    /// <see cref="IBufferDistributedCache"/>. The application doesn't start if it has no client, or if its cluster's
+    /// API mode has no TTLs.
     /// </summary>
-    /// <param name="clientName">The name of a keyed client. Null: the client of <c>AddTikvClient</c> or <c>AddTiKvActors</c>.</param>
+    /// <param name="clientName">
+    /// The name of a keyed client. Null: the client of <c>AddTikvClient</c> or <c>AddTiKvActors</c>.
+    /// </param>
     /// <returns><paramref name="services"/>.</returns>
     public static IServiceCollection AddTikvCache(
         this IServiceCollection services,

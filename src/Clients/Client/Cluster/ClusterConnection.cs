@@ -9,9 +9,9 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Cluster;
 
 /// <summary>
-/// The state that the parts of one client share. The keyspace and the routers are available only once the client is connected: PD has
-/// returned the cluster's id and API mode. The first call that needs them connects, and calls that come meanwhile share that attempt.
-/// Thread-safe.
+/// The state that the parts of one client share. The keyspace and the routers are available only once the client is
+/// connected: PD has returned the cluster's id and API mode. The first call that needs them connects, and calls that
+/// come meanwhile share that attempt. Thread-safe.
 /// </summary>
 internal sealed class ClusterConnection : IAsyncDisposable
 {
@@ -45,7 +45,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
     public TxnKeySpace TxnKeys => Cluster.TxnKeys;
 
     /// <summary>
-    /// Whether a cluster of API mode v1 holds raw or transactional keys, as far as the client knows. See <see cref="LearnKeyKindAsync"/>.
+    /// Whether a cluster of API mode v1 holds raw or transactional keys, as far as the client knows. See
+    /// <see cref="LearnKeyKindAsync"/>.
     /// </summary>
     public KeyKind KeyKind => Cluster.KeyKind;
 
@@ -69,7 +70,9 @@ internal sealed class ClusterConnection : IAsyncDisposable
             "this client has not connected yet: create it with TikvClient.ConnectAsync"
         );
 
-    /// <summary>Connects, unless the client is connected. Takes at most <see cref="TikvClientOptions.ConnectTimeout"/>.</summary>
+    /// <summary>
+    /// Connects, unless the client is connected. Takes at most <see cref="TikvClientOptions.ConnectTimeout"/>.
+    /// </summary>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
     /// <exception cref="InvalidRequestException">The options don't fit the cluster.</exception>
     public Task OpenAsync(CancellationToken cancellation) => ShareAttemptAsync().WaitAsync(cancellation);
@@ -111,8 +114,8 @@ internal sealed class ClusterConnection : IAsyncDisposable
     }
 
     /// <summary>
-    /// Asks PD whether a cluster of API mode v1 holds raw or transactional keys, unless the client already knows. The cluster's first write
-    /// decides that permanently.
+    /// Asks PD whether a cluster of API mode v1 holds raw or transactional keys, unless the client already knows. The
+    /// cluster's first write decides that permanently.
     /// </summary>
     /// <exception cref="ConnectionFailedException">No endpoint answered in time.</exception>
     public async Task LearnKeyKindAsync(Call call)
@@ -209,7 +212,9 @@ internal sealed class ClusterConnection : IAsyncDisposable
             _ = Pd.DiscoverMembersAsync(_closing.Token);
     }
 
-    /// <param name="id">The id that the text means if it consists of digits. A keyspace may have such a name, too.</param>
+    /// <param name="id">
+    /// The id that the text means if it consists of digits. A keyspace may have such a name, too.
+    /// </param>
     private async Task<KeyspaceId> FindKeyspaceAsync(Call call, string text, KeyspaceId? id)
     {
         var (found, refusal) = await LoadKeyspaceAsync(call, text).ConfigureAwait(false);

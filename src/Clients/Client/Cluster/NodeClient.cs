@@ -9,16 +9,16 @@ namespace TiKvActors.Client.Cluster;
 internal sealed class NodeClient(PdClient pd, ITransport transport)
 {
     /// <summary>
-    /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow for a node that is
-    /// about to start.
+    /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow
+    /// for a node that is about to start.
     /// </summary>
     private const int MaxRefusedRounds = 4;
 
     /// <summary>Sends a request to one endpoint after the other, until one of them answers.</summary>
     /// <param name="timeout">The time limit of one request to one endpoint.</param>
     /// <param name="lacks">
-    /// Returns why a response does not tell the outcome of the request, so that the next endpoint must be asked. Returns null if the
-    /// response is final.
+    /// Returns why a response does not tell the outcome of the request, so that the next endpoint must be asked.
+    /// Returns null if the response is final.
     /// </param>
     /// <exception cref="ConnectionFailedException">All endpoints refuse connections.</exception>
     /// <exception cref="TikvException">The call's time is over.</exception>

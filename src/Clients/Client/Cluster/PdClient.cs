@@ -8,16 +8,16 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Cluster;
 
 /// <summary>
-/// Sends requests to PD, through the endpoint that answered last. In a TiKvActors cluster, any node forwards them, but the client begins
-/// with the node that runs PD, which saves a round trip for each timestamp. With TiKV, most requests must go to the leader of PD, and the
-/// other PD members name that leader. Thread-safe.
+/// Sends requests to PD, through the endpoint that answered last. In a TiKvActors cluster, any node forwards them, but
+/// the client begins with the node that runs PD, which saves a round trip for each timestamp. With TiKV, most requests
+/// must go to the leader of PD, and the other PD members name that leader. Thread-safe.
 /// </summary>
 internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport transport, ClientEnvironment environment)
     : IPdCalls
 {
     /// <summary>
-    /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow for a node that is
-    /// about to start.
+    /// The number of times that all endpoints may refuse connections before the client gives up. Several attempts allow
+    /// for a node that is about to start.
     /// </summary>
     private const int MaxRefusedRounds = 4;
 
@@ -39,7 +39,9 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     /// <summary>HOST:PORT of the client's endpoints, and then of PD's other members.</summary>
     public IReadOnlyList<string> Addresses => _addresses;
 
-    /// <summary>Keeps <see cref="Addresses"/> up to date. After the last known member has died, it would be too late to ask.</summary>
+    /// <summary>
+    /// Keeps <see cref="Addresses"/> up to date. After the last known member has died, it would be too late to ask.
+    /// </summary>
     public async Task DiscoverMembersAsync(CancellationToken closing)
     {
         var timeout = environment.Options.PdAttemptTimeout;
@@ -148,7 +150,9 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         where TResponse : class, IPdResponse =>
         (await AskAsync<TResponse>(call, build, rounds: int.MaxValue, isChange: true).ConfigureAwait(false))!;
 
-    /// <returns>The response. Null if none of the endpoints answers at the first attempt, or if PD does not serve yet.</returns>
+    /// <returns>
+    /// The response. Null if none of the endpoints answers at the first attempt, or if PD does not serve yet.
+    /// </returns>
     /// <inheritdoc cref="AskAsync{TResponse}(Call, Func{IPdRequest})"/>
     public Task<TResponse?> AskOnceAsync<TResponse>(Call call, Func<IPdRequest> build)
         where TResponse : class, IPdResponse => AskAsync<TResponse>(call, build, rounds: 1);
@@ -209,7 +213,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     }
 
     /// <summary>
-    /// Chooses the endpoint for the next request: PD's leader if the endpoint names another one, otherwise the next endpoint in the list.
+    /// Chooses the endpoint for the next request: PD's leader if the endpoint names another one, otherwise the next
+    /// endpoint in the list.
     /// </summary>
     private async Task ChooseNextEndpointAsync(Call call, string asked, bool isThere)
     {
@@ -224,7 +229,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
     }
 
     /// <summary>
-    /// Changes to the endpoint on whose node PD runs by now. The old one would go on forwarding requests without an error.
+    /// Changes to the endpoint on whose node PD runs by now. The old one would go on forwarding requests without an
+    /// error.
     /// </summary>
     private async Task FollowPdAsync(string asked)
     {
@@ -294,7 +300,8 @@ internal sealed class PdClient(IReadOnlyList<Endpoint> endpoints, ITransport tra
         url?.IndexOf("://", StringComparison.Ordinal) is >= 0 and var scheme ? url[(scheme + 3)..].TrimEnd('/') : null;
 
     /// <summary>
-    /// Identifies a cluster of TiKV. TiKV's PD returns the cluster's id and PD's leader, but not the API mode of the stores.
+    /// Identifies a cluster of TiKV. TiKV's PD returns the cluster's id and PD's leader, but not the API mode of the
+    /// stores.
     /// </summary>
     private async Task<Answer<GetClusterIdentityResponse>> IdentifyTikvAsync(Call call, string address)
     {

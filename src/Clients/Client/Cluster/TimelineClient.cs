@@ -24,7 +24,9 @@ internal sealed class TimelineClient(PdClient pd, TimestampClient timestamps, Cl
         }
     }
 
-    /// <summary>Returns a timeline that has the era of a timestamp. All watches need one at the same time, so they share it.</summary>
+    /// <summary>
+    /// Returns a timeline that has the era of a timestamp. All watches need one at the same time, so they share it.
+    /// </summary>
     public async Task<GetTimelineResponse> GetCoveringAsync(ulong timestamp, Call call)
     {
         var response = await ShareAsync(timestamp).WaitAsync(call.Cancellation).ConfigureAwait(false);
@@ -43,7 +45,9 @@ internal sealed class TimelineClient(PdClient pd, TimestampClient timestamps, Cl
         return new ClusterClock(response.Timeline, response.Time);
     }
 
-    /// <summary>Returns false for the answer of a PD that was superseded before the timestamp, or that issues none yet.</summary>
+    /// <summary>
+    /// Returns false for the answer of a PD that was superseded before the timestamp, or that issues none yet.
+    /// </summary>
     private static bool Covers(GetTimelineResponse response, ulong timestamp) =>
         timestamp < response.WindowEnd && response.Timeline.Eras[^1].Begin != 0;
 

@@ -6,9 +6,9 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Cluster;
 
 /// <summary>
-/// Gets timestamps from PD's timestamp oracle. Only one request is in progress at a time. It serves all callers that asked before it was
-/// sent; later callers are served by the next request. So a timestamp is always greater than every timestamp that PD issued before the
-/// call. Thread-safe.
+/// Gets timestamps from PD's timestamp oracle. Only one request is in progress at a time. It serves all callers that
+/// asked before it was sent; later callers are served by the next request. So a timestamp is always greater than every
+/// timestamp that PD issued before the call. Thread-safe.
 /// </summary>
 internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientEnvironment environment)
 {
@@ -20,8 +20,8 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     private volatile ClockReading? _latest;
 
     /// <summary>
-    /// Estimates PD's current time from its last answer and this machine's clock. The estimate is slightly late and is not a timestamp that
-    /// PD has issued, so it is only good for computing ages. 0 before the first answer.
+    /// Estimates PD's current time from its last answer and this machine's clock. The estimate is slightly late and is
+    /// not a timestamp that PD has issued, so it is only good for computing ages. 0 before the first answer.
     /// </summary>
     public ulong Estimate =>
         _latest is not { } latest
@@ -50,15 +50,16 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
             _isAsking = true;
         }
 
-        // Let the callers that were answered together with this one share its request. They then also commit together, in one log entry.
+        // Let the callers that were answered together with this one share its request. They then also commit together,
+        // in one log entry.
         if (isFirst)
             callers.AddSender(() => _ = ServeAsync());
         return waiter.Task;
     }
 
     /// <summary>
-    /// Returns the timestamp of a moment that is <paramref name="age"/> ago. Doesn't wait for PD if it has answered since that moment,
-    /// and asks it now and then so that this stays true.
+    /// Returns the timestamp of a moment that is <paramref name="age"/> ago. Doesn't wait for PD if it has answered
+    /// since that moment, and asks it now and then so that this stays true.
     /// </summary>
     public async ValueTask<ulong> GetPastAsync(TimeSpan age, Call call)
     {
@@ -76,10 +77,13 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
     private async Task RefreshAsync(Call call) =>
         await ((Task)GetAsync(1, call)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
-    /// <summary>Sends requests as long as callers are waiting. An exception is passed to the callers of the request that failed.</summary>
+    /// <summary>
+    /// Sends requests as long as callers are waiting. An exception is passed to the callers of the request that failed.
+    /// </summary>
     private async Task ServeAsync()
     {
-        // Later requests have only the rest of their callers' time, perhaps none. So the first timeout explains an outage best.
+        // Later requests have only the rest of their callers' time, perhaps none. So the first timeout explains an
+        // outage best.
         Exception? outage = null;
         while (TakeBatch() is { } batch)
         {
@@ -149,7 +153,9 @@ internal sealed class TimestampClient(PdClient pd, ICallerQueue callers, ClientE
         }
     }
 
-    /// <summary>Fails the callers whose time is over, at least the first one. The others wait for the next request.</summary>
+    /// <summary>
+    /// Fails the callers whose time is over, at least the first one. The others wait for the next request.
+    /// </summary>
     private void GiveUp(List<Waiter> batch, Exception why)
     {
         // The batch is in the order of arrival.

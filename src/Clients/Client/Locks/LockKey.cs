@@ -6,10 +6,14 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Client.Locks;
 
 /// <summary>A lease that the cluster has confirmed.</summary>
-/// <param name="RequestedAt">The holder's monotonic clock before it asked for the lease, and so before the lease began.</param>
+/// <param name="RequestedAt">
+/// The holder's monotonic clock before it asked for the lease, and so before the lease began.
+/// </param>
 internal sealed record Grant(Holder Holder, long RequestedAt);
 
-/// <summary>Changes the <see cref="LockRecord"/> of one lock. Each change is a transaction, and may be repeated. Thread-safe.</summary>
+/// <summary>
+/// Changes the <see cref="LockRecord"/> of one lock. Each change is a transaction, and may be repeated. Thread-safe.
+/// </summary>
 internal sealed partial class LockKey(string name, ITikvClient client, TikvLockOptions options, ILogger log)
 {
     private static readonly TimeSpan _firstPause = TimeSpan.FromMilliseconds(10);
@@ -50,7 +54,8 @@ internal sealed partial class LockKey(string name, ITikvClient client, TikvLockO
         catch (Exception e)
             when (e is TikvException { IsTransient: true } or UndeterminedException or OperationCanceledException)
         {
-            // An attempt whose answer was lost may have taken the lock. If it arrives even later than this, its lease has to expire.
+            // An attempt whose answer was lost may have taken the lock. If it arrives even later than this, its lease
+            // has to expire.
             _ = ReleaseAsync(id, "withdraw the request for");
             throw;
         }

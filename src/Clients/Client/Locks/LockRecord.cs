@@ -13,13 +13,16 @@ internal enum LockMode
     Upgradeable,
 }
 
-/// <param name="Id">The same in all attempts of an acquisition, so that an attempt recognizes one whose answer was lost.</param>
+/// <param name="Id">
+/// The same in all attempts of an acquisition, so that an attempt recognizes one whose answer was lost.
+/// </param>
 /// <param name="Token">The fencing token: the start timestamp of the transaction that granted the lock.</param>
 /// <param name="Expires">The time of PD from which others may take the lock.</param>
 internal sealed record Holder(Guid Id, string Owner, LockMode Mode, long Token, DateTimeOffset Expires);
 
 /// <summary>
-/// The stored state of one lock, and the rules that change it. All times are PD's. A step that changes nothing returns the same object.
+/// The stored state of one lock, and the rules that change it. All times are PD's. A step that changes nothing returns
+/// the same object.
 /// </summary>
 /// <param name="WriterWaitsUntil">Until then no new reader is admitted, so that readers can't starve a writer.</param>
 internal sealed record LockRecord(Holder[] Holders, DateTimeOffset? WriterWaitsUntil = null)
@@ -59,7 +62,8 @@ internal sealed record LockRecord(Holder[] Holders, DateTimeOffset? WriterWaitsU
     }
 
     /// <summary>
-    /// Returns when a refused candidate must try again if the record doesn't change. A writer renews its precedence halfway.
+    /// Returns when a refused candidate must try again if the record doesn't change. A writer renews its precedence
+    /// halfway.
     /// </summary>
     public DateTimeOffset NextExpiry(DateTimeOffset now) =>
         new[] { WriterWaitsUntil, WriterWaitsUntil - (_writerPrecedence / 2) }
@@ -68,7 +72,9 @@ internal sealed record LockRecord(Holder[] Holders, DateTimeOffset? WriterWaitsU
             .Min()
         ?? now;
 
-    /// <summary>Extends a lease. That is safe even after it has expired: if it is still here, the lock was not granted since.</summary>
+    /// <summary>
+    /// Extends a lease. That is safe even after it has expired: if it is still here, the lock was not granted since.
+    /// </summary>
     public LockRecord Renew(Guid id, DateTimeOffset expires) =>
         Find(id) is { } own ? this with { Holders = [.. Release(id).Holders, own with { Expires = expires }] } : this;
 

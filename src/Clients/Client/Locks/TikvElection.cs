@@ -13,10 +13,13 @@ public sealed class TikvElection
     internal TikvElection(LockKey key) => _key = key;
 
     /// <summary>
-    /// Waits until this process leads, and calls <paramref name="lead"/>. If the leadership is lost, runs for it again. Resigns and ends if
-    /// the function returns while it leads, or fails for another reason than the loss. Such an exception reaches the caller.
+    /// Waits until this process leads, and calls <paramref name="lead"/>. If the leadership is lost, runs for it again.
+    /// Resigns and ends if the function returns while it leads, or fails for another reason than the loss. Such an
+    /// exception reaches the caller.
     /// </summary>
-    /// <param name="lead">The leader's work. Its token is cancelled when the leadership is lost, or when the caller cancels.</param>
+    /// <param name="lead">
+    /// The leader's work. Its token is cancelled when the leadership is lost, or when the caller cancels.
+    /// </param>
     /// <exception cref="OperationCanceledException">The caller has cancelled.</exception>
     public async Task RunAsync(
         Func<TikvLockHandle, CancellationToken, Task> lead,
@@ -50,7 +53,9 @@ public sealed class TikvElection
         }
     }
 
-    /// <summary>Returns the leader; null if there is none. A leader that has died is reported until its lease expires.</summary>
+    /// <summary>
+    /// Returns the leader; null if there is none. A leader that has died is reported until its lease expires.
+    /// </summary>
     /// <exception cref="TikvException">The cluster is unavailable.</exception>
     public async Task<TikvLeader?> GetLeaderAsync(CancellationToken cancellationToken = default) =>
         await _key.FindHolderAsync(cancellationToken).ConfigureAwait(false) is { } holder

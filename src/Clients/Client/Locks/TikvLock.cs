@@ -2,7 +2,9 @@ using Medallion.Threading;
 
 namespace TiKvActors.Client.Locks;
 
-/// <summary>A named mutex or semaphore. It is not reentrant, and those who wait for it are not served in order. Thread-safe.</summary>
+/// <summary>
+/// A named mutex or semaphore. It is not reentrant, and those who wait for it are not served in order. Thread-safe.
+/// </summary>
 public sealed class TikvLock : IDistributedLock, IDistributedSemaphore
 {
     private readonly LockKey _key;
@@ -21,8 +23,12 @@ public sealed class TikvLock : IDistributedLock, IDistributedSemaphore
     /// <summary>The maximum number of holders; 1 for a mutex.</summary>
     public int MaxCount { get; }
 
-    /// <summary>Acquires the lock, unless others hold it until the timeout. Also waits while the cluster is unavailable.</summary>
-    /// <param name="timeout">How long to start new attempts. The default is one attempt. Each may take the client's call timeout.</param>
+    /// <summary>
+    /// Acquires the lock, unless others hold it until the timeout. Also waits while the cluster is unavailable.
+    /// </summary>
+    /// <param name="timeout">
+    /// How long to start new attempts. The default is one attempt. Each may take the client's call timeout.
+    /// </param>
     /// <returns>The handle, whose disposal releases the lock; null if others hold the lock.</returns>
     /// <exception cref="TikvException">The last attempt failed.</exception>
     public async ValueTask<TikvLockHandle?> TryAcquireAsync(

@@ -4,8 +4,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Client.Locks;
 
 /// <summary>
-/// One acquisition of a lock. It renews its lease until it is disposed of or lost. A paused process can't know that it has lost the lock,
-/// so protect its writes with <see cref="CommitAsync"/> or <see cref="FencingToken"/>. Thread-safe.
+/// One acquisition of a lock. It renews its lease until it is disposed of or lost. A paused process can't know that it
+/// has lost the lock, so protect its writes with <see cref="CommitAsync"/> or <see cref="FencingToken"/>. Thread-safe.
 /// </summary>
 public class TikvLockHandle : IDistributedSynchronizationHandle
 {
@@ -37,15 +37,17 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
     }
 
     /// <summary>
-    /// A number that is higher than that of every earlier acquisition of the lock. Send it with each write to another system, which must
-    /// refuse a number below the highest that it has seen.
+    /// A number that is higher than that of every earlier acquisition of the lock. Send it with each write to another
+    /// system, which must refuse a number below the highest that it has seen.
     /// </summary>
     public long FencingToken => _grant.Holder.Token;
 
     /// <summary>Cancelled when the lease could not be renewed in time. Disposal doesn't cancel it.</summary>
     public CancellationToken HandleLostToken => _lost.Token;
 
-    /// <summary>Whether the lock is held, as far as this process can tell without a call. Once false, it stays false.</summary>
+    /// <summary>
+    /// Whether the lock is held, as far as this process can tell without a call. Once false, it stays false.
+    /// </summary>
     public bool IsHeld
     {
         get
@@ -60,8 +62,9 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
     private protected Holder Holder => _grant.Holder;
 
     /// <summary>
-    /// Commits a transaction only while the lock is held. The next holder sees the transaction's writes, or they never happen. That holds
-    /// through pauses, delayed requests and clock jumps. May be called in <see cref="ITransactionClient.RunAsync"/>.
+    /// Commits a transaction only while the lock is held. The next holder sees the transaction's writes, or they never
+    /// happen. That holds through pauses, delayed requests and clock jumps. May be called in
+    /// <see cref="ITransactionClient.RunAsync"/>.
     /// </summary>
     /// <param name="transaction">An open transaction in the lock's cluster. It has ended afterwards.</param>
     /// <exception cref="LockLostException">The lock is lost or released; nothing was written.</exception>
@@ -101,8 +104,9 @@ public class TikvLockHandle : IDistributedSynchronizationHandle
     }
 
     /// <summary>
-    /// Releases the lock, and waits up to 5 s for that. It stays taken until its lease expires if the cluster is unavailable, or if a
-    /// transaction of <see cref="CommitAsync"/> could still commit. Never fails, and may be called again.
+    /// Releases the lock, and waits up to 5 s for that. It stays taken until its lease expires if the cluster is
+    /// unavailable, or if a transaction of <see cref="CommitAsync"/> could still commit. Never fails, and may be called
+    /// again.
     /// </summary>
     public async ValueTask DisposeAsync()
     {

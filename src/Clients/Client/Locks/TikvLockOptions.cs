@@ -6,15 +6,17 @@ public sealed record TikvLockOptions
     /// <summary>The beginning of the locks' transactional keys. The rest of a key is the lock's name.</summary>
     public string KeyPrefix { get; set; } = "locks/";
 
-    /// <summary>What others see as the holder of a lock, or as the leader. It need not be unique. The default is MACHINE:PID.</summary>
+    /// <summary>
+    /// What others see as the holder of a lock, or as the leader. It need not be unique. The default is MACHINE:PID.
+    /// </summary>
     public string Owner { get; set; } = $"{Environment.MachineName}:{Environment.ProcessId}";
 
     /// <summary>How long a lock stays taken after its last renewal, by PD's time. From a second to a day.</summary>
     public TimeSpan LeaseDuration { get; set; } = TimeSpan.FromSeconds(30);
 
     /// <summary>
-    /// How often a holder renews its lease. A holder whose renewals fail also gives up this long before the lease ends. Must be less than
-    /// half of <see cref="LeaseDuration"/>. Null: a sixth of it.
+    /// How often a holder renews its lease. A holder whose renewals fail also gives up this long before the lease ends.
+    /// Must be less than half of <see cref="LeaseDuration"/>. Null: a sixth of it.
     /// </summary>
     public TimeSpan? RenewalInterval { get; set; }
 

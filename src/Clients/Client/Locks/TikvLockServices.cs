@@ -9,10 +9,12 @@ namespace TiKvActors.Client.Locks;
 public static class TikvLockServices
 {
     /// <summary>
-    /// Adds a <see cref="TikvLockProvider"/> as a singleton, also under each of its interfaces. The application doesn't start if it has no
-    /// client, or if an option is out of its range.
+    /// Adds a <see cref="TikvLockProvider"/> as a singleton, also under each of its interfaces. The application doesn't
+    /// start if it has no client, or if an option is out of its range.
     /// </summary>
-    /// <param name="clientName">The name of a keyed client. Null: the client of <c>AddTikvClient</c> or <c>AddTiKvActors</c>.</param>
+    /// <param name="clientName">
+    /// The name of a keyed client. Null: the client of <c>AddTikvClient</c> or <c>AddTiKvActors</c>.
+    /// </param>
     /// <returns><paramref name="services"/>.</returns>
     public static IServiceCollection AddTikvLocks(
         this IServiceCollection services,

@@ -3,16 +3,17 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Client.Regions;
 
 /// <summary>
-/// Chooses how many pairs the next page of a scan has. TiKV's protocol only limits the number of pairs in a page, but a store refuses to
-/// send an answer that is too large. So the client derives the number from the sizes that it has seen so far. Not thread-safe.
+/// Chooses how many pairs the next page of a scan has. TiKV's protocol only limits the number of pairs in a page, but a
+/// store refuses to send an answer that is too large. So the client derives the number from the sizes that it has seen
+/// so far. Not thread-safe.
 /// </summary>
 internal sealed class PageSize(int maxPairs, int pageBytes)
 {
     private const int FirstPairs = 256;
 
     /// <summary>
-    /// The maximum ratio between the numbers of pairs in a page and in the page before it. It is limited because the next pairs may
-    /// be larger.
+    /// The maximum ratio between the numbers of pairs in a page and in the page before it. It is limited because the
+    /// next pairs may be larger.
     /// </summary>
     private const int Growth = 8;
 
@@ -32,7 +33,8 @@ internal sealed class PageSize(int maxPairs, int pageBytes)
     }
 
     /// <summary>
-    /// Called after the store was busy or its answer would have been too large. The next page has a single pair, which always fits.
+    /// Called after the store was busy or its answer would have been too large. The next page has a single pair, which
+    /// always fits.
     /// </summary>
     public void RecordRefusal() => _pairs = 1;
 }

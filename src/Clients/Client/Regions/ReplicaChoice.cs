@@ -5,14 +5,16 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Regions;
 
 /// <summary>
-/// Chooses the peers that answer the reads of one call. These are replicas according to the snapshot's options, or only leaders after one
-/// attempt has failed. Thread-safe.
+/// Chooses the peers that answer the reads of one call. These are replicas according to the snapshot's options, or only
+/// leaders after one attempt has failed. Thread-safe.
 /// </summary>
 /// <param name="random">Returns a random number that is at least 0 and less than 1.</param>
 /// <param name="site">The client's site; null if it is not known.</param>
 internal sealed class ReplicaChoice(SnapshotOptions options, string? site, Func<double> random) : IReplicaChoice
 {
-    /// <summary>The part of the reads that try any site, if the client's own has no replica. A first answer is always slow.</summary>
+    /// <summary>
+    /// The part of the reads that try any site, if the client's own has no replica. A first answer is always slow.
+    /// </summary>
     private const double ProbeShare = 0.005;
 
     private volatile bool _hasFailed;

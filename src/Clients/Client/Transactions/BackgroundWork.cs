@@ -1,7 +1,8 @@
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Runs work that continues after its caller got an answer, such as the removal of a committed transaction's locks. Thread-safe.
+/// Runs work that continues after its caller got an answer, such as the removal of a committed transaction's locks.
+/// Thread-safe.
 /// </summary>
 internal sealed class BackgroundWork
 {
@@ -40,7 +41,8 @@ internal sealed class BackgroundWork
         }
         catch (TikvException)
         {
-            // Ignore the error: the outcome of the transaction is decided. The next transaction that finds one of its locks removes it.
+            // Ignore the error: the outcome of the transaction is decided. The next transaction that finds one of its
+            // locks removes it.
         }
         catch (Exception e)
         {

@@ -25,9 +25,10 @@ internal sealed class Committer
     private const int MutationOverheadBytes = 32;
 
     /// <summary>
-    /// How far a commit timestamp chosen by a store may be ahead of PD's time. Stores choose commit timestamps above every read that they
-    /// have served, and a client with a wrong timestamp may have read far in the future. Above this limit, the client gets the commit
-    /// timestamp from PD. Otherwise, the next snapshots would not contain the commit.
+    /// How far a commit timestamp chosen by a store may be ahead of PD's time. Stores choose commit timestamps above
+    /// every read that they have served, and a client with a wrong timestamp may have read far in the future. Above
+    /// this limit, the client gets the commit timestamp from PD. Otherwise, the next snapshots would not contain the
+    /// commit.
     /// </summary>
     private static readonly ulong _maxCommitTsLead = (ulong)TimestampLayout.Compose(2000, 0);
 
@@ -110,14 +111,15 @@ internal sealed class Committer
         );
         try
         {
-            // The stores choose the commit timestamp. It must be above every commit that this transaction may have seen.
+            // The stores choose the commit timestamp. It must be above every commit that this transaction may have
+            // seen.
             if (_fitsAsyncCommit && _minCommitTs == 0)
                 _minCommitTs = await _cluster.TimestampAsync(prewrite).ConfigureAwait(false) + 1;
             ThrowIfLate(_minCommitTs);
             if (_fitsAsyncCommit)
                 _maxCommitTs = Math.Min(_minCommitTs + _maxCommitTsLead, _deadline - 1);
-            // Write the primary lock first. A client that finds another lock of this transaction looks for the primary lock. If there is
-            // none, the client finally rolls the transaction back.
+            // Write the primary lock first. A client that finds another lock of this transaction looks for the primary
+            // lock. If there is none, the client finally rolls the transaction back.
             var isPrimaryFirst = heartBeat is not null && _items.Count > 1;
             if (isPrimaryFirst)
                 await _cluster
@@ -143,7 +145,9 @@ internal sealed class Committer
         return await CommitPrimaryAsync(cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>The timeout of a step: the call timeout, plus the same time again for every 10,000 keys and for every 8 MiB.</summary>
+    /// <summary>
+    /// The timeout of a step: the call timeout, plus the same time again for every 10,000 keys and for every 8 MiB.
+    /// </summary>
     private TimeSpan Timeout => _cluster.Options.CallTimeout * (1 + _items.Count / 10_000 + _bytes / (8 << 20));
 
     private async Task<IReadOnlyList<ShareItem>> PrewriteAsync(
@@ -170,8 +174,8 @@ internal sealed class Committer
         var met = KeyErrors.LocksIn(response.Errors, call, _cluster.Keys);
         if (await _cluster.Locks.ClearAsync(call, met).ConfigureAwait(false) is { } inTheWay)
         {
-            // The other transaction began later and is committing, so this one has a conflict anyway. Waiting could even cause a deadlock,
-            // because the other transaction may wait for this one's locks.
+            // The other transaction began later and is committing, so this one has a conflict anyway. Waiting could
+            // even cause a deadlock, because the other transaction may wait for this one's locks.
             if (!IsPessimistic && inTheWay.LockVersion > _startTs && inTheWay.LockType != Op.PessimisticLock)
                 throw KeyErrors.ConflictWithLaterLock(inTheWay, _cluster.Keys);
             await call.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
@@ -192,8 +196,8 @@ internal sealed class Committer
                 !IsPessimistic && !IsLarge ? _cluster.Options.ShortLockTtl : _cluster.Options.LockTtl
             ),
             TxnSize = (ulong)_keys.Count,
-            // With 0, reads could not pass the locks until they are committed. ForUpdateTs matters, too: the version that was locked may be
-            // one above PD's last timestamp.
+            // With 0, reads could not pass the locks until they are committed. ForUpdateTs matters, too: the version
+            // that was locked may be one above PD's last timestamp.
             MinCommitTs = Math.Max(_minCommitTs, Math.Max(_startTs, _forUpdateTs) + 1),
             MaxCommitTs = _maxCommitTs,
             TryOnePc = isWhole,
@@ -244,8 +248,8 @@ internal sealed class Committer
         {
             while (true)
             {
-                // A store may have chosen a later timestamp before another store fell back to two phases. Its locks cannot be committed at
-                // an earlier one.
+                // A store may have chosen a later timestamp before another store fell back to two phases. Its locks
+                // cannot be committed at an earlier one.
                 var commitTs = Math.Max(await _cluster.TimestampAsync(call).ConfigureAwait(false), _minCommitTs);
                 ThrowIfLate(commitTs);
                 var response = await _cluster
@@ -260,7 +264,8 @@ internal sealed class Committer
                     .ConfigureAwait(false);
                 if (response.Error is null)
                     return CommitLocksInBackground(Math.Max(commitTs, response.CommitVersion), Secondaries);
-                // CommitTsExpired means that a later read has already passed the lock. Try again with a later commit timestamp.
+                // CommitTsExpired means that a later read has already passed the lock. Try again with a later commit
+                // timestamp.
                 if (response.Error.CommitTsExpired is null)
                     throw KeyErrors.ToException(response.Error, call, _cluster.Keys);
             }
@@ -299,16 +304,17 @@ internal sealed class Committer
     }
 
     /// <summary>
-    /// Handles the failure of a step. If an answer was lost that may have committed the transaction, its records in the cluster tell the
-    /// outcome. If they leave it open, the transaction is rolled back, so that late requests have no effect. Throws unless the transaction
-    /// is committed.
+    /// Handles the failure of a step. If an answer was lost that may have committed the transaction, its records in the
+    /// cluster tell the outcome. If they leave it open, the transaction is rolled back, so that late requests have no
+    /// effect. Throws unless the transaction is committed.
     /// </summary>
     /// <returns>The commit timestamp, if the transaction is committed after all.</returns>
     private async Task<ulong> RecoverFromFailureAsync(Call step, Exception failure)
     {
         if (!step.MayHaveHappened)
         {
-            // A prewrite that was refused outright has left no locks. Rolling it back would only put load on a contended key.
+            // A prewrite that was refused outright has left no locks. Rolling it back would only put load on a
+            // contended key.
             if (_hasPrewritten || IsPessimistic || !_fitsAsyncCommit)
                 RollBack();
             ExceptionDispatchInfo.Throw(failure);
@@ -327,7 +333,9 @@ internal sealed class Committer
         );
     }
 
-    /// <summary>Finds out the outcome, even if the commit is cancelled: its caller takes a cancellation for a rollback.</summary>
+    /// <summary>
+    /// Finds out the outcome, even if the commit is cancelled: its caller takes a cancellation for a rollback.
+    /// </summary>
     private async Task<TxnStatus> DecideAsync(Exception failure)
     {
         var call = _cluster.Start(

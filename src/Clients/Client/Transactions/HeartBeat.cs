@@ -50,7 +50,9 @@ internal sealed class HeartBeat : IDisposable
         }
     }
 
-    /// <summary>Sends one heartbeat. A missing lock is not an error: the transaction may still be waiting for its first lock.</summary>
+    /// <summary>
+    /// Sends one heartbeat. A missing lock is not an error: the transaction may still be waiting for its first lock.
+    /// </summary>
     private Task BeatOnceAsync(CancellationToken end)
     {
         var call = _cluster.Start(

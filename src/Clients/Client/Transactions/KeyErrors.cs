@@ -59,7 +59,9 @@ internal static class KeyErrors
             _ => call.Refused(error.Abort.Length > 0 ? error.Abort : error.ToString()),
         };
 
-    /// <summary>Returns the conflict of an optimistic transaction that has found the lock of a transaction that began later.</summary>
+    /// <summary>
+    /// Returns the conflict of an optimistic transaction that has found the lock of a transaction that began later.
+    /// </summary>
     public static WriteConflictException ConflictWithLaterLock(LockInfo held, KeySpace keys) =>
         new(
             $"{Describe(held, keys)}, which began after this one: run this one again",

@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Resolves the locks of other transactions that reads and writes have found. If such a transaction is still alive, the caller has to wait.
-/// Thread-safe.
+/// Resolves the locks of other transactions that reads and writes have found. If such a transaction is still alive, the
+/// caller has to wait. Thread-safe.
 /// </summary>
 internal sealed class LockResolver
 {
@@ -23,7 +23,8 @@ internal sealed class LockResolver
     }
 
     /// <summary>
-    /// Handles the locks that a read has found. The caller can then try again, with the updated <paramref name="passed"/>.
+    /// Handles the locks that a read has found. The caller can then try again, with the updated
+    /// <paramref name="passed"/>.
     /// </summary>
     public async Task ResolveForReadAsync(Call call, IReadOnlyList<LockInfo> locks, ulong readTs, PassedLocks passed)
     {
@@ -69,13 +70,15 @@ internal sealed class LockResolver
     }
 
     /// <summary>
-    /// Remembers a lock as the reason of a failed attempt. If the call's time is over before the next attempt is answered, its exception
-    /// names the lock.
+    /// Remembers a lock as the reason of a failed attempt. If the call's time is over before the next attempt is
+    /// answered, its exception names the lock.
     /// </summary>
     public void NoteLock(Call call, LockInfo met) =>
         call.Failed(Problem.Locked, KeyErrors.Describe(met, _cluster.Keys));
 
-    /// <summary>Finds out whether a transaction is committed. If its records and locks leave that open, rolls it back.</summary>
+    /// <summary>
+    /// Finds out whether a transaction is committed. If its records and locks leave that open, rolls it back.
+    /// </summary>
     /// <exception cref="UndeterminedException">
     /// The transaction began so long ago that its records may have been removed by garbage collection.
     /// </exception>
@@ -85,8 +88,8 @@ internal sealed class LockResolver
         var status = await _transactions
             .CheckAsync(new Requests(_cluster, call), asked, 0, now: ulong.MaxValue, rollBackIfMissing: true)
             .ConfigureAwait(false);
-        // Garbage collection removes the record of a committed transaction once other transactions have written the key. A missing record
-        // then proves nothing.
+        // Garbage collection removes the record of a committed transaction once other transactions have written the
+        // key. A missing record then proves nothing.
         if (
             status.State != TxnState.Committed
             && _cluster.SafePoints.MayBeCollected(startTs)

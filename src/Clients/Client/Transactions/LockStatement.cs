@@ -6,19 +6,23 @@ using Reason = TiKvActors.Protocol.Kvrpcpb.WriteConflict.Types.Reason;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>A key that a pessimistic transaction is about to lock.</summary>
-/// <param name="MustBeUnchanged">True: a write after the transaction's snapshot is a conflict. False: the latest version is locked.</param>
+/// <param name="MustBeUnchanged">
+/// True: a write after the transaction's snapshot is a conflict. False: the latest version is locked.
+/// </param>
 internal readonly record struct WantedLock(ByteString Key, bool MustBeUnchanged);
 
 /// <summary>A pessimistic lock that a transaction has taken.</summary>
 /// <param name="Value">The value of the key; null if the key is absent.</param>
 /// <param name="ForUpdateTs">
-/// The timestamp as of which the value was read. The commit needs a lock with exactly this timestamp. A delayed request may have taken a
-/// lock with another one, after newer writes.
+/// The timestamp as of which the value was read. The commit needs a lock with exactly this timestamp. A delayed request
+/// may have taken a lock with another one, after newer writes.
 /// </param>
 internal sealed record TakenLock(ByteString? Value, ulong ForUpdateTs);
 
 /// <summary>Takes the pessimistic locks of one call. If it fails, it may have taken some of them.</summary>
-/// <param name="wait">How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.</param>
+/// <param name="wait">
+/// How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.
+/// </param>
 internal sealed class LockStatement(
     TxnCluster cluster,
     Call call,
@@ -28,11 +32,14 @@ internal sealed class LockStatement(
     TimeSpan? wait
 )
 {
-    /// <summary>How long a store lets a request wait for a lock. The client then checks whether the lock's owner is still alive.</summary>
+    /// <summary>
+    /// How long a store lets a request wait for a lock. The client then checks whether the lock's owner is still alive.
+    /// </summary>
     private static readonly TimeSpan StoreWait = TimeSpan.FromSeconds(1);
 
     /// <summary>
-    /// Like <see cref="StoreWait"/>, but before the first check. It is short, because the lock of a dead client is not released by waiting.
+    /// Like <see cref="StoreWait"/>, but before the first check. It is short, because the lock of a dead client is not
+    /// released by waiting.
     /// </summary>
     private static readonly TimeSpan FirstStoreWait = TimeSpan.FromMilliseconds(20);
 
@@ -40,9 +47,9 @@ internal sealed class LockStatement(
     private readonly TakenLock[] _taken = new TakenLock[wanted.Count];
 
     /// <summary>
-    /// True if a request that has waited for a key gets the lock even if the key was written in the meantime, together with the new value.
-    /// Otherwise, every commit would wake all waiting transactions one after the other, only to let them start again. Stores support this
-    /// for single keys only.
+    /// True if a request that has waited for a key gets the lock even if the key was written in the meantime, together
+    /// with the new value. Otherwise, every commit would wake all waiting transactions one after the other, only to let
+    /// them start again. Stores support this for single keys only.
     /// </summary>
     private readonly bool _isForced = wanted is [{ MustBeUnchanged: false }];
 
@@ -129,8 +136,8 @@ internal sealed class LockStatement(
                 $"{KeyErrors.Describe(inTheWay, cluster.Keys)}, which did not release it within {wait!.Value.TotalSeconds:0.###} s: "
                     + "try again, or wait longer"
             );
-        // A request that has waited at the store is repeated at once, to keep its place in the queue. If the store answered quickly,
-        // pause first, to avoid flooding it.
+        // A request that has waited at the store is repeated at once, to keep its place in the queue. If the store
+        // answered quickly, pause first, to avoid flooding it.
         if (cluster.Time.GetElapsedTime(asked) < storeWait / 2)
             await part.PauseAsync(BackoffKind.Contention).ConfigureAwait(false);
         return share;

@@ -1,11 +1,12 @@
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// The timestamps at which this client still reads: those of open transactions, of running scans, and of snapshots that were read recently.
-/// The caller passes in the current time. Thread-safe.
+/// The timestamps at which this client still reads: those of open transactions, of running scans, and of snapshots that
+/// were read recently. The caller passes in the current time. Thread-safe.
 /// </summary>
 /// <param name="idleLimit">
-/// How long a snapshot counts as open after its last read. There is a limit because many snapshots are never disposed of.
+/// How long a snapshot counts as open after its last read. There is a limit because many snapshots are never disposed
+/// of.
 /// </param>
 /// <param name="maxHold">How long a transaction counts as open. One that lasts longer was probably forgotten.</param>
 internal sealed class OpenTimestamps(TimeSpan idleLimit, TimeSpan maxHold)
@@ -46,7 +47,9 @@ internal sealed class OpenTimestamps(TimeSpan idleLimit, TimeSpan maxHold)
     /// <summary>Records that a snapshot will not be read any more.</summary>
     public void End(ulong timestamp) => Change(timestamp, entry => entry.LastRead = null);
 
-    /// <returns>The oldest open timestamp that is greater than <paramref name="after"/>; null if there is none.</returns>
+    /// <returns>
+    /// The oldest open timestamp that is greater than <paramref name="after"/>; null if there is none.
+    /// </returns>
     public ulong? Oldest(TimeSpan now, ulong after = 0)
     {
         lock (_lock)
@@ -62,7 +65,9 @@ internal sealed class OpenTimestamps(TimeSpan idleLimit, TimeSpan maxHold)
         }
     }
 
-    /// <summary>Forgets a timestamp that is too old to be registered, so that the later ones can be registered.</summary>
+    /// <summary>
+    /// Forgets a timestamp that is too old to be registered, so that the later ones can be registered.
+    /// </summary>
     public void GiveUp(ulong timestamp)
     {
         lock (_lock)

@@ -4,7 +4,9 @@ namespace TiKvActors.Client.Transactions;
 
 internal static class OwnWrites
 {
-    /// <summary>Merges a scan of the snapshot with the transaction's own keys, which replace those of the snapshot.</summary>
+    /// <summary>
+    /// Merges a scan of the snapshot with the transaction's own keys, which replace those of the snapshot.
+    /// </summary>
     /// <param name="own">The transaction's own keys, in the order of the scan.</param>
     public static async IAsyncEnumerable<Pair> OverlayAsync(
         IAsyncEnumerable<Pair> snapshot,

@@ -4,7 +4,10 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transactions;
 
-/// <summary>The transactions whose locks a snapshot's reads need not wait for, identified by their start timestamps. Thread-safe.</summary>
+/// <summary>
+/// The transactions whose locks a snapshot's reads need not wait for, identified by their start timestamps.
+/// Thread-safe.
+/// </summary>
 internal sealed class PassedLocks
 {
     private ImmutableHashSet<ulong> _ignored = [];

@@ -5,12 +5,13 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Takes the locks of a pessimistic transaction, keeps them alive, and releases them. Only one <see cref="TakeAsync"/> may run at a time.
-/// <see cref="ReleaseAll"/> may be called meanwhile, on any thread.
+/// Takes the locks of a pessimistic transaction, keeps them alive, and releases them. Only one <see cref="TakeAsync"/>
+/// may run at a time. <see cref="ReleaseAll"/> may be called meanwhile, on any thread.
 /// </summary>
 /// <remarks>
-/// Locks and releases travel on different connections, so either can overtake the other. Therefore a release is repeated after the last
-/// lock request has been answered, and a lock request is sent only after the last release has been answered.
+/// Locks and releases travel on different connections, so either can overtake the other. Therefore a release is
+/// repeated after the last lock request has been answered, and a lock request is sent only after the last release has
+/// been answered.
 /// </remarks>
 internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
 {
@@ -32,9 +33,13 @@ internal sealed class PessimisticLocks(TxnCluster cluster, ulong startTs)
 
     /// <summary>Takes all of the locks, or none.</summary>
     /// <param name="wanted">The keys to lock, without those that the transaction has locked already.</param>
-    /// <param name="wait">How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.</param>
+    /// <param name="wait">
+    /// How long to wait for the locks of other transactions. 0: not at all. Null: as long as the call may last.
+    /// </param>
     /// <returns>The lock of each key, in the order of the keys.</returns>
-    /// <exception cref="OperationCanceledException">The token was cancelled, or all locks have been released.</exception>
+    /// <exception cref="OperationCanceledException">
+    /// The token was cancelled, or all locks have been released.
+    /// </exception>
     public async Task<TakenLock[]> TakeAsync(
         IReadOnlyList<WantedLock> wanted,
         ByteString primary,

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// The request keys that a transaction has read from its snapshot, including those that it has found absent. A set that outgrows its limits
-/// contains all keys, which can only cause more conflicts. One caller at a time.
+/// The request keys that a transaction has read from its snapshot, including those that it has found absent. A set that
+/// outgrows its limits contains all keys, which can only cause more conflicts. One caller at a time.
 /// </summary>
 internal sealed class ReadSet(int maxKeys)
 {
@@ -41,7 +41,9 @@ internal sealed class ReadSet(int maxKeys)
     }
 }
 
-/// <summary>The keys of a scan: all of its range, unless it has stopped early. A scan that runs may still return any of them.</summary>
+/// <summary>
+/// The keys of a scan: all of its range, unless it has stopped early. A scan that runs may still return any of them.
+/// </summary>
 internal sealed class ReadRange(ByteString start, ByteString end)
 {
     public ByteString Start { get; private set; } = start;

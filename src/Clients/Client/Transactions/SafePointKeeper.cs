@@ -7,8 +7,9 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transactions;
 
 /// <summary>
-/// Tells PD the oldest timestamp at which this client still reads, so that garbage collection keeps the versions that it needs. There is
-/// one barrier for the whole client, which expires if the client dies. Short transactions are never registered. Thread-safe.
+/// Tells PD the oldest timestamp at which this client still reads, so that garbage collection keeps the versions that
+/// it needs. There is one barrier for the whole client, which expires if the client dies. Short transactions are never
+/// registered. Thread-safe.
 /// </summary>
 internal sealed class SafePointKeeper
 {
@@ -21,7 +22,9 @@ internal sealed class SafePointKeeper
     private readonly OpenTimestamps _open;
     private readonly long _origin;
 
-    /// <summary>The id of the barrier. It also tells administrators which client holds garbage collection back.</summary>
+    /// <summary>
+    /// The id of the barrier. It also tells administrators which client holds garbage collection back.
+    /// </summary>
     private readonly string _id = string.Create(
         CultureInfo.InvariantCulture,
         $"client-{Environment.MachineName}-{Environment.ProcessId}-{Interlocked.Increment(ref _count)}-{Random.Shared.Next():x}"
@@ -60,8 +63,8 @@ internal sealed class SafePointKeeper
     public void Release(ulong timestamp) => _open.Release(timestamp);
 
     /// <summary>
-    /// Records a read of a snapshot. It keeps the snapshot open for some time, even if nothing else holds its timestamp. Recent snapshots
-    /// are ignored: most of them end before they would have to be registered.
+    /// Records a read of a snapshot. It keeps the snapshot open for some time, even if nothing else holds its
+    /// timestamp. Recent snapshots are ignored: most of them end before they would have to be registered.
     /// </summary>
     public void Read(ulong timestamp)
     {
@@ -72,8 +75,8 @@ internal sealed class SafePointKeeper
     }
 
     /// <summary>
-    /// Returns whether garbage collection may have passed a timestamp, even if it is held. A client that was suspended may have missed the
-    /// time to register, which only the machine's clock shows.
+    /// Returns whether garbage collection may have passed a timestamp, even if it is held. A client that was suspended
+    /// may have missed the time to register, which only the machine's clock shows.
     /// </summary>
     public bool MayBeCollected(ulong timestamp)
     {
@@ -146,7 +149,8 @@ internal sealed class SafePointKeeper
     /// <returns>False if there is no timestamp that PD has to know.</returns>
     private async Task<bool> RegisterOldestAsync()
     {
-        // If PD refuses a timestamp because it is too old, register the next one, even if the client still reads at the refused one.
+        // If PD refuses a timestamp because it is too old, register the next one, even if the client still reads at the
+        // refused one.
         for (
             var refused = 0ul;
             _open.Oldest(Now, after: refused) is { } oldest && AgeOf(oldest) >= Options.RegisterAfter;
@@ -184,7 +188,8 @@ internal sealed class SafePointKeeper
         }
         catch (Exception e) when (e is TikvException or OperationCanceledException)
         {
-            // PD is unavailable, so it does not advance the safe points, either. The next round tries again. Or the client is closing.
+            // PD is unavailable, so it does not advance the safe points, either. The next round tries again. Or the
+            // client is closing.
         }
 
         return true;

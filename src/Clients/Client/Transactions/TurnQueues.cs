@@ -17,7 +17,9 @@ internal sealed class TurnQueues<TKey>(ICallerQueue callers, TimeProvider time)
     }
 
     /// <summary>Waits for the caller's turn, in the order of arrival.</summary>
-    /// <returns>The caller's turn. Disposing of it lets the next caller run. Null if the turn did not come in time.</returns>
+    /// <returns>
+    /// The caller's turn. Disposing of it lets the next caller run. Null if the turn did not come in time.
+    /// </returns>
     public async Task<Turn?> EnterAsync(TKey key, TimeSpan timeout, CancellationToken cancellation)
     {
         var waiter = new TaskCompletionSource();

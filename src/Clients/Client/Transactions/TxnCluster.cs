@@ -35,8 +35,8 @@ internal sealed class TxnCluster
     public SafePointKeeper SafePoints { get; }
 
     /// <summary>
-    /// Queues the transactions that have lost a conflict over a key. They run one after the other, so each of them commits at its second
-    /// attempt. If they all ran at once, they would conflict again and again.
+    /// Queues the transactions that have lost a conflict over a key. They run one after the other, so each of them
+    /// commits at its second attempt. If they all ran at once, they would conflict again and again.
     /// </summary>
     public TurnQueues<ByteString> Conflicts { get; }
 
@@ -67,8 +67,12 @@ internal sealed class TxnCluster
 
     public Task<ulong> TimestampAsync(Call call) => _connection.Timestamps.GetAsync(1, call);
 
-    /// <summary>Checks a timestamp that the application has named. Asks PD unless the client has had a later one.</summary>
-    /// <exception cref="InvalidRequestException">PD has not reached the timestamp, so its snapshot could still change.</exception>
+    /// <summary>
+    /// Checks a timestamp that the application has named. Asks PD unless the client has had a later one.
+    /// </summary>
+    /// <exception cref="InvalidRequestException">
+    /// PD has not reached the timestamp, so its snapshot could still change.
+    /// </exception>
     public async ValueTask CheckIssuedAsync(ulong timestamp, Call call)
     {
         if (timestamp <= _connection.Timestamps.Highest)
@@ -87,14 +91,15 @@ internal sealed class TxnCluster
             .GcSafePoint;
 
     /// <summary>
-    /// Returns PD's approximate time, which is only good for computing ages. Asks PD only if the client has no timestamp yet.
+    /// Returns PD's approximate time, which is only good for computing ages. Asks PD only if the client has no
+    /// timestamp yet.
     /// </summary>
     public ValueTask<ulong> ApproximateNowAsync(Call call) =>
         _connection.Timestamps.Estimate is not 0 and var now ? new(now) : new(TimestampAsync(call));
 
     /// <summary>
-    /// Returns the TTL for a lock that should last for <paramref name="ttl"/> from now on. If the transaction is very old,
-    /// the TTL is limited.
+    /// Returns the TTL for a lock that should last for <paramref name="ttl"/> from now on. If the transaction is very
+    /// old, the TTL is limited.
     /// </summary>
     /// <returns>The TTL in milliseconds, counted from <paramref name="startTimestamp"/>.</returns>
     public ulong LockTtl(ulong startTimestamp, TimeSpan ttl)
@@ -147,7 +152,9 @@ internal sealed class TxnCluster
             }
         });
 
-    /// <summary>Waits for the background work to end and removes the client's GC barrier, while the connection is still open.</summary>
+    /// <summary>
+    /// Waits for the background work to end and removes the client's GC barrier, while the connection is still open.
+    /// </summary>
     public async Task CloseAsync()
     {
         _closing.Cancel();

@@ -9,12 +9,16 @@ internal sealed class BufferedKey(ByteString requestKey)
 {
     public ByteString RequestKey { get; } = requestKey;
 
-    /// <summary>The operation: Put, Insert, Del or CheckNotExists; Lock for a key that is locked and not written.</summary>
+    /// <summary>
+    /// The operation: Put, Insert, Del or CheckNotExists; Lock for a key that is locked and not written.
+    /// </summary>
     public Op Op { get; set; } = Op.Lock;
 
     public ByteString Value { get; set; } = ByteString.Empty;
 
-    /// <summary>True if the transaction has locked the key. The key then stays in the buffer even if its writes are undone.</summary>
+    /// <summary>
+    /// True if the transaction has locked the key. The key then stays in the buffer even if its writes are undone.
+    /// </summary>
     public bool IsLocked { get; set; }
 
     /// <summary>The key's lock at its store; null in an optimistic transaction.</summary>
@@ -38,8 +42,8 @@ internal sealed class BufferedKey(ByteString requestKey)
         };
 
     /// <summary>
-    /// Returns the mutation for the prewrite. A check becomes a lock with an assertion. Without a lock, another transaction could write the
-    /// key between the check and the commit.
+    /// Returns the mutation for the prewrite. A check becomes a lock with an assertion. Without a lock, another
+    /// transaction could write the key between the check and the commit.
     /// </summary>
     public Mutation ToMutation() =>
         Op == Op.CheckNotExists
@@ -88,15 +92,17 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     public IReadOnlyCollection<BufferedKey> Keys => _keys;
 
     /// <summary>
-    /// The key whose record decides about the whole transaction: the first one that was added. It remains the same even if that write is
-    /// undone, because the application may already know it. Null: no key was added.
+    /// The key whose record decides about the whole transaction: the first one that was added. It remains the same even
+    /// if that write is undone, because the application may already know it. Null: no key was added.
     /// </summary>
     public ByteString? Primary { get; private set; }
 
     public BufferedKey? Find(ByteString requestKey) =>
         _keys.TryGetValue(new BufferedKey(requestKey), out var own) ? own : null;
 
-    /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
+    /// <exception cref="TxnTooLargeException">
+    /// The transaction would be too large. The buffer has not changed.
+    /// </exception>
     public void Put(ByteString requestKey, ByteString value)
     {
         var own = AddForChange(requestKey, value.Length);
@@ -104,9 +110,13 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         own.Value = value;
     }
 
-    /// <summary>Writes a key that must not exist. If the transaction does not know whether the key exists, the commit checks it.</summary>
+    /// <summary>
+    /// Writes a key that must not exist. If the transaction does not know whether the key exists, the commit checks it.
+    /// </summary>
     /// <returns>False if the transaction knows that the key exists.</returns>
-    /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
+    /// <exception cref="TxnTooLargeException">
+    /// The transaction would be too large. The buffer has not changed.
+    /// </exception>
     public bool TryInsert(ByteString requestKey, ByteString value)
     {
         var known = Find(requestKey);
@@ -119,7 +129,9 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         return true;
     }
 
-    /// <exception cref="TxnTooLargeException">The transaction would be too large. The buffer has not changed.</exception>
+    /// <exception cref="TxnTooLargeException">
+    /// The transaction would be too large. The buffer has not changed.
+    /// </exception>
     public void Delete(ByteString requestKey)
     {
         var own = AddForChange(requestKey, 0);
@@ -127,7 +139,9 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
         own.Value = ByteString.Empty;
     }
 
-    /// <summary>Marks a key from <see cref="FindUnlocked"/> as locked. The commit makes sure that it has not changed.</summary>
+    /// <summary>
+    /// Marks a key from <see cref="FindUnlocked"/> as locked. The commit makes sure that it has not changed.
+    /// </summary>
     /// <param name="taken">Null in an optimistic transaction.</param>
     public void Lock(ByteString requestKey, TakenLock? taken)
     {
@@ -147,7 +161,9 @@ internal sealed class WriteBuffer(TikvClientOptions settings)
     }
 
     /// <param name="end">The exclusive end of the range; empty means no limit.</param>
-    /// <returns>The keys in the range whose values the transaction knows without asking a store, in key order.</returns>
+    /// <returns>
+    /// The keys in the range whose values the transaction knows without asking a store, in key order.
+    /// </returns>
     public List<OwnValue> Range(ByteString start, ByteString end)
     {
         if (_keys.Max is not { } last || ByteStringOrder.Instance.Compare(start, last.RequestKey) > 0)

@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// Runs callers and senders from the thread pool's global queue, which keeps their order. The continuations of an ordinary task have no
-/// such order: they go to the local queue of the thread that completes it.
+/// Runs callers and senders from the thread pool's global queue, which keeps their order. The continuations of an
+/// ordinary task have no such order: they go to the local queue of the thread that completes it.
 /// </summary>
 internal sealed class CallerQueue : ICallerQueue
 {
@@ -34,7 +34,8 @@ internal sealed class CallerQueue : ICallerQueue
 
     private void RunSender(Action send)
     {
-        // The last turns may still run on other threads. Without this wait, their requests would need a batch and a log entry of their own.
+        // The last turns may still run on other threads. Without this wait, their requests would need a batch and a log
+        // entry of their own.
         var begun = Volatile.Read(ref _begunTurns);
         var lastBegin = Volatile.Read(ref _lastBegin);
         while (Volatile.Read(ref _endedTurns) < begun && Stopwatch.GetElapsedTime(lastBegin) < _maxTurn)

@@ -32,8 +32,12 @@ internal sealed class ClientCertificates : IDisposable
             throw new InvalidRequestException(problem);
     }
 
-    /// <summary>Returns the options of one handshake. While the files can't be used, as during a renewal, the former ones apply.</summary>
-    /// <exception cref="AuthenticationException">The client's certificate has expired. A server would not say why it refuses.</exception>
+    /// <summary>
+    /// Returns the options of one handshake. While the files can't be used, as during a renewal, the former ones apply.
+    /// </summary>
+    /// <exception cref="AuthenticationException">
+    /// The client's certificate has expired. A server would not say why it refuses.
+    /// </exception>
     public SslClientAuthenticationOptions ForHandshake()
     {
         lock (_gate)
@@ -58,7 +62,9 @@ internal sealed class ClientCertificates : IDisposable
         }
     }
 
-    /// <summary>Frees the private key. Former ones are left to the garbage collector, because a handshake may still use them.</summary>
+    /// <summary>
+    /// Frees the private key. Former ones are left to the garbage collector, because a handshake may still use them.
+    /// </summary>
     public void Dispose() => _own?.TargetCertificate.Dispose();
 
     /// <returns>Why a file cannot be used; null if all can.</returns>

@@ -14,7 +14,8 @@ internal interface ISubscriber
 }
 
 /// <summary>
-/// The stream that a client's watches share to one store. It ends when it fails, or has been unused for a while. Thread-safe.
+/// The stream that a client's watches share to one store. It ends when it fails, or has been unused for a while.
+/// Thread-safe.
 /// </summary>
 internal sealed class FeedConnection
 {

@@ -6,7 +6,9 @@ using TiKvActors.Protocol.Routing;
 
 namespace TiKvActors.Client.Transport;
 
-/// <summary>An HTTP/2 connection to a port. The first call opens it. If it is lost, the next call opens it again. Thread-safe.</summary>
+/// <summary>
+/// An HTTP/2 connection to a port. The first call opens it. If it is lost, the next call opens it again. Thread-safe.
+/// </summary>
 internal sealed class GrpcConnection : IDisposable
 {
     private readonly string _address;
@@ -25,8 +27,9 @@ internal sealed class GrpcConnection : IDisposable
     public CallInvoker Invoker { get; }
 
     /// <summary>
-    /// Returns whether an exception of a stream means that the stream or its connection has ended. gRPC turns only some of these into an
-    /// <see cref="RpcException"/>: a write that meets the server's GOAWAY throws what the HTTP handler has thrown.
+    /// Returns whether an exception of a stream means that the stream or its connection has ended. gRPC turns only some
+    /// of these into an <see cref="RpcException"/>: a write that meets the server's GOAWAY throws what the HTTP handler
+    /// has thrown.
     /// </summary>
     public static bool IsEndOfStream(Exception e) =>
         e
@@ -37,7 +40,9 @@ internal sealed class GrpcConnection : IDisposable
                 or HttpRequestException;
 
     /// <summary>Sends a request as a unary call.</summary>
-    /// <exception cref="NodeUnreachableException">The connection failed or broke, or the server refuses the call.</exception>
+    /// <exception cref="NodeUnreachableException">
+    /// The connection failed or broke, or the server refuses the call.
+    /// </exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
     public async Task<IMessage> CallAsync(IMessage request, Delivery delivery, CallAttempt attempt)
     {
@@ -110,7 +115,9 @@ internal sealed class GrpcConnection : IDisposable
 
     public void Dispose() => Close("the client was closed");
 
-    /// <summary>Returns whether the status comes from the server, and not from the gRPC library because the connection was lost.</summary>
+    /// <summary>
+    /// Returns whether the status comes from the server, and not from the gRPC library because the connection was lost.
+    /// </summary>
     private static bool IsAnswer(RpcException e) =>
         e.Status.DebugException is null && e.StatusCode is not (StatusCode.Cancelled or StatusCode.DeadlineExceeded);
 

@@ -10,12 +10,14 @@ namespace TiKvActors.Client.Transport;
 internal sealed class GrpcConnector : IDisposable
 {
     /// <summary>
-    /// The initial HTTP/2 window of a stream. With a smaller one, large answers would have to wait for the window to grow.
+    /// The initial HTTP/2 window of a stream. With a smaller one, large answers would have to wait for the window to
+    /// grow.
     /// </summary>
     private const int StreamWindowBytes = 4 << 20;
 
     /// <summary>
-    /// A dead connection is detected after the sum of these two times. TiKV and PD reject clients that ping much more often.
+    /// A dead connection is detected after the sum of these two times. TiKV and PD reject clients that ping much more
+    /// often.
     /// </summary>
     private static readonly TimeSpan _keepAliveDelay = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan _keepAliveTimeout = TimeSpan.FromSeconds(3);
@@ -33,7 +35,9 @@ internal sealed class GrpcConnector : IDisposable
     private bool UsesTls => _options.Tls is not null;
 
     /// <param name="address">HOST:PORT. Nothing is sent before the first call.</param>
-    /// <param name="connected">Gets null before each attempt to connect, then the TCP connection, and then the TLS connection.</param>
+    /// <param name="connected">
+    /// Gets null before each attempt to connect, then the TCP connection, and then the TLS connection.
+    /// </param>
     public GrpcChannel Open(string address, Action<Stream?> connected) =>
         GrpcChannel.ForAddress(
             $"{(UsesTls ? "https" : "http")}://{_options.TranslateAddress?.Invoke(address) ?? address}",
@@ -48,7 +52,9 @@ internal sealed class GrpcConnector : IDisposable
 
     public void Dispose() => _certificates?.Dispose();
 
-    /// <summary>Opens a connection for an HTTP handler. The handler's own TLS would keep its first certificates for ever.</summary>
+    /// <summary>
+    /// Opens a connection for an HTTP handler. The handler's own TLS would keep its first certificates for ever.
+    /// </summary>
     /// <inheritdoc cref="Open" path="/param[@name='connected']"/>
     public async ValueTask<Stream> ConnectAsync(
         SocketsHttpConnectionContext context,
@@ -85,8 +91,8 @@ internal sealed class GrpcConnector : IDisposable
 
     private async Task<Stream> ConnectAsync(DnsEndPoint endpoint, CancellationToken cancellation)
     {
-        // Without lingering, closing the socket discards what it has not delivered. Otherwise the operating system would go on sending the
-        // requests of an abandoned connection, and a put could arrive after later ones.
+        // Without lingering, closing the socket discards what it has not delivered. Otherwise the operating system
+        // would go on sending the requests of an abandoned connection, and a put could arrive after later ones.
         var socket = new Socket(SocketType.Stream, ProtocolType.Tcp)
         {
             NoDelay = true,

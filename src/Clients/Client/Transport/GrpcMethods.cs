@@ -42,7 +42,8 @@ internal static class GrpcMethods
         );
 
     /// <summary>
-    /// gRPC's own health service. The content of the messages does not matter: any answer shows that the server is running.
+    /// gRPC's own health service. The content of the messages does not matter: any answer shows that the server is
+    /// running.
     /// </summary>
     public static Method<byte[], byte[]> Health { get; } =
         new(

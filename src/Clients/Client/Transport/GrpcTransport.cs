@@ -8,8 +8,8 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// Sends requests by gRPC. Each store has a separate connection for each kind of request, so that gets wait neither for writes nor for
-/// scans. A PD endpoint has a single connection.
+/// Sends requests by gRPC. Each store has a separate connection for each kind of request, so that gets wait neither for
+/// writes nor for scans. A PD endpoint has a single connection.
 /// </summary>
 internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
 {
@@ -139,7 +139,8 @@ internal sealed class GrpcTransport(TikvClientOptions options) : ITransport
                     or ScanLockRequest
                     or MvccGetByStartTsRequest
                     or Protocol.IBulkRequest => _scans,
-                    // A lock request stays unanswered until the lock is free. The commit that frees the lock must not wait behind it.
+                    // A lock request stays unanswered until the lock is free. The commit that frees the lock must not
+                    // wait behind it.
                     PessimisticLockRequest => _locks,
                     _ => _writes,
                 }

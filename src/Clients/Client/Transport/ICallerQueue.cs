@@ -3,9 +3,9 @@ namespace TiKvActors.Client.Transport;
 /// <summary>
 /// Delays the sending of a batch until the callers that have just been answered have resumed. Thread-safe.
 /// <para>
-/// One response often answers many callers, and each of them makes its next request at once. The first of these requests schedules the
-/// sending of a batch. This queue runs the other callers first, so their requests join that batch. A single write costs a store nearly as
-/// much as a whole batch.
+/// One response often answers many callers, and each of them makes its next request at once. The first of these
+/// requests schedules the sending of a batch. This queue runs the other callers first, so their requests join that
+/// batch. A single write costs a store nearly as much as a whole batch.
 /// </para>
 /// </summary>
 internal interface ICallerQueue

@@ -12,13 +12,17 @@ internal interface ITransport : IStoreTransport, IAsyncDisposable
     /// <summary>The streams of watches.</summary>
     FeedConnections Feeds { get; }
 
-    /// <summary>Whether the client must keep track of PD's members, because it may outlive all of its endpoints.</summary>
+    /// <summary>
+    /// Whether the client must keep track of PD's members, because it may outlive all of its endpoints.
+    /// </summary>
     bool DiscoversPd => false;
 
     /// <summary>Sends a request to PD, or an administrative request to the node itself.</summary>
     /// <param name="address">HOST:PORT of a node's PD port.</param>
     /// <param name="delivery">Shows, after an exception, whether the node may have received the request.</param>
-    /// <exception cref="NodeUnreachableException">The connection failed or broke, or the node refuses the call.</exception>
+    /// <exception cref="NodeUnreachableException">
+    /// The connection failed or broke, or the node refuses the call.
+    /// </exception>
     /// <exception cref="OperationCanceledException">The attempt ended first.</exception>
     Task<IMessage> AskAsync(string address, IMessage request, Delivery delivery, CallAttempt attempt);
 }

@@ -1,6 +1,8 @@
 namespace TiKvActors.Client.Transport;
 
-/// <summary>Limits the number of requests to one node that are queued or unanswered, on all of its connections. Thread-safe.</summary>
+/// <summary>
+/// Limits the number of requests to one node that are queued or unanswered, on all of its connections. Thread-safe.
+/// </summary>
 internal sealed class PendingLimit(int limit)
 {
     private int _pending;

@@ -1,6 +1,8 @@
 namespace TiKvActors.Client.Transport;
 
-/// <summary>A result whose caller resumes through an <see cref="ICallerQueue"/>. Only the first outcome counts. Thread-safe.</summary>
+/// <summary>
+/// A result whose caller resumes through an <see cref="ICallerQueue"/>. Only the first outcome counts. Thread-safe.
+/// </summary>
 internal abstract class QueuedResult<T>(ICallerQueue callers)
 {
     private readonly TaskCompletionSource<T> _source = new();

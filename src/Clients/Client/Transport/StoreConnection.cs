@@ -10,16 +10,18 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// A connection to one store for one kind of requests, with a <c>BatchCommands</c> stream. Requests that arrive while a batch is being
-/// written are sent together in the next batch. When the stream ends, all unanswered requests fail at once, and the next request opens a
-/// new stream. Thread-safe.
+/// A connection to one store for one kind of requests, with a <c>BatchCommands</c> stream. Requests that arrive while a
+/// batch is being written are sent together in the next batch. When the stream ends, all unanswered requests fail at
+/// once, and the next request opens a new stream. Thread-safe.
 /// </summary>
 internal sealed class StoreConnection : IAsyncDisposable
 {
     /// <summary>The number of batches among which a pipelined connection spreads the requests in progress.</summary>
     private const int PipelinedBatches = 3;
 
-    /// <summary>A pipelined connection doesn't split fewer requests than this: another batch would cost more than it saves.</summary>
+    /// <summary>
+    /// A pipelined connection doesn't split fewer requests than this: another batch would cost more than it saves.
+    /// </summary>
     private const int MinPipelinedBatch = 16;
 
     private readonly GrpcConnector _connector;
@@ -46,8 +48,8 @@ internal sealed class StoreConnection : IAsyncDisposable
     private int _isWatched;
 
     /// <param name="isPipelined">
-    /// Whether to send several smaller batches, so that the store works on one while the client fills the next. This suits point reads.
-    /// Writes are faster in large batches, because the writes of a batch share a log entry.
+    /// Whether to send several smaller batches, so that the store works on one while the client fills the next. This
+    /// suits point reads. Writes are faster in large batches, because the writes of a batch share a log entry.
     /// </param>
     public StoreConnection(
         GrpcConnector connector,
@@ -86,7 +88,8 @@ internal sealed class StoreConnection : IAsyncDisposable
         );
 
     /// <summary>
-    /// Sends a request in a batch. If the request fills the batch, the calling thread starts to write it, without blocking.
+    /// Sends a request in a batch. If the request fills the batch, the calling thread starts to write it, without
+    /// blocking.
     /// </summary>
     public void Send(StreamedRequest request)
     {
@@ -125,7 +128,9 @@ internal sealed class StoreConnection : IAsyncDisposable
             _unanswered.TryRemove(request.Id, out _);
     }
 
-    /// <summary>Must be called once for each request that was passed to <see cref="Send"/>, whatever its outcome.</summary>
+    /// <summary>
+    /// Must be called once for each request that was passed to <see cref="Send"/>, whatever its outcome.
+    /// </summary>
     public void OnCallerResuming() => Interlocked.Decrement(ref _inProgress);
 
     public async ValueTask DisposeAsync()
@@ -161,7 +166,8 @@ internal sealed class StoreConnection : IAsyncDisposable
             receiving = ReceiveAsync(call.ResponseStream, end);
             try
             {
-                // Write an empty batch first. That completes once there is a connection; until then, no request has been sent.
+                // Write an empty batch first. That completes once there is a connection; until then, no request has
+                // been sent.
                 await call.RequestStream.WriteAsync(new BatchCommandsRequest()).ConfigureAwait(false);
                 isConnected = true;
                 while (await _waiting.Reader.WaitToReadAsync(end.Token).ConfigureAwait(false))
@@ -199,7 +205,8 @@ internal sealed class StoreConnection : IAsyncDisposable
     }
 
     /// <summary>
-    /// Lets the callers that have just been answered add their next requests. Completes earlier if one of them fills the batch.
+    /// Lets the callers that have just been answered add their next requests. Completes earlier if one of them fills
+    /// the batch.
     /// </summary>
     private Task GatherAsync()
     {

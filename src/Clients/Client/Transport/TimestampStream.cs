@@ -5,7 +5,8 @@ using TiKvActors.Protocol.Routing;
 namespace TiKvActors.Client.Transport;
 
 /// <summary>
-/// The <c>Tso</c> stream to one PD endpoint, with one request in progress at a time. After a failure, the next request opens a new stream.
+/// The <c>Tso</c> stream to one PD endpoint, with one request in progress at a time. After a failure, the next request
+/// opens a new stream.
 /// </summary>
 internal sealed class TimestampStream(GrpcConnection connection)
 {

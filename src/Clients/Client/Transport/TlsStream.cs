@@ -13,7 +13,9 @@ internal sealed class TlsStream : SslStream
     private TlsStream(Stream inner)
         : base(inner) { }
 
-    /// <summary>Whether the server has sent data. One that refuses the client's certificate closes the connection before that.</summary>
+    /// <summary>
+    /// Whether the server has sent data. One that refuses the client's certificate closes the connection before that.
+    /// </summary>
     public bool HasReceived => _hasReceived;
 
     /// <summary>Makes the handshake. If that fails, it closes <paramref name="inner"/>.</summary>

@@ -1,8 +1,8 @@
 namespace TiKvActors.Client.Watches;
 
 /// <summary>
-/// Wakes a caller when transactional keys may have changed since its last wait. The first wait starts a watch. As long as that doesn't
-/// work, as with TiKV, the caller polls instead. One caller at a time.
+/// Wakes a caller when transactional keys may have changed since its last wait. The first wait starts a watch. As long
+/// as that doesn't work, as with TiKV, the caller polls instead. One caller at a time.
 /// </summary>
 internal sealed class ChangeSignal(ITikvClient client, WatchRange range, TimeProvider time) : IDisposable
 {
@@ -14,7 +14,9 @@ internal sealed class ChangeSignal(ITikvClient client, WatchRange range, TimePro
     private Task? _watch;
     private long _wokeAt = time.GetTimestamp();
 
-    /// <param name="shortest">The shortest time since the caller last woke. So it is never busier than if it polled.</param>
+    /// <param name="shortest">
+    /// The shortest time since the caller last woke. So it is never busier than if it polled.
+    /// </param>
     /// <param name="longest">The longest wait, unless it is shorter than that. May be infinite.</param>
     public async Task WaitAsync(TimeSpan shortest, TimeSpan longest, CancellationToken cancellation)
     {

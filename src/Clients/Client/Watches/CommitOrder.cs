@@ -4,8 +4,9 @@ using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
 namespace TiKvActors.Client.Watches;
 
 /// <summary>
-/// Sorts the rows of an ordered watch, and drops duplicates. If they don't fit into its memory, it drops the newest ones and sets a
-/// ceiling. The watch delivers everything up to the ceiling, and then reads the rest again in another pass.
+/// Sorts the rows of an ordered watch, and drops duplicates. If they don't fit into its memory, it drops the newest
+/// ones and sets a ceiling. The watch delivers everything up to the ceiling, and then reads the rest again in another
+/// pass.
 /// </summary>
 internal sealed class CommitOrder(long maxBytes)
 {
@@ -38,7 +39,9 @@ internal sealed class CommitOrder(long maxBytes)
     }
 
     /// <summary>Removes the oldest transaction, if it was committed at or below a timestamp.</summary>
-    /// <returns>Its rows, and the place after them. That has a key if the rest of the transaction is above the ceiling.</returns>
+    /// <returns>
+    /// Its rows, and the place after them. That has a key if the rest of the transaction is above the ceiling.
+    /// </returns>
     public (List<Row> Rows, Position End)? TakeTransaction(ulong resolvedTs)
     {
         if (_rows.Count == 0 || First.CommitTs > resolvedTs)
@@ -50,7 +53,9 @@ internal sealed class CommitOrder(long maxBytes)
         return (rows, Ceiling is { } ceiling && end.IsAfter(ceiling) ? ceiling : end);
     }
 
-    /// <summary>Lifts the ceiling. In a long backlog, it guesses the next one, so that the stores don't send all the rest again.</summary>
+    /// <summary>
+    /// Lifts the ceiling. In a long backlog, it guesses the next one, so that the stores don't send all the rest again.
+    /// </summary>
     public void BeginNextPass(ulong resolvedTs)
     {
         var reached = Ceiling!.Value.CommitTs;

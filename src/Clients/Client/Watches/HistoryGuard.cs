@@ -25,10 +25,14 @@ internal sealed class HistoryGuard(
     public static ulong EndOf(WatchUpdate update) =>
         update.Changes.Select(change => change.CommitTimestamp).Append(update.Cursor?.Timestamp ?? 0).Max();
 
-    /// <summary>Notes that a subscription has begun. Its store may have another history than the last one had.</summary>
+    /// <summary>
+    /// Notes that a subscription has begun. Its store may have another history than the last one had.
+    /// </summary>
     public void NoteSubscription() => _known = null;
 
-    /// <summary>Checks that events up to a timestamp continue what was delivered. Waits for PD without a limit.</summary>
+    /// <summary>
+    /// Checks that events up to a timestamp continue what was delivered. Waits for PD without a limit.
+    /// </summary>
     /// <exception cref="HistoryLostException">They don't.</exception>
     public async Task AdmitAsync(ulong timestamp, CancellationToken cancellation)
     {

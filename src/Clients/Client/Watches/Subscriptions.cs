@@ -10,8 +10,8 @@ using Action = System.Action;
 namespace TiKvActors.Client.Watches;
 
 /// <summary>
-/// Keeps the spans of a <see cref="WatchState"/> subscribed, for one of its passes. Other threads only queue steps, which run when the
-/// watcher asks for more. So a slow watcher acknowledges nothing, and the stores stop sending to it.
+/// Keeps the spans of a <see cref="WatchState"/> subscribed, for one of its passes. Other threads only queue steps,
+/// which run when the watcher asks for more. So a slow watcher acknowledges nothing, and the stores stop sending to it.
 /// </summary>
 internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter router, WatchState state) : IDisposable
 {
@@ -86,7 +86,9 @@ internal sealed class Subscriptions(ClusterConnection cluster, RegionRouter rout
         }
     }
 
-    /// <summary>Asks for a read index, which finds the leader and corrects the region cache as any request does.</summary>
+    /// <summary>
+    /// Asks for a read index, which finds the leader and corrects the region cache as any request does.
+    /// </summary>
     private async Task<(CachedRegion Region, string Address, ulong ReadIndex)> AskLeaderAsync(WatchSpan span)
     {
         var timeout = 2 * cluster.Environment.Options.AttemptTimeout;

@@ -3,7 +3,9 @@ using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Client.Watches;
 
-/// <summary>A part of a watch's range, in request keys, which has one subscription at a time. Its progress outlasts the regions.</summary>
+/// <summary>
+/// A part of a watch's range, in request keys, which has one subscription at a time. Its progress outlasts the regions.
+/// </summary>
 internal sealed class WatchSpan(ByteString start, ByteString end)
 {
     public ByteString Start => start;
@@ -78,7 +80,9 @@ internal sealed class WatchSpans
         _idle.Enqueue(span);
     }
 
-    /// <summary>Cuts a span at the end of its region, or lets it take over the following spans there that have no subscription.</summary>
+    /// <summary>
+    /// Cuts a span at the end of its region, or lets it take over the following spans there that have no subscription.
+    /// </summary>
     public void Fit(WatchSpan span, ByteString regionEnd)
     {
         if (RegionKeys.CompareEnds(span.End.Span, regionEnd.Span) > 0)

@@ -7,8 +7,9 @@ using Row = TiKvActors.Protocol.Cdcpb.Event.Types.Row;
 namespace TiKvActors.Client.Watches;
 
 /// <summary>
-/// Turns the events of many subscriptions into the updates of one watch (docs/internals/feeds.md). The caller subscribes for the idle
-/// <see cref="Spans"/>, passes their events on, and takes the updates. Deterministic; does no I/O; not thread-safe.
+/// Turns the events of many subscriptions into the updates of one watch (docs/internals/feeds.md). The caller
+/// subscribes for the idle <see cref="Spans"/>, passes their events on, and takes the updates. Deterministic; does no
+/// I/O; not thread-safe.
 /// </summary>
 internal sealed class WatchState
 {
@@ -51,8 +52,9 @@ internal sealed class WatchState
     public long Accepted { get; private set; }
 
     /// <summary>
-    /// True if the caller has to get a timestamp from PD, and call <see cref="Begin"/> before it passes on further events. A watch without
-    /// a cursor subscribes first: then all commits above that timestamp come as live events, and no store has to scan for them.
+    /// True if the caller has to get a timestamp from PD, and call <see cref="Begin"/> before it passes on further
+    /// events. A watch without a cursor subscribes first: then all commits above that timestamp come as live events,
+    /// and no store has to scan for them.
     /// </summary>
     public bool NeedsTimestamp => !_hasBegun && !_options.Raw && IsLive;
 
@@ -68,7 +70,8 @@ internal sealed class WatchState
     }
 
     /// <summary>
-    /// Fits a span to the region of its first key, and returns the request for it, without the ids of request and window.
+    /// Fits a span to the region of its first key, and returns the request for it, without the ids of request and
+    /// window.
     /// </summary>
     /// <param name="readIndex">A read index of the region. With it, raw values never go back to older ones.</param>
     public ChangeDataRequest Subscribe(WatchSpan span, Region region, ulong readIndex)
@@ -157,7 +160,9 @@ internal sealed class WatchState
         return updates;
     }
 
-    /// <summary>Returns what the watch waits for, if it has made no progress since the last call; otherwise null.</summary>
+    /// <summary>
+    /// Returns what the watch waits for, if it has made no progress since the last call; otherwise null.
+    /// </summary>
     public WatchUpdate? CheckProgress()
     {
         var isWaiting = !_hasProgressed && (!_options.Raw || _owesMark);

@@ -7,8 +7,9 @@ using TiKvActors.Protocol.Pdpb;
 namespace TiKvActors.Hosting.Grpc.Guards;
 
 /// <summary>
-/// <c>/user/tikv/access</c>: keeps the node's policy up to date. The node that makes a change sends it here, and the keeper also asks PD
-/// regularly. It never goes back to an older policy. If PD has lost its state, the keeper gives the policy back to it.
+/// <c>/user/tikv/access</c>: keeps the node's policy up to date. The node that makes a change sends it here, and the
+/// keeper also asks PD regularly. It never goes back to an older policy. If PD has lost its state, the keeper gives the
+/// policy back to it.
 /// </summary>
 internal sealed class AccessKeeper(NodeAccess access) : UntypedActor, IWithTimers
 {

@@ -12,13 +12,15 @@ using Kind = TiKvActors.Protocol.NodeEvent.Types.Kind;
 namespace TiKvActors.Hosting.Grpc.Guards;
 
 /// <summary>
-/// Records administrative changes and refusals: in the node's events, in its log, and as JSON lines in the folder <c>audit</c>. Each of the
-/// two kinds has files of its own, so a flood of refusals pushes out no change. Thread-safe.
+/// Records administrative changes and refusals: in the node's events, in its log, and as JSON lines in the folder
+/// <c>audit</c>. Each of the two kinds has files of its own, so a flood of refusals pushes out no change. Thread-safe.
 /// </summary>
 /// <param name="directory">The node's data directory; empty if it has none.</param>
 internal sealed partial class AuditLog(Func<ActorSystem> system, string directory, FileWrites files, TimeProvider time)
 {
-    /// <summary>Above the largest body that PD's pages accept, so that no padding pushes a parameter out of its record.</summary>
+    /// <summary>
+    /// Above the largest body that PD's pages accept, so that no padding pushes a parameter out of its record.
+    /// </summary>
     private const int MaxRequestLength = 5 << 20;
 
     private const int MaxRefusalsPerSecond = 10;
@@ -70,7 +72,9 @@ internal sealed partial class AuditLog(Func<ActorSystem> system, string director
         );
     }
 
-    /// <summary>Records some refusals of each caller in a second. The next record says how many were left out.</summary>
+    /// <summary>
+    /// Records some refusals of each caller in a second. The next record says how many were left out.
+    /// </summary>
     public void RecordRefusal(Caller caller, string action, string denial)
     {
         int leftOut;

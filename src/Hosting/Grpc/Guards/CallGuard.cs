@@ -6,7 +6,9 @@ using TiKvActors.Regions.Access;
 
 namespace TiKvActors.Hosting.Grpc.Guards;
 
-/// <summary>Checks every gRPC call before its handler runs, and records those that change the cluster. Thread-safe.</summary>
+/// <summary>
+/// Checks every gRPC call before its handler runs, and records those that change the cluster. Thread-safe.
+/// </summary>
 internal sealed class CallGuard(NodeAccess access)
 {
     private const string Done = "done";
@@ -53,7 +55,9 @@ internal sealed class CallGuard(NodeAccess access)
             }
         };
 
-    /// <summary>Checks a stream. <see cref="StreamPermit.Of"/> then returns its permit, which the caller disposes.</summary>
+    /// <summary>
+    /// Checks a stream. <see cref="StreamPermit.Of"/> then returns its permit, which the caller disposes.
+    /// </summary>
     /// <exception cref="RpcException">The caller may not open the stream.</exception>
     public async Task<StreamPermit> AdmitAsync(ServerCallContext call)
     {

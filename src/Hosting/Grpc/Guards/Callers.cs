@@ -6,7 +6,9 @@ using TiKvActors.Regions.Access;
 
 namespace TiKvActors.Hosting.Grpc.Guards;
 
-/// <summary>Finds out who is calling. The TLS handshake leaves the <see cref="Caller"/> among the features of its connection.</summary>
+/// <summary>
+/// Finds out who is calling. The TLS handshake leaves the <see cref="Caller"/> among the features of its connection.
+/// </summary>
 internal static class Callers
 {
     private const string CommonNameOid = "2.5.4.3";
@@ -22,7 +24,9 @@ internal static class Callers
             http.Connection.RemoteIpAddress
         );
 
-    /// <summary>Returns the owner of a trusted certificate. It has a name only if the subject has exactly one common name.</summary>
+    /// <summary>
+    /// Returns the owner of a trusted certificate. It has a name only if the subject has exactly one common name.
+    /// </summary>
     /// <param name="isOfNode">Whether the actor protocol would accept the certificate.</param>
     public static Caller Of(X509Certificate2 certificate, bool isOfNode, EndPoint? from)
     {

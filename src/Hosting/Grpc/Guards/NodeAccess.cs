@@ -13,8 +13,8 @@ using Status = Grpc.Core.Status;
 namespace TiKvActors.Hosting.Grpc.Guards;
 
 /// <summary>
-/// The access control of a node: the rules in force, the open streams that rely on them, and the audit log. All ports of the node share it,
-/// and it outlives restarts of the actor system. Thread-safe.
+/// The access control of a node: the rules in force, the open streams that rely on them, and the audit log. All ports
+/// of the node share it, and it outlives restarts of the actor system. Thread-safe.
 /// </summary>
 internal sealed class NodeAccess : IAsyncDisposable
 {
@@ -73,7 +73,9 @@ internal sealed class NodeAccess : IAsyncDisposable
 
     internal AuditLog Audit { get; }
 
-    /// <summary>The rules in force. Call <see cref="WaitForRulesAsync"/> first: until the node knows a policy, they allow all.</summary>
+    /// <summary>
+    /// The rules in force. Call <see cref="WaitForRulesAsync"/> first: until the node knows a policy, they allow all.
+    /// </summary>
     internal AccessRules Rules => _rules;
 
     /// <summary>What is wrong with the node's access control or its audit log.</summary>
@@ -98,7 +100,9 @@ internal sealed class NodeAccess : IAsyncDisposable
     /// <summary>Returns whether the sender of a request may do everything.</summary>
     public bool IsAdmin(HttpContext http) => Rules.Allow(Callers.Of(http), Level.Admin);
 
-    /// <summary>Returns the name of the user who has sent a request; null for a node's certificate, and without TLS.</summary>
+    /// <summary>
+    /// Returns the name of the user who has sent a request; null for a node's certificate, and without TLS.
+    /// </summary>
     public static string? UserOf(HttpContext http) =>
         Callers.Of(http) is { Kind: CallerKind.User } user ? user.Name : null;
 
@@ -111,7 +115,9 @@ internal sealed class NodeAccess : IAsyncDisposable
     /// <summary>Finishes the writes to the audit log.</summary>
     public ValueTask DisposeAsync() => new(_files.CloseAsync());
 
-    /// <summary>Puts a policy in force, and ends the streams that it no longer allows. Only one thread may call this at a time.</summary>
+    /// <summary>
+    /// Puts a policy in force, and ends the streams that it no longer allows. Only one thread may call this at a time.
+    /// </summary>
     internal void Learn(AccessPolicy policy)
     {
         if (_known.Task.IsCompleted && policy.Equals(Rules.Policy))
@@ -142,7 +148,9 @@ internal sealed class NodeAccess : IAsyncDisposable
             stream.EndIfOfUser(new Status(StatusCode.Unavailable, Stale));
     }
 
-    /// <summary>Saves the policy in force, and its age. Call it from the thread that calls <see cref="Learn"/>.</summary>
+    /// <summary>
+    /// Saves the policy in force, and its age. Call it from the thread that calls <see cref="Learn"/>.
+    /// </summary>
     /// <returns>The version that the node would go by after a restart.</returns>
     internal async Task<ulong> SaveAsync()
     {
@@ -170,7 +178,9 @@ internal sealed class NodeAccess : IAsyncDisposable
     internal void LearnSizes(IReadOnlyDictionary<uint, ulong> sizes) => _store.Sizes = sizes;
 
     /// <summary>Waits until the node knows a policy, if the caller's rights depend on it.</summary>
-    /// <exception cref="RpcException">UNAVAILABLE: the node has no policy or a stale one, and PD does not answer.</exception>
+    /// <exception cref="RpcException">
+    /// UNAVAILABLE: the node has no policy or a stale one, and PD does not answer.
+    /// </exception>
     internal async ValueTask WaitForRulesAsync(Caller caller)
     {
         if (caller.Kind != CallerKind.User || (_known.Task.IsCompleted && !IsStale))
@@ -232,7 +242,9 @@ internal sealed class NodeAccess : IAsyncDisposable
 
     internal void Forget(StreamPermit permit) => _streams.TryRemove(permit, out _);
 
-    /// <summary>Warns once of a client's certificate that expires soon, or that gives a user more than the grants do.</summary>
+    /// <summary>
+    /// Warns once of a client's certificate that expires soon, or that gives a user more than the grants do.
+    /// </summary>
     internal void NoteCertificate(Caller caller, X509Certificate2 certificate)
     {
         if (caller.Kind == CallerKind.Node)

@@ -9,7 +9,9 @@ internal sealed class PageGuard(NodeAccess access)
 {
     private const int MaxRefusedActionLength = 200;
 
-    /// <summary>Answers with 403 if the caller lacks the grant for a page, and passes the request on otherwise.</summary>
+    /// <summary>
+    /// Answers with 403 if the caller lacks the grant for a page, and passes the request on otherwise.
+    /// </summary>
     public async Task CheckAsync(HttpContext http, RequestDelegate next)
     {
         var caller = Callers.Of(http);
@@ -32,7 +34,9 @@ internal sealed class PageGuard(NodeAccess access)
         ).ConfigureAwait(false);
     }
 
-    /// <summary>Passes a request on, and records it if it asks for a change. Its URL and body must have no values of keys.</summary>
+    /// <summary>
+    /// Passes a request on, and records it if it asks for a change. Its URL and body must have no values of keys.
+    /// </summary>
     internal async Task RecordAsync(HttpContext http, RequestDelegate next)
     {
         if (!PageRules.IsChange(http.Request.Method))

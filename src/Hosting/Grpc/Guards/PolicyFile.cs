@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Serialization;
 namespace TiKvActors.Hosting.Grpc.Guards;
 
 /// <summary>
-/// The file <c>access</c> in a data directory: a CRC-32, and the last <see cref="AccessPolicy"/>. With it, a node that starts while PD is
-/// away can serve users.
+/// The file <c>access</c> in a data directory: a CRC-32, and the last <see cref="AccessPolicy"/>. With it, a node that
+/// starts while PD is away can serve users.
 /// </summary>
 internal sealed class PolicyFile(string directory)
 {
@@ -16,14 +16,18 @@ internal sealed class PolicyFile(string directory)
 
     public string Path { get; } = System.IO.Path.Combine(directory, "access");
 
-    /// <summary>When PD last confirmed the policy, in UTC. It is kept as the file's time, so a restart doesn't renew old grants.</summary>
+    /// <summary>
+    /// When PD last confirmed the policy, in UTC. It is kept as the file's time, so a restart doesn't renew old grants.
+    /// </summary>
     public DateTime ConfirmedAt
     {
         get => File.GetLastWriteTimeUtc(Path);
         set => File.SetLastWriteTimeUtc(Path, value);
     }
 
-    /// <returns>Null if the file is missing, unreadable or damaged. The node then refuses users until PD answers.</returns>
+    /// <returns>
+    /// Null if the file is missing, unreadable or damaged. The node then refuses users until PD answers.
+    /// </returns>
     public AccessPolicy? Read()
     {
         try

@@ -3,7 +3,9 @@ using TiKvActors.Regions.Access;
 
 namespace TiKvActors.Hosting.Grpc.Guards;
 
-/// <summary>The grants on which an open stream relies. The stream ends when its caller loses one of them. Thread-safe.</summary>
+/// <summary>
+/// The grants on which an open stream relies. The stream ends when its caller loses one of them. Thread-safe.
+/// </summary>
 internal sealed class StreamPermit(NodeAccess access, Caller caller, string method) : IDisposable
 {
     private readonly HashSet<Need> _needs = [];

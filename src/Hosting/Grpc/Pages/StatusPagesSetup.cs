@@ -4,8 +4,8 @@ using Microsoft.AspNetCore.Routing;
 namespace TiKvActors.Hosting.Grpc.Pages;
 
 /// <summary>
-/// Pages that the program adds to the stores' status port, such as <c>/metrics</c>. An application that embeds a node exports the meter
-/// <c>TiKvActors</c> together with its own metrics instead.
+/// Pages that the program adds to the stores' status port, such as <c>/metrics</c>. An application that embeds a node
+/// exports the meter <c>TiKvActors</c> together with its own metrics instead.
 /// </summary>
 internal sealed class StatusPagesSetup(Action<IEndpointRouteBuilder> map) : Setup
 {

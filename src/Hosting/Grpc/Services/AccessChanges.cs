@@ -7,7 +7,9 @@ using TiKvActors.Regions.Access;
 
 namespace TiKvActors.Hosting.Grpc.Services;
 
-/// <summary>Has PD change the access policy, and brings the new one to all nodes before the call returns. Thread-safe.</summary>
+/// <summary>
+/// Has PD change the access policy, and brings the new one to all nodes before the call returns. Thread-safe.
+/// </summary>
 internal sealed class AccessChanges(NodeActors actors)
 {
     /// <summary>How long the call waits for a node. A slower one gets the policy from PD.</summary>
@@ -38,7 +40,9 @@ internal sealed class AccessChanges(NodeActors actors)
         };
     }
 
-    /// <summary>Includes the stores that are no members at the moment, because a store that is cut off still serves.</summary>
+    /// <summary>
+    /// Includes the stores that are no members at the moment, because a store that is cut off still serves.
+    /// </summary>
     private IEnumerable<string> Nodes() =>
         (
             actors.Node.Membership is null

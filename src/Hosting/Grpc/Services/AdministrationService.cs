@@ -6,7 +6,8 @@ using TiKvActors.Regions.Monitoring.Heat;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>
-/// Serves <c>tikvactors.Administration</c> on every node. administration.proto says which part of the cluster answers each call.
+/// Serves <c>tikvactors.Administration</c> on every node. administration.proto says which part of the cluster answers
+/// each call.
 /// </summary>
 internal sealed class AdministrationService(NodeActors actors) : Administration.AdministrationBase
 {

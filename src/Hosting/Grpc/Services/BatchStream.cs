@@ -8,14 +8,15 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>
-/// One stream of <c>BatchCommands</c>, with the actor to which the gateway sends its answers. One thread submits requests, and one takes
-/// answers. The actor lives until all submitted requests are answered, even if the client has left. It also stops when the gateway stops,
-/// because the remaining requests will never be answered.
+/// One stream of <c>BatchCommands</c>, with the actor to which the gateway sends its answers. One thread submits
+/// requests, and one takes answers. The actor lives until all submitted requests are answered, even if the client has
+/// left. It also stops when the gateway stops, because the remaining requests will never be answered.
 /// </summary>
 internal sealed class BatchStream
 {
     /// <summary>
-    /// The limit of requests that are unanswered, or whose answers the client has not taken. A client that sends more has to wait.
+    /// The limit of requests that are unanswered, or whose answers the client has not taken. A client that sends more
+    /// has to wait.
     /// </summary>
     private const int MaxOpen = 4096;
 
@@ -33,7 +34,9 @@ internal sealed class BatchStream
     private int _open;
     private int _unanswered;
 
-    /// <param name="memory">The account of the answers. The caller disposes it, which releases those that were never taken.</param>
+    /// <param name="memory">
+    /// The account of the answers. The caller disposes it, which releases those that were never taken.
+    /// </param>
     /// <exception cref="RpcException">UNAVAILABLE: the actor system is stopping.</exception>
     public BatchStream(ActorSystem system, IActorRef kv, MemoryAccount memory)
     {
@@ -69,12 +72,17 @@ internal sealed class BatchStream
     }
 
     /// <summary>
-    /// Tells the stream that no more requests follow. Answers that arrive after the client has stopped taking them are dropped.
+    /// Tells the stream that no more requests follow. Answers that arrive after the client has stopped taking them are
+    /// dropped.
     /// </summary>
     public void End() => _actor.Tell(Ended.Instance);
 
-    /// <summary>Sends the answers one after the other. Completes when the stream has ended and all requests are answered.</summary>
-    /// <exception cref="RpcException">UNAVAILABLE: the gateway has stopped. Clients then open another stream.</exception>
+    /// <summary>
+    /// Sends the answers one after the other. Completes when the stream has ended and all requests are answered.
+    /// </summary>
+    /// <exception cref="RpcException">
+    /// UNAVAILABLE: the gateway has stopped. Clients then open another stream.
+    /// </exception>
     public async Task TakeAllAsync(Func<BatchCommandsResponse, Task> send, CancellationToken cancellation)
     {
         await foreach (var ((batch, reserved), bytes) in _answers.Reader.ReadAllAsync(cancellation))

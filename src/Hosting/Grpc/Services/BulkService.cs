@@ -3,7 +3,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Hosting.Grpc.Services;
 
-/// <summary>Serves <c>tikvactors.Bulk</c>, whose requests go to regions as those of <see cref="KvService"/> do.</summary>
+/// <summary>
+/// Serves <c>tikvactors.Bulk</c>, whose requests go to regions as those of <see cref="KvService"/> do.
+/// </summary>
 internal sealed class BulkService(KvService kv) : Bulk.BulkBase
 {
     public override Task<ExportRowsResponse> ExportRows(ExportRowsRequest request, ServerCallContext context) =>

@@ -118,7 +118,10 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
             }
         }
 
-        /// <summary>Moves resolved timestamps to messages of their own, after the rows that they cover and before the next error.</summary>
+        /// <summary>
+        /// Moves resolved timestamps to messages of their own, after the rows that they cover and before the next
+        /// error.
+        /// </summary>
         private static IEnumerable<ChangeDataEvent> BatchResolved(ChangeDataEvent message)
         {
             for (var from = 0; from < message.Events.Count; )

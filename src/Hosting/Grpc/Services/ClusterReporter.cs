@@ -10,18 +10,23 @@ using TiKvActors.Regions.Monitoring.Diagnosis;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>
-/// Gathers the report of the cluster: asks all nodes, PD and the meta group at the same time, and checks what they answer. Thread-safe.
+/// Gathers the report of the cluster: asks all nodes, PD and the meta group at the same time, and checks what they
+/// answer. Thread-safe.
 /// </summary>
 internal sealed class ClusterReporter(NodeActors actors, TimeProvider clock)
 {
     private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(1.5);
 
-    /// <summary>PD visits every region for a check. So the result is used again for this long for each region, up to a maximum.</summary>
+    /// <summary>
+    /// PD visits every region for a check. So the result is used again for this long for each region, up to a maximum.
+    /// </summary>
     private static readonly TimeSpan _reusePerRegion = TimeSpan.FromMilliseconds(1);
 
     private static readonly TimeSpan _maxReuse = TimeSpan.FromSeconds(5);
 
-    /// <summary>After this time without a report, the stores and regions may have changed too much for PD's last answer to help.</summary>
+    /// <summary>
+    /// After this time without a report, the stores and regions may have changed too much for PD's last answer to help.
+    /// </summary>
     private static readonly TimeSpan _maxPause = TimeSpan.FromMinutes(10);
 
     private volatile PdAnswer? _last;

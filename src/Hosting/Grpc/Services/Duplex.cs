@@ -3,7 +3,10 @@ namespace TiKvActors.Hosting.Grpc.Services;
 /// <summary>Runs the two directions of a stream at the same time.</summary>
 internal static class Duplex
 {
-    /// <summary>Completes when both directions have ended. If one fails, the other is cancelled, and the first failure is thrown.</summary>
+    /// <summary>
+    /// Completes when both directions have ended. If one fails, the other is cancelled, and the first failure is
+    /// thrown.
+    /// </summary>
     public static async Task RunAsync(
         CancellationToken cancellation,
         Func<CancellationToken, Task> reading,

@@ -7,10 +7,14 @@ using TiKvActors.Protocol.Etcdserverpb;
 
 namespace TiKvActors.Hosting.Grpc.Services;
 
-/// <summary>Sends the requests of etcd's services to PD, and repeats them while PD moves if that is safe. Thread-safe.</summary>
+/// <summary>
+/// Sends the requests of etcd's services to PD, and repeats them while PD moves if that is safe. Thread-safe.
+/// </summary>
 internal sealed class EtcdCalls(NodeActors actors)
 {
-    /// <summary>How long a request is repeated. Then the client should try another node: this one may be cut off.</summary>
+    /// <summary>
+    /// How long a request is repeated. Then the client should try another node: this one may be cut off.
+    /// </summary>
     private static readonly TimeSpan _patience = TimeSpan.FromSeconds(15);
 
     /// <summary>How long a request that can't be repeated waits for its answer.</summary>
@@ -46,7 +50,9 @@ internal sealed class EtcdCalls(NodeActors actors)
         }
     }
 
-    /// <summary>Refuses an invalid request here: it may be too large or too deeply nested for a message to PD.</summary>
+    /// <summary>
+    /// Refuses an invalid request here: it may be too large or too deeply nested for a message to PD.
+    /// </summary>
     private static void Check(EtcdRequest request)
     {
         try
@@ -63,12 +69,14 @@ internal sealed class EtcdCalls(NodeActors actors)
 
     private async Task<EtcdResponse> AttemptAsync(EtcdRequest request, TimeSpan timeout, CancellationToken cancellation)
     {
-        // etcd's clients spread their calls over all nodes, and don't repeat a write. So a node that is starting lets them wait.
+        // etcd's clients spread their calls over all nodes, and don't repeat a write. So a node that is starting lets
+        // them wait.
         if (actors.WhyClosed is not null)
             return new EtcdResponse { Error = EtcdError.NotServing };
         try
         {
-            // The question outlives a cancelled call. Otherwise the answer to each abandoned poll would be a dead letter.
+            // The question outlives a cancelled call. Otherwise the answer to each abandoned poll would be a dead
+            // letter.
             return await actors
                 .Local("pd")
                 .Ask<EtcdResponse>(request, timeout, CancellationToken.None)
@@ -80,7 +88,9 @@ internal sealed class EtcdCalls(NodeActors actors)
         }
     }
 
-    /// <summary>Translates an error. The texts that begin with "etcdserver" are part of the protocol: clients compare them.</summary>
+    /// <summary>
+    /// Translates an error. The texts that begin with "etcdserver" are part of the protocol: clients compare them.
+    /// </summary>
     private static RpcException ToException(EtcdError error) =>
         new(
             error switch

@@ -8,7 +8,8 @@ using TiKvActors.Protocol.Etcdserverpb;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>
-/// Serves <c>etcdserverpb.Watch</c>. A stream polls PD again once its client has taken the last events, so nothing piles up for a slow one.
+/// Serves <c>etcdserverpb.Watch</c>. A stream polls PD again once its client has taken the last events, so nothing
+/// piles up for a slow one.
 /// </summary>
 internal sealed class EtcdWatchService(EtcdCalls calls) : Watch.WatchBase
 {

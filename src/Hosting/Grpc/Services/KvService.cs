@@ -10,10 +10,14 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>Serves <c>tikvpb.Tikv</c>: passes requests to <c>/user/tikv/kv</c>.</summary>
-/// <param name="access">Checks the requests in batches; <see cref="CallGuard"/> checks all others. Null: none are checked.</param>
+/// <param name="access">
+/// Checks the requests in batches; <see cref="CallGuard"/> checks all others. Null: none are checked.
+/// </param>
 internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAccess? access = null) : Tikv.TikvBase
 {
-    /// <summary>A refusal is a hundred times as large as the smallest request, so a batch may cause only this many.</summary>
+    /// <summary>
+    /// A refusal is a hundred times as large as the smallest request, so a batch may cause only this many.
+    /// </summary>
     private const int MaxRefusals = 32_768;
 
     /// <summary>How often clients of streams are told the store's health.</summary>
@@ -202,7 +206,9 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
         return response;
     }
 
-    /// <summary>Opens an account for the memory of a call's responses. It is closed when the last byte of the call has left.</summary>
+    /// <summary>
+    /// Opens an account for the memory of a call's responses. It is closed when the last byte of the call has left.
+    /// </summary>
     private MemoryAccount MemoryOf(ServerCallContext context)
     {
         var memory = new MemoryAccount(actors.Node.ResponseMemory);
@@ -238,7 +244,9 @@ internal sealed class KvService(NodeActors actors, StoreCallRules rules, NodeAcc
         stream.End();
     }
 
-    /// <summary>Divides a batch into the admitted requests and the answers to the refused ones (null if none is refused).</summary>
+    /// <summary>
+    /// Divides a batch into the admitted requests and the answers to the refused ones (null if none is refused).
+    /// </summary>
     private (BatchCommandsRequest Admitted, BatchCommandsResponse? Refusals) Screen(
         Caller caller,
         BatchCommandsRequest batch

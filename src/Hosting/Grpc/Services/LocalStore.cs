@@ -9,8 +9,8 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>
-/// Serves requests of clients in the node's process as <see cref="KvService"/> does, but without the network. Requests and answers are
-/// copied, so the store and its client never share a message or its bytes. Thread-safe.
+/// Serves requests of clients in the node's process as <see cref="KvService"/> does, but without the network. Requests
+/// and answers are copied, so the store and its client never share a message or its bytes. Thread-safe.
 /// </summary>
 /// <param name="address">host:port under which PD lists the store.</param>
 internal sealed class LocalStore(
@@ -26,8 +26,12 @@ internal sealed class LocalStore(
     public string Address => address;
 
     /// <param name="timeout">How long the caller waits. The store drops the request after that time.</param>
-    /// <param name="mayBeSent">Called once, just before the store gets the request. Returns false if the caller has given up.</param>
-    /// <exception cref="RpcException">The store does not serve, has stopped without an answer, or the request is too large.</exception>
+    /// <param name="mayBeSent">
+    /// Called once, just before the store gets the request. Returns false if the caller has given up.
+    /// </param>
+    /// <exception cref="RpcException">
+    /// The store does not serve, has stopped without an answer, or the request is too large.
+    /// </exception>
     /// <exception cref="OperationCanceledException">The caller has given up.</exception>
     public async Task<IRegionResponse> SendAsync(
         IRegionRequest request,

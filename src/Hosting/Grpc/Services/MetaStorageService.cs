@@ -4,8 +4,9 @@ using TiKvActors.Protocol.MetaStoragepb;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>
-/// Serves <c>meta_storagepb.MetaStorage</c>, the key-value store inside PD. client-go looks there for services that run apart from PD, and
-/// for limits of resource groups. This cluster has neither, so the store is empty and never changes. It doesn't show etcd's keys.
+/// Serves <c>meta_storagepb.MetaStorage</c>, the key-value store inside PD. client-go looks there for services that run
+/// apart from PD, and for limits of resource groups. This cluster has neither, so the store is empty and never changes.
+/// It doesn't show etcd's keys.
 /// </summary>
 internal sealed class MetaStorageService(PdMembers members) : MetaStorage.MetaStorageBase
 {

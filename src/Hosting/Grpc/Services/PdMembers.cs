@@ -3,7 +3,9 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Hosting.Grpc.Services;
 
-/// <summary>Finds the nodes that can run PD and the one that runs it now, with the addresses of their gRPC ports.</summary>
+/// <summary>
+/// Finds the nodes that can run PD and the one that runs it now, with the addresses of their gRPC ports.
+/// </summary>
 internal sealed class PdMembers(NodeActors actors)
 {
     /// <summary>The timeout of health checks: clients ask every second, and wait for one second.</summary>

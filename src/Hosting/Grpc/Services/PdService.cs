@@ -9,8 +9,9 @@ using Region = TiKvActors.Protocol.Pdpb.Region;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>
-/// Serves <c>pdpb.PD</c>: passes requests to <c>/user/tikv/pd</c>, which finds PD wherever it runs. The answers differ from those of the
-/// actor protocol: addresses are those of gRPC ports, a region always has a leader, and some of PD's errors become gRPC statuses.
+/// Serves <c>pdpb.PD</c>: passes requests to <c>/user/tikv/pd</c>, which finds PD wherever it runs. The answers differ
+/// from those of the actor protocol: addresses are those of gRPC ports, a region always has a leader, and some of PD's
+/// errors become gRPC statuses.
 /// </summary>
 internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBase
 {
@@ -18,7 +19,8 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     private const int MaxOpen = 1024;
 
     /// <summary>
-    /// The timeout of one request in a stream. Later answers have to wait for it, and PD may never have received the request.
+    /// The timeout of one request in a stream. Later answers have to wait for it, and PD may never have received the
+    /// request.
     /// </summary>
     private static readonly TimeSpan _streamTimeout = TimeSpan.FromSeconds(3);
 
@@ -205,8 +207,8 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
     }
 
     /// <summary>
-    /// Returns a peer to report as leader while a new PD has not heard from the region's leader yet. Clients need a peer to ask, and a peer
-    /// that doesn't lead tells them the leader.
+    /// Returns a peer to report as leader while a new PD has not heard from the region's leader yet. Clients need a
+    /// peer to ask, and a peer that doesn't lead tells them the leader.
     /// </summary>
     private static Peer FirstVoter(Protocol.Metapb.Region region) =>
         region.Peers.First(p => p.Role != PeerRole.Learner);
@@ -239,8 +241,12 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
             }
         });
 
-    /// <summary>Answers the requests of a stream in their order. Many of them may be under way at the same time.</summary>
-    /// <param name="complete">Completes a response before it is sent, or throws the status that ends the stream.</param>
+    /// <summary>
+    /// Answers the requests of a stream in their order. Many of them may be under way at the same time.
+    /// </summary>
+    /// <param name="complete">
+    /// Completes a response before it is sent, or throws the status that ends the stream.
+    /// </param>
     private async Task AnswerAllAsync<TRequest, TResponse>(
         IAsyncStreamReader<TRequest> requests,
         IServerStreamWriter<TResponse> responses,
@@ -279,7 +285,9 @@ internal sealed class PdService(NodeActors actors, PdMembers members) : PD.PDBas
         }
     }
 
-    /// <exception cref="RpcException">UNAVAILABLE if PD doesn't answer in time. Clients then open another stream.</exception>
+    /// <exception cref="RpcException">
+    /// UNAVAILABLE if PD doesn't answer in time. Clients then open another stream.
+    /// </exception>
     private async Task<TResponse> AskInStreamAsync<TResponse>(IPdRequest request, CallTime time)
         where TResponse : IPdResponse
     {

@@ -8,14 +8,16 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Hosting.Grpc.Services;
 
-/// <summary>Splits regions for clients that ask PD to do so. The leader of a region splits it at all keys with one command.</summary>
+/// <summary>
+/// Splits regions for clients that ask PD to do so. The leader of a region splits it at all keys with one command.
+/// </summary>
 internal sealed class RegionSplitter(NodeActors actors)
 {
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(10);
 
     /// <summary>
-    /// How long to wait until PD knows of the splits. A leader reports its split at once; if it fails, the next leader does so when it
-    /// is elected.
+    /// How long to wait until PD knows of the splits. A leader reports its split at once; if it fails, the next leader
+    /// does so when it is elected.
     /// </summary>
     private static readonly TimeSpan _reportTimeout = TimeSpan.FromSeconds(30);
 
@@ -51,7 +53,8 @@ internal sealed class RegionSplitter(NodeActors actors)
     }
 
     /// <returns>
-    /// The regions that begin with the keys, once PD knows all of them. Fewer if a split failed, or if PD didn't hear of it in time.
+    /// The regions that begin with the keys, once PD knows all of them. Fewer if a split failed, or if PD didn't hear
+    /// of it in time.
     /// </returns>
     private async Task<(ResponseHeader Header, IReadOnlyList<ulong> Regions, ulong Percentage)> SplitAsync(
         RequestHeader? header,
@@ -97,7 +100,9 @@ internal sealed class RegionSplitter(NodeActors actors)
         }
     }
 
-    /// <summary>Asks the store that is likely to lead the first region. That store finds the current leaders of all regions.</summary>
+    /// <summary>
+    /// Asks the store that is likely to lead the first region. That store finds the current leaders of all regions.
+    /// </summary>
     private async Task<bool> SplitAsync(
         GetClusterIdentityResponse identity,
         GetRegionResponse first,
@@ -123,8 +128,9 @@ internal sealed class RegionSplitter(NodeActors actors)
     }
 
     /// <summary>
-    /// Converts region keys to the keys of a request. Region keys are encoded (memcomparable) in API mode v2, and in v1 if the data is
-    /// transactional. In a cluster of mode v1 that has no data yet, the keys themselves show whether they are encoded.
+    /// Converts region keys to the keys of a request. Region keys are encoded (memcomparable) in API mode v2, and in v1
+    /// if the data is transactional. In a cluster of mode v1 that has no data yet, the keys themselves show whether
+    /// they are encoded.
     /// </summary>
     private static SplitRegionRequest Request(GetClusterIdentityResponse cluster, IReadOnlyList<ByteString> regionKeys)
     {

@@ -4,8 +4,8 @@ using TiKvActors.Protocol.ResourceManagerpb;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>
-/// Serves <c>resource_manager.ResourceManager</c>, without which TiDB doesn't start. The cluster has no resource control: its only group is
-/// TiDB's default one, which has no limit.
+/// Serves <c>resource_manager.ResourceManager</c>, without which TiDB doesn't start. The cluster has no resource
+/// control: its only group is TiDB's default one, which has no limit.
 /// </summary>
 internal sealed class ResourceManagerService : ResourceManager.ResourceManagerBase
 {

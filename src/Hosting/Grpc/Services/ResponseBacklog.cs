@@ -6,9 +6,9 @@ using TiKvActors.Protocol.Tikvpb;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>
-/// Limits the bytes of a stream's answers that its client has not taken. The length of an answer isn't known before it arrives. So no more
-/// requests are read while many bytes wait, and the answer of a read that exceeds the limit is replaced by an error that makes the client
-/// retry. Thread-safe.
+/// Limits the bytes of a stream's answers that its client has not taken. The length of an answer isn't known before it
+/// arrives. So no more requests are read while many bytes wait, and the answer of a read that exceeds the limit is
+/// replaced by an error that makes the client retry. Thread-safe.
 /// </summary>
 internal sealed class ResponseBacklog
 {
@@ -42,7 +42,9 @@ internal sealed class ResponseBacklog
 
     public void Remove(int bytes) => Interlocked.Add(ref _bytes, -bytes);
 
-    /// <summary>Replaces the answer of a read. Answers of writes stay: they are short, and the client must know the outcome.</summary>
+    /// <summary>
+    /// Replaces the answer of a read. Answers of writes stay: they are short, and the client must know the outcome.
+    /// </summary>
     private static BatchCommandsResponse.Types.Response Refused(BatchCommandsResponse.Types.Response response)
     {
         if (response.Message() is not { } message || message is not (IPairsResponse or RawGetResponse or GetResponse))

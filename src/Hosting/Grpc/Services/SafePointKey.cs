@@ -9,8 +9,8 @@ using ResponseHeader = TiKvActors.Protocol.Etcdserverpb.ResponseHeader;
 namespace TiKvActors.Hosting.Grpc.Services;
 
 /// <summary>
-/// Serves the <see cref="SavedSafePoint"/>. That key is not stored with the other keys, but stands for PD's safe point. So clients see the
-/// same value whether PD or TiDB collects garbage.
+/// Serves the <see cref="SavedSafePoint"/>. That key is not stored with the other keys, but stands for PD's safe point.
+/// So clients see the same value whether PD or TiDB collects garbage.
 /// </summary>
 internal sealed class SafePointKey(NodeActors actors)
 {
@@ -37,7 +37,9 @@ internal sealed class SafePointKey(NodeActors actors)
         return response;
     }
 
-    /// <summary>Advances the safe point, at most to the lowest barrier. It never goes back: an older timestamp changes nothing.</summary>
+    /// <summary>
+    /// Advances the safe point, at most to the lowest barrier. It never goes back: an older timestamp changes nothing.
+    /// </summary>
     public async Task<PutResponse> WriteAsync(PutRequest request, ResponseHeader header, ServerCallContext context)
     {
         if (request.Key.Length != SavedSafePoint.Key.Length)

@@ -5,13 +5,18 @@ using Microsoft.AspNetCore.Http;
 namespace TiKvActors.Hosting.Grpc.Web;
 
 /// <summary>
-/// Keeps other web sites from using a port through the browser of their visitor. A site can send a form to the port, which the Origin
-/// header gives away. Or it can point its own name at the port (DNS rebinding), which the Host header gives away. Immutable.
+/// Keeps other web sites from using a port through the browser of their visitor. A site can send a form to the port,
+/// which the Origin header gives away. Or it can point its own name at the port (DNS rebinding), which the Host header
+/// gives away. Immutable.
 /// </summary>
-/// <param name="names">The host names of the port, besides localhost; <c>*</c> stands for all. IP addresses are always allowed.</param>
+/// <param name="names">
+/// The host names of the port, besides localhost; <c>*</c> stands for all. IP addresses are always allowed.
+/// </param>
 internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
 {
-    /// <summary>The paths that programs call by any name of a service. They change nothing, and show no keys or settings.</summary>
+    /// <summary>
+    /// The paths that programs call by any name of a service. They change nothing, and show no keys or settings.
+    /// </summary>
     private static readonly string[] _probes = ["/alive", "/ready", "/safe-to-stop", "/status", "/metrics"];
 
     private static readonly string[] _hostSettings =
@@ -33,7 +38,9 @@ internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
         return new BrowserGuard([.. ownNames, .. node.GetStringList("tikv.allowed-hosts", [])]);
     }
 
-    /// <summary>Like <see cref="CheckAsync"/>, but passes on all requests of supervisors, load balancers and Prometheus.</summary>
+    /// <summary>
+    /// Like <see cref="CheckAsync"/>, but passes on all requests of supervisors, load balancers and Prometheus.
+    /// </summary>
     public Task CheckUnlessProbeAsync(HttpContext http, RequestDelegate next) =>
         _probes.Contains(http.Request.Path.Value) ? next(http) : CheckAsync(http, next);
 
@@ -61,7 +68,8 @@ internal sealed class BrowserGuard(IReadOnlyCollection<string> names)
                 Uri.TryCreate(origin, UriKind.Absolute, out var site)
                 && site.Authority.Equals(authority.Value, StringComparison.OrdinalIgnoreCase)
             );
-        // Another site may link to a page, but may not load it as a script or an image. Browsers send no Origin for those.
+        // Another site may link to a page, but may not load it as a script or an image. Browsers send no Origin for
+        // those.
         var isEmbedded =
             $"{request.Headers["Sec-Fetch-Site"]}" is "cross-site" or "same-site"
             && !(HttpMethods.IsGet(request.Method) && request.Headers["Sec-Fetch-Dest"] == "document");

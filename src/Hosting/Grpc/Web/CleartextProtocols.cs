@@ -9,9 +9,10 @@ using Microsoft.AspNetCore.Http.Features;
 namespace TiKvActors.Hosting.Grpc.Web;
 
 /// <summary>
-/// Serves HTTP/2 with prior knowledge and HTTP/1.1 on one port without TLS (docs/internals/adr/0005-grpc.md). There are two endpoints. The
-/// one for HTTP/2 listens on the port, and its connection middleware looks at the first bytes. A connection that doesn't begin as HTTP/2 is
-/// passed on to the second endpoint, for HTTP/1.1, whose listener is this class.
+/// Serves HTTP/2 with prior knowledge and HTTP/1.1 on one port without TLS (docs/internals/adr/0005-grpc.md). There are
+/// two endpoints. The one for HTTP/2 listens on the port, and its connection middleware looks at the first bytes. A
+/// connection that doesn't begin as HTTP/2 is passed on to the second endpoint, for HTTP/1.1, whose listener is this
+/// class.
 /// </summary>
 /// <param name="firstBytesTimeout">How long a new connection may stay silent.</param>
 internal sealed class CleartextProtocols(TimeSpan firstBytesTimeout)
@@ -78,7 +79,8 @@ internal sealed class CleartextProtocols(TimeSpan firstBytesTimeout)
                 var result = await input.ReadAsync(end.Token);
                 var begin = result.Buffer.Slice(0, Math.Min(result.Buffer.Length, _preface.Length));
                 var isHttp2 = begin.Length == 0 ? null : Compare(begin);
-                // Once the protocol is known, mark the new bytes as not examined, so that the next reader gets them at once.
+                // Once the protocol is known, mark the new bytes as not examined, so that the next reader gets them at
+                // once.
                 var upTo = isHttp2 is null ? result.Buffer.End : result.Buffer.GetPosition(examined);
                 examined = result.Buffer.Length;
                 input.AdvanceTo(result.Buffer.Start, upTo);
@@ -106,8 +108,8 @@ internal sealed class CleartextProtocols(TimeSpan firstBytesTimeout)
     }
 
     /// <summary>
-    /// A connection for the HTTP/1.1 endpoint. It has its own copy of the features, so that Kestrel's additions for HTTP/1.1 don't reach
-    /// the first endpoint, which also closes the socket.
+    /// A connection for the HTTP/1.1 endpoint. It has its own copy of the features, so that Kestrel's additions for
+    /// HTTP/1.1 don't reach the first endpoint, which also closes the socket.
     /// </summary>
     private sealed class Http1Connection(ConnectionContext inner) : ConnectionContext
     {

@@ -11,18 +11,23 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Hosting.Grpc.Web;
 
 /// <summary>
-/// Closes new connections when file descriptors are short (<see cref="FileDescriptors"/>). It checks each one before the next is accepted.
-/// Kestrel's own limit acts later, on another thread, so a burst of connections would get past it. A refusal also closes some of the
-/// process's connections that have never made a request, so that the refused client finds room when it tries again.
+/// Closes new connections when file descriptors are short (<see cref="FileDescriptors"/>). It checks each one before
+/// the next is accepted. Kestrel's own limit acts later, on another thread, so a burst of connections would get past
+/// it. A refusal also closes some of the process's connections that have never made a request, so that the refused
+/// client finds room when it tries again.
 /// </summary>
 internal sealed class ConnectionLimit(SocketTransportFactory sockets, ConnectionKind kind)
     : IConnectionListenerFactory,
         IConnectionListenerFactorySelector
 {
-    /// <summary>The time that a connection has for its first request, in milliseconds, while descriptors are short.</summary>
+    /// <summary>
+    /// The time that a connection has for its first request, in milliseconds, while descriptors are short.
+    /// </summary>
     private const long GraceMilliseconds = 1000;
 
-    /// <summary>The number of unused connections that are sure of that time. If there are more, each refusal closes the oldest.</summary>
+    /// <summary>
+    /// The number of unused connections that are sure of that time. If there are more, each refusal closes the oldest.
+    /// </summary>
     private const int MaxSpared = 16;
 
     private static readonly Lock _gate = new();
@@ -53,7 +58,9 @@ internal sealed class ConnectionLimit(SocketTransportFactory sockets, Connection
             unused.Connection.Abort();
     }
 
-    /// <summary>Removes the oldest unused connection if its time is over, or if there are more than <paramref name="spared"/>.</summary>
+    /// <summary>
+    /// Removes the oldest unused connection if its time is over, or if there are more than <paramref name="spared"/>.
+    /// </summary>
     private static Unused? TakeOldest(int spared)
     {
         lock (_gate)

@@ -2,12 +2,15 @@ using Microsoft.Extensions.Logging;
 
 namespace TiKvActors.Hosting.Grpc.Web;
 
-/// <summary>Passes on what the web server and the gRPC package log as errors, except for connections that clients have closed.</summary>
+/// <summary>
+/// Passes on what the web server and the gRPC package log as errors, except for connections that clients have closed.
+/// </summary>
 /// <param name="report">Called on any thread.</param>
 internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvider, ILogger
 {
     /// <summary>
-    /// How Kestrel's errors begin if another thread completes a response in the middle of a write. They have no type of their own.
+    /// How Kestrel's errors begin if another thread completes a response in the middle of a write. They have no type of
+    /// their own.
     /// </summary>
     private static readonly string[] _endedAnswers =
     [
@@ -16,7 +19,8 @@ internal sealed class ErrorLog(Action<string, Exception?> report) : ILoggerProvi
     ];
 
     /// <summary>
-    /// The gRPC package logs this event if it cannot set the status of a call whose deadline has passed, because the answer has just begun.
+    /// The gRPC package logs this event if it cannot set the status of a call whose deadline has passed, because the
+    /// answer has just begun.
     /// </summary>
     private const string DeadlineEvent = "DeadlineCancellationError";
 

@@ -7,9 +7,9 @@ using Microsoft.AspNetCore.Connections;
 namespace TiKvActors.Hosting.Grpc.Web;
 
 /// <summary>
-/// Turns an RST_STREAM frame for a stream that an HTTP/2 client has not opened into a frame of an unknown type, which servers ignore.
-/// gRPC's C core sends such frames for calls that are cancelled before their headers have left. Kestrel would close the connection, and
-/// with it end every other call.
+/// Turns an RST_STREAM frame for a stream that an HTTP/2 client has not opened into a frame of an unknown type, which
+/// servers ignore. gRPC's C core sends such frames for calls that are cancelled before their headers have left. Kestrel
+/// would close the connection, and with it end every other call.
 /// </summary>
 internal sealed class IdleResets(PipeReader inner) : PipeReader
 {

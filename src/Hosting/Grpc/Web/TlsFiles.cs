@@ -6,7 +6,9 @@ using TiKvActors.Actors.Tls;
 
 namespace TiKvActors.Hosting.Grpc.Web;
 
-/// <summary>Reads the certificates for TLS handshakes from files that may be replaced while the server runs. Thread-safe.</summary>
+/// <summary>
+/// Reads the certificates for TLS handshakes from files that may be replaced while the server runs. Thread-safe.
+/// </summary>
 internal sealed class TlsFiles
 {
     private const string ClientAuthOid = "1.3.6.1.5.5.7.3.2";
@@ -20,7 +22,9 @@ internal sealed class TlsFiles
     private NodeCertificates _loaded;
     private long _readAt;
 
-    /// <param name="report">Called, on any thread, when changed files cannot be used. The former certificates stay in use.</param>
+    /// <param name="report">
+    /// Called, on any thread, when changed files cannot be used. The former certificates stay in use.
+    /// </param>
     /// <exception cref="IOException">The files cannot be used.</exception>
     public TlsFiles(TlsSettings settings, Action<string, Exception?> report, TimeProvider time)
     {
@@ -40,8 +44,12 @@ internal sealed class TlsFiles
         _readAt = _time.GetTimestamp();
     }
 
-    /// <summary>Returns the options of one handshake. They reflect changes of the files after a second at most.</summary>
-    /// <param name="accepted">Gets the client's certificate if it is trusted, and whether the actor protocol would accept it, too.</param>
+    /// <summary>
+    /// Returns the options of one handshake. They reflect changes of the files after a second at most.
+    /// </summary>
+    /// <param name="accepted">
+    /// Gets the client's certificate if it is trusted, and whether the actor protocol would accept it, too.
+    /// </param>
     public SslServerAuthenticationOptions ForHandshake(Action<X509Certificate2, PeerCertificate, bool> accepted)
     {
         var loaded = ReloadIfChanged();
@@ -60,7 +68,8 @@ internal sealed class TlsFiles
                     accepted(certificate, peer, peer.WhyNotOfNode(loaded) is null);
                     return true;
                 },
-            // With a resumed session, the client's certificate would not be checked against authorities that have changed.
+            // With a resumed session, the client's certificate would not be checked against authorities that have
+            // changed.
             AllowTlsResume = false,
             EnabledSslProtocols = SslProtocols.Tls12 | SslProtocols.Tls13,
         };

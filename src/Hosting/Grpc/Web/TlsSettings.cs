@@ -7,7 +7,9 @@ namespace TiKvActors.Hosting.Grpc.Web;
 /// <summary>The certificate files, in PEM. They are read again after a change.</summary>
 /// <param name="CertificateFile">The server's certificate, followed by those of the intermediate authorities.</param>
 /// <param name="KeyFile">The certificate's private key, not encrypted.</param>
-/// <param name="ClientAuthorityFile">The authorities that may sign clients' certificates. Null: clients need no certificate.</param>
+/// <param name="ClientAuthorityFile">
+/// The authorities that may sign clients' certificates. Null: clients need no certificate.
+/// </param>
 internal sealed record TlsSettings(string CertificateFile, string KeyFile, string? ClientAuthorityFile)
 {
     /// <summary>Returns the setups that make an actor system use the files for its actor protocol, too.</summary>

@@ -16,7 +16,8 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Hosting.Grpc.Web;
 
 /// <summary>
-/// Starts Kestrel on a port of a node, without the other defaults of ASP.NET Core and without handling the process's signals.
+/// Starts Kestrel on a port of a node, without the other defaults of ASP.NET Core and without handling the process's
+/// signals.
 /// </summary>
 internal static class WebServer
 {
@@ -32,7 +33,9 @@ internal static class WebServer
 
     /// <summary>Makes a port speak TLS, with the version of HTTP that a client chooses.</summary>
     /// <param name="access">Is told of the clients' certificates; null if the port checks no access.</param>
-    /// <param name="report">Called, on any thread, when changed files cannot be used. The former certificates stay in use.</param>
+    /// <param name="report">
+    /// Called, on any thread, when changed files cannot be used. The former certificates stay in use.
+    /// </param>
     /// <exception cref="IOException">The files cannot be used.</exception>
     public static Action<ListenOptions> WithTls(
         TlsSettings settings,

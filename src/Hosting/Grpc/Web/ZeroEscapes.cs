@@ -6,8 +6,9 @@ using Microsoft.AspNetCore.Connections;
 namespace TiKvActors.Hosting.Grpc.Web;
 
 /// <summary>
-/// Lets HTTP/1.1 requests for the region of a key contain <c>%00</c>, as TiDB's keys do. Kestrel refuses such a path, and has no setting
-/// for it. So this reader turns the escape into an invalid one of the same length, which Kestrel leaves alone.
+/// Lets HTTP/1.1 requests for the region of a key contain <c>%00</c>, as TiDB's keys do. Kestrel refuses such a path,
+/// and has no setting for it. So this reader turns the escape into an invalid one of the same length, which Kestrel
+/// leaves alone.
 /// </summary>
 internal sealed class ZeroEscapes(PipeReader inner) : PipeReader
 {
@@ -43,7 +44,8 @@ internal sealed class ZeroEscapes(PipeReader inner) : PipeReader
 
     public override void Complete(Exception? exception = null) => inner.Complete(exception);
 
-    // Kestrel consumes a request's first line only when it is complete, so that line is always at the start of the buffer.
+    // Kestrel consumes a request's first line only when it is complete, so that line is always at the start of the
+    // buffer.
     private static void Mask(ReadOnlySequence<byte> buffer)
     {
         var reader = new SequenceReader<byte>(buffer);

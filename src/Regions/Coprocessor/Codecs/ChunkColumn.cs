@@ -4,7 +4,8 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Coprocessor.Codecs;
 
 /// <summary>
-/// Collects a column of a result as TiDB holds it in memory. Unlike datums, chunks keep the hidden digits of partial sums.
+/// Collects a column of a result as TiDB holds it in memory. Unlike datums, chunks keep the hidden digits of partial
+/// sums.
 /// <code>
 /// rows(4)  nulls(4)  [a bit for each row with a value, if there are nulls]  [offsets(8), if values differ in size]  values
 /// </code>

@@ -4,7 +4,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Regions.Coprocessor.Codecs;
 
-/// <summary>Encodes a value as a tag and its bytes, as in keys, in rows of format 1, and in results that are not chunks.</summary>
+/// <summary>
+/// Encodes a value as a tag and its bytes, as in keys, in rows of format 1, and in results that are not chunks.
+/// </summary>
 internal static class DatumCodec
 {
     private enum Tag : byte
@@ -41,7 +43,9 @@ internal static class DatumCodec
             var tag => throw RefusalException.Malformed($"a value has the unknown tag {tag}"),
         };
 
-    /// <summary>Reads a real, a decimal, a JSON value or a vector without a tag. These look the same in all encodings.</summary>
+    /// <summary>
+    /// Reads a real, a decimal, a JSON value or a vector without a tag. These look the same in all encodings.
+    /// </summary>
     public static Datum ReadContent(ref ByteReader reader, Kind kind)
     {
         switch (kind)

@@ -5,8 +5,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Coprocessor.Codecs;
 
 /// <summary>
-/// Encodes decimals as MySQL stores them: precision, scale, and groups of nine digits as big-endian numbers. The first and the last group
-/// may have fewer digits. All bits of a negative number are inverted, and then the very first bit is flipped.
+/// Encodes decimals as MySQL stores them: precision, scale, and groups of nine digits as big-endian numbers. The first
+/// and the last group may have fewer digits. All bits of a negative number are inverted, and then the very first bit is
+/// flipped.
 /// </summary>
 internal static class DecimalCodec
 {
@@ -74,7 +75,9 @@ internal static class DecimalCodec
         }
     }
 
-    /// <summary>Writes a decimal as TiDB holds it in memory: its three numbers of digits, its sign, and nine words.</summary>
+    /// <summary>
+    /// Writes a decimal as TiDB holds it in memory: its three numbers of digits, its sign, and nine words.
+    /// </summary>
     public static void WriteMemory(ArrayBufferWriter<byte> output, SqlDecimal value)
     {
         var count = SqlDecimal.WordsOf(value.Width) + value.FractionWords;

@@ -4,8 +4,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Coprocessor.Codecs;
 
 /// <summary>
-/// Decodes the entries of an index. A key is <c>t, table id(8), _i, index id(8)</c>, the datums of the columns and, unless they are unique,
-/// those of the row's handle. A value of up to nine bytes has at most an integer handle. A longer one is:
+/// Decodes the entries of an index. A key is <c>t, table id(8), _i, index id(8)</c>, the datums of the columns and,
+/// unless they are unique, those of the row's handle. A value of up to nine bytes has at most an integer handle. A
+/// longer one is:
 /// <code>
 /// size of tail(1)  [125 version(1)]  [127 size(2) clustered handle]  [126 partition id(8)]  [original strings]  tail: [integer handle(8)]
 /// </code>
@@ -62,7 +63,9 @@ internal sealed class IndexDecoder(IReadOnlyList<ColumnInfo> columns) : RowDecod
         return Row;
     }
 
-    /// <param name="countsSpaces">True if the original of a string that has only lost its trailing spaces is their number.</param>
+    /// <param name="countsSpaces">
+    /// True if the original of a string that has only lost its trailing spaces is their number.
+    /// </param>
     private static Datum Restore(Datum sortKey, RowV2 originals, long id, SqlType type, bool countsSpaces)
     {
         if (!countsSpaces || Collation.Find(type.CollationId) is not { IsGeneral: false })

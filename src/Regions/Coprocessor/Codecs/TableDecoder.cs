@@ -4,10 +4,13 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Coprocessor.Codecs;
 
 /// <summary>
-/// Decodes the rows of a table. A key is <c>t, table id(8), _r, handle</c>. The handle is an integer, or the datums of a clustered primary
-/// key. The value is a <see cref="RowV2"/> or, in format 1, a list of datums: the id of a column, its value, and so on.
+/// Decodes the rows of a table. A key is <c>t, table id(8), _r, handle</c>. The handle is an integer, or the datums of
+/// a clustered primary key. The value is a <see cref="RowV2"/> or, in format 1, a list of datums: the id of a column,
+/// its value, and so on.
 /// </summary>
-/// <param name="keyColumns">The ids of the columns of a clustered primary key; empty if the handle is an integer.</param>
+/// <param name="keyColumns">
+/// The ids of the columns of a clustered primary key; empty if the handle is an integer.
+/// </param>
 internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long> keyColumns) : RowDecoder(columns)
 {
     /// <summary>The size of a key whose handle is an integer.</summary>
@@ -23,7 +26,9 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
 
     public override bool NeedsValues { get; } = !columns.All(column => column.PkHandle);
 
-    /// <summary>Makes <see cref="Decode"/> read only these columns, so that a row that is filtered out costs less.</summary>
+    /// <summary>
+    /// Makes <see cref="Decode"/> read only these columns, so that a row that is filtered out costs less.
+    /// </summary>
     /// <returns>An action that reads the other columns of the current row; null if there are none.</returns>
     public Action? DeferAllBut(IEnumerable<int> positions)
     {
@@ -61,7 +66,9 @@ internal sealed class TableDecoder(IReadOnlyList<ColumnInfo> columns, IList<long
         }
     }
 
-    /// <summary>Returns a column that the value lacks, because it is in the key, or was added after the row was written.</summary>
+    /// <summary>
+    /// Returns a column that the value lacks, because it is in the key, or was added after the row was written.
+    /// </summary>
     private Datum Supply(int index, ReadOnlyMemory<byte> key)
     {
         var column = Columns[index];

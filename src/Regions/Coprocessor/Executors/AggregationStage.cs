@@ -7,10 +7,12 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Coprocessor.Executors;
 
 /// <summary>
-/// Produces a row for each group: its aggregates, then its values. Rows form a group only if their values are identical. TiDB merges groups
-/// that are merely equal, such as 'a' and 'A', as it merges those of different regions.
+/// Produces a row for each group: its aggregates, then its values. Rows form a group only if their values are
+/// identical. TiDB merges groups that are merely equal, such as 'a' and 'A', as it merges those of different regions.
 /// </summary>
-/// <param name="isSorted">True if the rows of a group arrive together (stream aggregation), so that only one group is kept.</param>
+/// <param name="isSorted">
+/// True if the rows of a group arrive together (stream aggregation), so that only one group is kept.
+/// </param>
 internal sealed class AggregationStage(Aggregate[] aggregates, Expression[] groupBy, bool isSorted, Session session)
     : Stage([.. aggregates.Select(aggregate => aggregate.Type), .. groupBy.Select(value => value.Type)], session)
 {

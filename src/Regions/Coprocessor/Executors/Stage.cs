@@ -3,8 +3,8 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Coprocessor.Executors;
 
 /// <summary>
-/// A step of a plan. The scan pushes each row through the stages, so it can pause after any row without keeping a cursor. This base class
-/// passes all rows on.
+/// A step of a plan. The scan pushes each row through the stages, so it can pause after any row without keeping a
+/// cursor. This base class passes all rows on.
 /// </summary>
 /// <param name="types">The types of the columns that the stage produces.</param>
 internal class Stage(SqlType[] types, Session session)

@@ -3,7 +3,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Regions.Coprocessor.Executors;
 
-/// <summary>Keeps the first rows of an order. NULL comes before all values, and equal rows stay in the order of the scan.</summary>
+/// <summary>
+/// Keeps the first rows of an order. NULL comes before all values, and equal rows stay in the order of the scan.
+/// </summary>
 internal sealed class TopNStage : Stage
 {
     private readonly (Evaluator Evaluate, Comparison<Datum> Order, bool IsDescending)[] _order;

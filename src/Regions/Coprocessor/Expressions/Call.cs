@@ -3,7 +3,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Regions.Coprocessor.Expressions;
 
-/// <summary>A call of a function that is being compiled. Its methods build the evaluators that most functions need.</summary>
+/// <summary>
+/// A call of a function that is being compiled. Its methods build the evaluators that most functions need.
+/// </summary>
 /// <param name="Type">The type of the result. Its collation is the one by which the function compares strings.</param>
 /// <param name="Metadata">A message with further settings, for some functions.</param>
 internal sealed record Call(SqlType Type, Expression[] Arguments, Session Session, ByteString Metadata)
@@ -47,7 +49,9 @@ internal sealed record Call(SqlType Type, Expression[] Arguments, Session Sessio
                 : Datum.Null;
     }
 
-    /// <summary>Returns a parser for the values of an argument. It parses a constant only once, when the first row needs it.</summary>
+    /// <summary>
+    /// Returns a parser for the values of an argument. It parses a constant only once, when the first row needs it.
+    /// </summary>
     public Func<Datum, T> Parser<T>(int index, Func<Datum, T> parse)
         where T : class
     {

@@ -5,8 +5,8 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Coprocessor.Expressions;
 
 /// <summary>
-/// Converts values to a type, and fits them to its length, scale and sign. Casts to dates are left to TiDB, because their result depends on
-/// parts of the SQL mode that it doesn't send.
+/// Converts values to a type, and fits them to its length, scale and sign. Casts to dates are left to TiDB, because
+/// their result depends on parts of the SQL mode that it doesn't send.
 /// </summary>
 internal sealed class Casts(Call call)
 {
@@ -14,7 +14,9 @@ internal sealed class Casts(Call call)
     private readonly SqlType _to = call.Type;
     private readonly Session _session = call.Session;
 
-    /// <summary>True for a cast to the type of a UNION's column. If that has no sign, negative numbers become 0.</summary>
+    /// <summary>
+    /// True for a cast to the type of a UNION's column. If that has no sign, negative numbers become 0.
+    /// </summary>
     private readonly bool _isInUnion = InUnionMetadata.Parser.ParseFrom(call.Metadata).InUnion;
 
     private bool ClampsNegative => _isInUnion && _to.IsUnsigned;

@@ -64,7 +64,8 @@ internal static class Comparisons
     {
         var subject = call.Argument(0, kind);
         var order = OrderOf(call, kind);
-        // Lists can have thousands of constants, so those are sorted. Strings are sorted by their keys, which order invalid text, too.
+        // Lists can have thousands of constants, so those are sorted. Strings are sorted by their keys, which order
+        // invalid text, too.
         var collation = kind == Kind.String ? Collation.Of(call.Type.CollationId) : null;
         var keyOrder = Comparer<Datum>.Create(Datum.OrderOf(kind, collationId: 0));
         var byConstancy = call

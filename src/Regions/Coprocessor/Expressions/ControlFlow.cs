@@ -2,7 +2,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Regions.Coprocessor.Expressions;
 
-/// <summary>The logical operators, and the functions that choose an argument. They evaluate only the arguments that they need.</summary>
+/// <summary>
+/// The logical operators, and the functions that choose an argument. They evaluate only the arguments that they need.
+/// </summary>
 internal static class ControlFlow
 {
     private static readonly Json _jsonZero = Json.Of(JsonType.Integer, 0);

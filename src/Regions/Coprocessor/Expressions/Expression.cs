@@ -8,12 +8,16 @@ namespace TiKvActors.Regions.Coprocessor.Expressions;
 /// <exception cref="SqlException">The statement fails.</exception>
 internal delegate Datum Evaluator(Datum[] row);
 
-/// <summary>An expression of a plan, compiled into a closure. The integers that it returns have a sign as its type says.</summary>
+/// <summary>
+/// An expression of a plan, compiled into a closure. The integers that it returns have a sign as its type says.
+/// </summary>
 /// <param name="Constant">The value, if the expression is a constant.</param>
 internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Constant = null)
 {
     /// <param name="columns">The number of columns in a row.</param>
-    /// <exception cref="RefusalException">The expression is malformed, or has a function that is not implemented.</exception>
+    /// <exception cref="RefusalException">
+    /// The expression is malformed, or has a function that is not implemented.
+    /// </exception>
     public static Expression Compile(Expr? expr, int columns, Session session)
     {
         var type = SqlType.Of(expr?.FieldType);
@@ -37,7 +41,9 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
         }
     }
 
-    /// <summary>Returns an evaluator for a kind of value. TiDB adds the necessary casts, but not for hybrids and constants.</summary>
+    /// <summary>
+    /// Returns an evaluator for a kind of value. TiDB adds the necessary casts, but not for hybrids and constants.
+    /// </summary>
     public Evaluator As(Kind kind, Session session)
     {
         if (kind == Kind.String && Type.IsHybrid)
@@ -96,7 +102,9 @@ internal sealed record Expression(SqlType Type, Evaluator Evaluate, Datum? Const
         };
     }
 
-    /// <summary>Restores what the encoding of a decimal drops. The 0 of 0.5 counts as a digit when a product runs out of room.</summary>
+    /// <summary>
+    /// Restores what the encoding of a decimal drops. The 0 of 0.5 counts as a digit when a product runs out of room.
+    /// </summary>
     private static SqlDecimal AsWritten(SqlDecimal number, SqlType type)
     {
         number = number with { Width = Math.Max(number.Width, number.FractionWords < SqlDecimal.MaxWords ? 1 : 0) };

@@ -2,7 +2,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Regions.Coprocessor.Expressions;
 
-/// <summary>The functions that look into JSON values. Those that build or change one are left to TiDB: they filter nothing.</summary>
+/// <summary>
+/// The functions that look into JSON values. Those that build or change one are left to TiDB: they filter nothing.
+/// </summary>
 internal static class JsonFunctions
 {
     public static void AddTo(Functions table)
@@ -61,7 +63,8 @@ internal static class JsonFunctions
         if (call.Arguments.Length == 1)
             return call.Map(Kind.Json, document => LengthOf(document.Json));
         var parse = PathAt(call, 1);
-        // Only TiDB refuses wildcards here. MySQL counts the matches. TiKV does so for a range, and returns NULL for an asterisk.
+        // Only TiDB refuses wildcards here. MySQL counts the matches. TiKV does so for a range, and returns NULL for an
+        // asterisk.
         return call.Map(Kind.Json, Kind.String, (document, path) =>
             LengthOf(Extract(document.Json, [parse(path)], call.Session))
         );

@@ -93,7 +93,9 @@ internal static class StringFunctions
 
     private static Rune ToLower(Rune rune) => rune.Value == 'İ' ? new('i') : Rune.ToLowerInvariant(rune);
 
-    /// <summary>Returns whether a letter is newer than TiDB's tables, which are of Unicode 15. MySQL's are older still.</summary>
+    /// <summary>
+    /// Returns whether a letter is newer than TiDB's tables, which are of Unicode 15. MySQL's are older still.
+    /// </summary>
     private static bool IsNew(Rune rune) =>
         rune.Value
             is 0x1C89

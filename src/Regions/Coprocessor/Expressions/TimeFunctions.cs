@@ -33,7 +33,9 @@ internal static class TimeFunctions
     private static Evaluator OfDay(Call call, Func<SqlTime, int> function) =>
         call.Map(Kind.Time, value => IsDay(value.Time, call.Session) ? function(value.Time) : Datum.Null);
 
-    /// <summary>Returns whether a date has a place in the calendar, and reports it if not, as TiDB and TiKV do. MySQL doesn't.</summary>
+    /// <summary>
+    /// Returns whether a date has a place in the calendar, and reports it if not, as TiDB and TiKV do. MySQL doesn't.
+    /// </summary>
     private static bool IsDay(SqlTime time, Session session)
     {
         if (time.LacksMonthOrDay)

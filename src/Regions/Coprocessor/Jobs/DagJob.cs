@@ -7,7 +7,9 @@ using TiKvActors.Regions.Coprocessor.Types;
 
 namespace TiKvActors.Regions.Coprocessor.Jobs;
 
-/// <summary>Executes a plan: a scan, and a list of executors, each of which takes the rows of the one before it.</summary>
+/// <summary>
+/// Executes a plan: a scan, and a list of executors, each of which takes the rows of the one before it.
+/// </summary>
 internal sealed class DagJob : Job
 {
     private const int MaxExecutors = 32;

@@ -3,8 +3,9 @@ using TiKvActors.Regions.Coprocessor.Tipb;
 namespace TiKvActors.Regions.Coprocessor.Jobs;
 
 /// <summary>
-/// Estimates a number of distinct values (Flajolet and Martin). It keeps the hashes that end in some zero bits, and asks for one more
-/// whenever there are too many. TiDB merges the sketches of all regions, so all stores must use the same hash function.
+/// Estimates a number of distinct values (Flajolet and Martin). It keeps the hashes that end in some zero bits, and
+/// asks for one more whenever there are too many. TiDB merges the sketches of all regions, so all stores must use the
+/// same hash function.
 /// </summary>
 internal sealed class DistinctSketch(long maxHashes)
 {

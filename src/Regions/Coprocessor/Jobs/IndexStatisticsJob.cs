@@ -6,8 +6,8 @@ using TiKvActors.Regions.Coprocessor.Tipb;
 namespace TiKvActors.Regions.Coprocessor.Jobs;
 
 /// <summary>
-/// Builds the histogram and the most frequent values of an index. TiDB asks for this if it can't derive them from the table's rows, as for
-/// an index on an expression or a prefix.
+/// Builds the histogram and the most frequent values of an index. TiDB asks for this if it can't derive them from the
+/// table's rows, as for an index on an expression or a prefix.
 /// </summary>
 internal sealed class IndexStatisticsJob(AnalyzeIndexReq request) : Job
 {

@@ -5,8 +5,8 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Coprocessor.Jobs;
 
 /// <summary>
-/// The work of one request. The caller scans the request's ranges, passes each pair to <see cref="Add"/>, and then calls
-/// <see cref="Finish"/>. Not thread-safe. All methods can throw a <see cref="RefusalException"/>.
+/// The work of one request. The caller scans the request's ranges, passes each pair to <see cref="Add"/>, and then
+/// calls <see cref="Finish"/>. Not thread-safe. All methods can throw a <see cref="RefusalException"/>.
 /// </summary>
 internal abstract class Job
 {

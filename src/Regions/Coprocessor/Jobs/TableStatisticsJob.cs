@@ -8,8 +8,8 @@ using TiKvActors.Regions.Coprocessor.Types;
 namespace TiKvActors.Regions.Coprocessor.Jobs;
 
 /// <summary>
-/// Collects what <c>ANALYZE TABLE</c> builds its histograms from: a sample of the rows, and the nulls, sizes and distinct values of each
-/// column and of the columns of each index.
+/// Collects what <c>ANALYZE TABLE</c> builds its histograms from: a sample of the rows, and the nulls, sizes and
+/// distinct values of each column and of the columns of each index.
 /// </summary>
 internal sealed class TableStatisticsJob : Job
 {
@@ -91,7 +91,8 @@ internal sealed class TableStatisticsJob : Job
             _session.Spend(row[i].Size);
             DatumCodec.Write(_encoded, row[i], type, _session);
             var datum = _encoded.WrittenSpan[start..];
-            // Without its collation, strings that differ only in case count as distinct. That is good enough for an estimate.
+            // Without its collation, strings that differ only in case count as distinct. That is good enough for an
+            // estimate.
             var identity =
                 row[i].Kind == Kind.String && Collation.Find(type.CollationId) is { } rules
                     ? rules.KeyOf(row[i].Bytes)

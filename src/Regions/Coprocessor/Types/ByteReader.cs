@@ -2,7 +2,9 @@ using System.Buffers.Binary;
 
 namespace TiKvActors.Regions.Coprocessor.Types;
 
-/// <summary>Reads bytes that can't be trusted. It throws a <see cref="RefusalException"/> if they end too early.</summary>
+/// <summary>
+/// Reads bytes that can't be trusted. It throws a <see cref="RefusalException"/> if they end too early.
+/// </summary>
 internal struct ByteReader(ReadOnlyMemory<byte> bytes)
 {
     public ReadOnlyMemory<byte> Rest { get; private set; } = bytes;

@@ -2,7 +2,9 @@ namespace TiKvActors.Regions.Coprocessor.Types;
 
 /// <summary>Decides which strings are equal, and how they are ordered.</summary>
 /// <param name="IsPadded">True if trailing spaces don't count.</param>
-/// <param name="IsGeneral">True if characters are compared by their <see cref="GeneralWeights"/>, and not by their bytes.</param>
+/// <param name="IsGeneral">
+/// True if characters are compared by their <see cref="GeneralWeights"/>, and not by their bytes.
+/// </param>
 /// <param name="IsBinary">True if each byte is a character.</param>
 internal sealed record Collation(bool IsPadded = false, bool IsGeneral = false, bool IsBinary = false)
 {
@@ -28,7 +30,9 @@ internal sealed record Collation(bool IsPadded = false, bool IsGeneral = false, 
         [28] = ("gbk_chinese_ci", null),
     };
 
-    /// <param name="id">The negated number. TiDB sends it positive if its collations are switched off, and then compares bytes.</param>
+    /// <param name="id">
+    /// The negated number. TiDB sends it positive if its collations are switched off, and then compares bytes.
+    /// </param>
     /// <returns>Null if the collation is not supported.</returns>
     public static Collation? Find(int id) => id >= 0 ? _unpadded : _all.GetValueOrDefault(-id).Rules;
 
@@ -46,7 +50,8 @@ internal sealed record Collation(bool IsPadded = false, bool IsGeneral = false, 
         b = Trim(b);
         while (IsGeneral && !a.IsEmpty && !b.IsEmpty)
         {
-            // TiDB and TiKV end the comparison at an invalid byte, so such a text would match every row. MySQL refuses it.
+            // TiDB and TiKV end the comparison at an invalid byte, so such a text would match every row. MySQL refuses
+            // it.
             var order = WeightOf(Take(ref a)) - WeightOf(Take(ref b));
             if (order != 0)
                 return order;

@@ -17,7 +17,9 @@ internal enum Kind : byte
     Json,
     Vector,
 
-    /// <summary>A timestamp as it is stored. Expressions see it as a <see cref="Time"/> in the session's zone.</summary>
+    /// <summary>
+    /// A timestamp as it is stored. Expressions see it as a <see cref="Time"/> in the session's zone.
+    /// </summary>
     UtcTime,
 }
 

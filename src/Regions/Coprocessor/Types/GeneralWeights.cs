@@ -4,8 +4,8 @@ namespace TiKvActors.Regions.Coprocessor.Types;
 internal static class GeneralWeights
 {
     /// <summary>
-    /// Groups of equal characters, each of which weighs as much as the first: the capital letter without accents. MySQL took them from
-    /// Unicode 3.0, so .NET's newer tables can't replace this one.
+    /// Groups of equal characters, each of which weighs as much as the first: the capital letter without accents. MySQL
+    /// took them from Unicode 3.0, so .NET's newer tables can't replace this one.
     /// </summary>
     private static readonly string[] _groups =
     [

@@ -37,7 +37,9 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
     private const int KeyEntryBytes = 6;
     private const int ValueEntryBytes = 5;
 
-    /// <summary>An integer and a double that are closer than this are equal in TiDB and TiKV. MySQL compares them exactly.</summary>
+    /// <summary>
+    /// An integer and a double that are closer than this are equal in TiDB and TiKV. MySQL compares them exactly.
+    /// </summary>
     private const double Tolerance = 1.0 / (1L << 52);
 
     public static Json Null { get; } = new(JsonType.Literal, new byte[] { 0 });
@@ -48,7 +50,9 @@ internal sealed class Json(JsonType type, ReadOnlyMemory<byte> data, int level =
 
     public bool IsContainer => type is JsonType.Object or JsonType.Array;
 
-    /// <summary>The members of an object, or the elements of an array with empty keys. Other values have none.</summary>
+    /// <summary>
+    /// The members of an object, or the elements of an array with empty keys. Other values have none.
+    /// </summary>
     public (ReadOnlyMemory<byte> Key, Json Value)[] Members => field ??= IsContainer ? ReadMembers() : [];
 
     /// <summary>The value of a literal.</summary>

@@ -67,7 +67,8 @@ internal sealed partial class JsonPath
 
     private static IEnumerable<Json> Elements(Json json, long first, long last)
     {
-        // Any other value counts as an array of itself. In TiDB and TiKV the range must then begin with 0; MySQL also accepts "last".
+        // Any other value counts as an array of itself. In TiDB and TiKV the range must then begin with 0; MySQL also
+        // accepts "last".
         if (json.Type != JsonType.Array)
             return first == 0 && last >= -1 ? [json] : [];
         var count = json.Members.Length;

@@ -5,7 +5,9 @@ using System.Text.Json;
 
 namespace TiKvActors.Regions.Coprocessor.Types;
 
-/// <summary>Converts between JSON values and their text, with keys in TiDB's and TiKV's order. MySQL puts short keys first.</summary>
+/// <summary>
+/// Converts between JSON values and their text, with keys in TiDB's and TiKV's order. MySQL puts short keys first.
+/// </summary>
 internal static class JsonText
 {
     private static readonly JsonReaderOptions _options = new() { MaxDepth = 10_000 };
@@ -164,7 +166,9 @@ internal static class JsonText
                 $"\"{new SqlTime((ulong)json.Bits).As(json.Type == JsonType.Date ? ColumnType.Date : ColumnType.DateTime, SqlTime.MaxFsp)}\"",
         };
 
-    /// <summary>Writes a point or an exponent. MySQL and TiKV choose differently from 1e-15 to 1e-5, and from 1e15 to 1e16.</summary>
+    /// <summary>
+    /// Writes a point or an exponent. MySQL and TiKV choose differently from 1e-15 to 1e-5, and from 1e15 to 1e16.
+    /// </summary>
     private static string FormatDouble(double value)
     {
         if (Math.Abs(value) is > 0 and < 1e-6)

@@ -4,7 +4,9 @@ using System.Text.RegularExpressions;
 
 namespace TiKvActors.Regions.Coprocessor.Types;
 
-/// <summary>Converts between numbers and text. As in MySQL, a text counts up to its first character that is no part of a number.</summary>
+/// <summary>
+/// Converts between numbers and text. As in MySQL, a text counts up to its first character that is no part of a number.
+/// </summary>
 internal static partial class NumberText
 {
     /// <returns>The integer, or some number beyond 64 bits if it is that large.</returns>
@@ -78,7 +80,9 @@ internal static partial class NumberText
             : PlacePoint(sign, digits, integer.Length + short.CreateSaturating(exponent), ref problem);
     }
 
-    /// <summary>Returns the shortest digits that identify a number. Unlike MySQL, TiDB and TiKV write no exponent.</summary>
+    /// <summary>
+    /// Returns the shortest digits that identify a number. Unlike MySQL, TiDB and TiKV write no exponent.
+    /// </summary>
     public static string FormatPlain<T>(T value)
         where T : IFloatingPoint<T>
     {

@@ -2,7 +2,9 @@ using TiKvActors.Regions.Coprocessor.Tipb;
 
 namespace TiKvActors.Regions.Coprocessor.Types;
 
-/// <summary>The settings of the SQL statement that a plan belongs to, and the warnings that the plan has raised.</summary>
+/// <summary>
+/// The settings of the SQL statement that a plan belongs to, and the warnings that the plan has raised.
+/// </summary>
 internal sealed class Session(DAGRequest request)
 {
     private const int QuotedChars = 128;
@@ -12,7 +14,9 @@ internal sealed class Session(DAGRequest request)
     private readonly StatementFlags _flags = (StatementFlags)request.Flags;
     private long _work;
 
-    /// <summary>What TiDB derives from the kind of statement and the SQL mode. It doesn't send the mode itself.</summary>
+    /// <summary>
+    /// What TiDB derives from the kind of statement and the SQL mode. It doesn't send the mode itself.
+    /// </summary>
     [Flags]
     private enum StatementFlags : ulong
     {
@@ -42,7 +46,9 @@ internal sealed class Session(DAGRequest request)
             Warnings.Add(new Error { Code = (int)code, Msg = message });
     }
 
-    /// <summary>Reports a value that was cut or clamped. The statement ignores that, gets a warning, or fails.</summary>
+    /// <summary>
+    /// Reports a value that was cut or clamped. The statement ignores that, gets a warning, or fails.
+    /// </summary>
     public void ReportTruncation(SqlError code, string message)
     {
         if (!_flags.HasFlag(StatementFlags.IgnoreTruncation))
@@ -72,8 +78,8 @@ internal sealed class Session(DAGRequest request)
     public void BeginRow() => _work = 0;
 
     /// <summary>
-    /// Counts bytes that are built or steps that are taken for the current row. A scan can pause only between rows, so the work for one
-    /// row must have a limit.
+    /// Counts bytes that are built or steps that are taken for the current row. A scan can pause only between rows, so
+    /// the work for one row must have a limit.
     /// </summary>
     public void Spend(long work)
     {

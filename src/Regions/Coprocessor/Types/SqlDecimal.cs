@@ -4,13 +4,16 @@ using System.Numerics;
 namespace TiKvActors.Regions.Coprocessor.Types;
 
 /// <summary>
-/// An exact decimal number with MySQL's rules. MySQL computes in words of nine digits, and has nine words for both sides of the point.
-/// That shows in results: 1 / 3 is 0.333333333 in further calculations, and only displayed as 0.3333.
+/// An exact decimal number with MySQL's rules. MySQL computes in words of nine digits, and has nine words for both
+/// sides of the point. That shows in results: 1 / 3 is 0.333333333 in further calculations, and only displayed as
+/// 0.3333.
 /// </summary>
 /// <param name="Coefficient">The digits, with the fraction filled up to whole words.</param>
 /// <param name="Scale">The number of fractional digits.</param>
 /// <param name="DisplayScale">The number of fractional digits that a client sees.</param>
-/// <param name="Width">The number of digits reserved before the point. It decides how many words are left for the fraction.</param>
+/// <param name="Width">
+/// The number of digits reserved before the point. It decides how many words are left for the fraction.
+/// </param>
 internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int DisplayScale, int Width)
     : IComparable<SqlDecimal>
 {
@@ -28,7 +31,9 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
 
     public int Sign => Coefficient.Sign;
 
-    /// <summary>True for a negative product that is too small to have any digits. TiDB and TiKV keep its sign; MySQL doesn't.</summary>
+    /// <summary>
+    /// True for a negative product that is too small to have any digits. TiDB and TiKV keep its sign; MySQL doesn't.
+    /// </summary>
     public bool IsNegativeZero { get; private init; }
 
     public bool IsNegative => Sign < 0 || IsNegativeZero;
@@ -97,7 +102,9 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
     }
 
     /// <param name="divisor">Not zero.</param>
-    /// <param name="moreDigits">How many fractional digits the quotient has at least, beyond those of the operands.</param>
+    /// <param name="moreDigits">
+    /// How many fractional digits the quotient has at least, beyond those of the operands.
+    /// </param>
     /// <param name="isTruncated">True if there was no room for them.</param>
     /// <exception cref="SqlException">The quotient has too many digits before the point.</exception>
     public SqlDecimal Divide(SqlDecimal divisor, int moreDigits, out bool isTruncated)
@@ -133,7 +140,9 @@ internal sealed record SqlDecimal(BigInteger Coefficient, int Scale, int Display
         return Sign == 0 ? ZeroOf(displayScale) : rest with { Width = rest.IntegerDigits };
     }
 
-    /// <summary>Rounds half away from zero, or appends zeros. The result has a smaller scale if there is no room for this one.</summary>
+    /// <summary>
+    /// Rounds half away from zero, or appends zeros. The result has a smaller scale if there is no room for this one.
+    /// </summary>
     public SqlDecimal Round(int scale)
     {
         scale = Math.Min(scale, (MaxWords - WordsOf(Width)) * WordDigits);

@@ -1,9 +1,11 @@
 namespace TiKvActors.Regions.Coprocessor.Types;
 
-/// <summary>A date, with or without a time of day. MySQL can store dates that don't exist, such as 0000-00-00 or 2025-02-31.</summary>
+/// <summary>
+/// A date, with or without a time of day. MySQL can store dates that don't exist, such as 0000-00-00 or 2025-02-31.
+/// </summary>
 /// <param name="Bits">
-/// As TiDB holds it in memory, from the highest bits: year (14), month (4), day (5), hour (5), minute (6), second (6), microsecond (20),
-/// fractional digits or 7 for a date (3), and whether it is a timestamp (1).
+/// As TiDB holds it in memory, from the highest bits: year (14), month (4), day (5), hour (5), minute (6), second (6),
+/// microsecond (20), fractional digits or 7 for a date (3), and whether it is a timestamp (1).
 /// </param>
 internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
 {
@@ -53,7 +55,9 @@ internal readonly record struct SqlTime(ulong Bits) : IComparable<SqlTime>
 
     public SqlDuration TimeOfDay => new((((Hour * 60L + Minute) * 60 + Second) * 1_000_000 + Microsecond) * 1000);
 
-    /// <summary>Needs a month and a day, as do the other properties of the calendar. For MySQL, the year 0 is no leap year.</summary>
+    /// <summary>
+    /// Needs a month and a day, as do the other properties of the calendar. For MySQL, the year 0 is no leap year.
+    /// </summary>
     public int DayOfYear => new DateOnly(Year == 0 ? 1 : Year, Month, 1).DayOfYear + Day - 1;
 
     public int DayNumber => NewYearOf(Year) + DayOfYear - 1;

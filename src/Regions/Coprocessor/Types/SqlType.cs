@@ -74,7 +74,9 @@ internal sealed record SqlType(ColumnType Code, uint Flags = 0, int Length = -1,
 
     public bool IsBoolean => (Flags & 1 << 19) != 0;
 
-    /// <summary>True if a value is an integer or a string, depending on where it is used. It is stored as the integer.</summary>
+    /// <summary>
+    /// True if a value is an integer or a string, depending on where it is used. It is stored as the integer.
+    /// </summary>
     public bool IsHybrid => Code is ColumnType.Bit or ColumnType.Enum or ColumnType.Set;
 
     /// <summary>The number of fractional digits of a second.</summary>

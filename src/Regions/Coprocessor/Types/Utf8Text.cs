@@ -4,8 +4,8 @@ using System.Text;
 namespace TiKvActors.Regions.Coprocessor.Types;
 
 /// <summary>
-/// Reads the characters of strings that may not be valid UTF-8. Each invalid byte counts as one U+FFFD, as in TiDB. MySQL doesn't store
-/// such text, and most of TiKV's functions fail on it.
+/// Reads the characters of strings that may not be valid UTF-8. Each invalid byte counts as one U+FFFD, as in TiDB.
+/// MySQL doesn't store such text, and most of TiKV's functions fail on it.
 /// </summary>
 internal static class Utf8Text
 {

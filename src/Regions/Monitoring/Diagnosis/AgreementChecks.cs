@@ -10,7 +10,9 @@ internal static class AgreementChecks
 {
     private const int MaxOffsetMillis = 1000;
 
-    /// <summary>The settings on which leases and timestamps rely. A node assumes that the other nodes have the same values.</summary>
+    /// <summary>
+    /// The settings on which leases and timestamps rely. A node assumes that the other nodes have the same values.
+    /// </summary>
     private static readonly string[] _sharedSettings =
     [
         "tikv.store.tick-interval",
@@ -19,7 +21,9 @@ internal static class AgreementChecks
         "tikv.pd.tso.clock-drift-bound",
     ];
 
-    /// <summary>Compares each clock with the middle one, because the clock of the node that reports may be the wrong one.</summary>
+    /// <summary>
+    /// Compares each clock with the middle one, because the clock of the node that reports may be the wrong one.
+    /// </summary>
     public static Finding? Clocks(IReadOnlyList<NodeReport> nodes)
     {
         if (nodes.Count == 0)
@@ -43,7 +47,9 @@ internal static class AgreementChecks
         long Offset(NodeReport node) => node.ClockOffsetMillis - middle.ClockOffsetMillis;
     }
 
-    /// <summary>Reports timestamps that are ahead of the clocks. That is only a note, because they can never go back.</summary>
+    /// <summary>
+    /// Reports timestamps that are ahead of the clocks. That is only a note, because they can never go back.
+    /// </summary>
     public static Finding? Timestamps(long leadMillis) =>
         leadMillis <= MaxOffsetMillis
             ? null
@@ -89,7 +95,9 @@ internal static class AgreementChecks
             );
     }
 
-    /// <summary>Compares the settings of the nodes that keep data. Applications that only use the cluster have their own.</summary>
+    /// <summary>
+    /// Compares the settings of the nodes that keep data. Applications that only use the cluster have their own.
+    /// </summary>
     public static IEnumerable<Finding> Settings(IReadOnlyList<NodeReport> nodes)
     {
         var compared = nodes.Where(n => n.Settings.Count > 0 && !n.Roles.Contains("client")).ToList();

@@ -3,8 +3,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Regions.Monitoring.Diagnosis;
 
 /// <summary>
-/// Checks a report of the cluster. One cause gives one finding: a node that is away has no further findings for PD and for regions, and
-/// nodes that fail the same check share one.
+/// Checks a report of the cluster. One cause gives one finding: a node that is away has no further findings for PD and
+/// for regions, and nodes that fail the same check share one.
 /// </summary>
 internal static class ClusterDiagnosis
 {

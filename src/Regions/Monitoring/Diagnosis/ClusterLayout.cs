@@ -4,7 +4,9 @@ using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 
 namespace TiKvActors.Regions.Monitoring.Diagnosis;
 
-/// <summary>The parts of a cluster, whether they run or not. While PD is away, they are those that were last known.</summary>
+/// <summary>
+/// The parts of a cluster, whether they run or not. While PD is away, they are those that were last known.
+/// </summary>
 /// <param name="Stores">All stores but tombstones.</param>
 /// <param name="PdNodes">The host:port of each voter of the meta group.</param>
 /// <param name="VoterSets">The stores on which the regions have their voters. Null if that is unknown.</param>
@@ -17,7 +19,9 @@ internal sealed record ClusterLayout(
     public static IReadOnlyList<string> VotersOf(MetaMembersResponse meta) =>
         [.. meta.Members.Where(m => m.Role is Role.Voter or Role.Incoming).Select(m => m.Address)];
 
-    /// <summary>Adds the nodes that were not asked because they are not members, and the store ids of those that did not answer.</summary>
+    /// <summary>
+    /// Adds the nodes that were not asked because they are not members, and the store ids of those that did not answer.
+    /// </summary>
     /// <returns>All nodes, ordered by address.</returns>
     public IEnumerable<NodeReport> Complete(IReadOnlyCollection<NodeReport> asked, ClusterStateResponse cluster)
     {

@@ -2,7 +2,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Regions.Monitoring.Diagnosis;
 
-/// <summary>The nodes that are out of service, and what that means for the majorities of PD and of the regions.</summary>
+/// <summary>
+/// The nodes that are out of service, and what that means for the majorities of PD and of the regions.
+/// </summary>
 internal sealed class Outage
 {
     public Outage(ClusterReport report, ClusterLayout layout)
@@ -59,7 +61,9 @@ internal sealed class Outage
     /// <summary>The number of regions that have lost a voter, and that the loss of another one would stop.</summary>
     public ulong RegionsAtRisk { get; }
 
-    /// <summary>Returns whether the problems of a node that answers are a part of the outage, or follow from it.</summary>
+    /// <summary>
+    /// Returns whether the problems of a node that answers are a part of the outage, or follow from it.
+    /// </summary>
     public bool Explains(NodeReport node) =>
         Silent.Contains(node)
         || (
@@ -68,6 +72,8 @@ internal sealed class Outage
             && only.Contains("not a member of the cluster", StringComparison.Ordinal)
         );
 
-    /// <summary>Returns how many more voters a group can lose and keep its majority; less than 0 if it has no majority.</summary>
+    /// <summary>
+    /// Returns how many more voters a group can lose and keep its majority; less than 0 if it has no majority.
+    /// </summary>
     private static int Spare(int voters, int lost) => voters - lost - ((voters / 2) + 1);
 }

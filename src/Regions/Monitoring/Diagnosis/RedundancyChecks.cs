@@ -9,7 +9,9 @@ internal static class RedundancyChecks
 {
     private const int SafeReplicas = 3;
 
-    /// <summary>Phrases of those warnings of PD that the checks find by themselves, in the figures of the report.</summary>
+    /// <summary>
+    /// Phrases of those warnings of PD that the checks find by themselves, in the figures of the report.
+    /// </summary>
     private static readonly string[] _knownWarnings =
     [
         "fewer replicas than they should",

@@ -5,8 +5,8 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 namespace TiKvActors.Regions.Monitoring.Diagnosis;
 
 /// <summary>
-/// Checks the problems that PD has found with regions. What every split and move causes for a moment is no finding, and neither are
-/// empty regions.
+/// Checks the problems that PD has found with regions. What every split and move causes for a moment is no finding, and
+/// neither are empty regions.
 /// </summary>
 internal static class RegionChecks
 {

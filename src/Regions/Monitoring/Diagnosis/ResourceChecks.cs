@@ -4,10 +4,14 @@ using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Regions.Monitoring.Diagnosis;
 
-/// <summary>Checks the problems that nodes report, and whether they are running out of disk space, file descriptors or memory.</summary>
+/// <summary>
+/// Checks the problems that nodes report, and whether they are running out of disk space, file descriptors or memory.
+/// </summary>
 internal static class ResourceChecks
 {
-    /// <summary>A large disk is not short of space while it has this much, and more than the node's files take.</summary>
+    /// <summary>
+    /// A large disk is not short of space while it has this much, and more than the node's files take.
+    /// </summary>
     private const ulong AmpleBytes = 5UL << 30;
 
     private const string Relieve = $"{Operations}#relieve-a-node-that-is-short-of-memory-or-file-descriptors";

@@ -11,7 +11,9 @@ internal static class Wording
 
     private const int MaxListed = 5;
 
-    /// <param name="problem">A sentence without its full stop. It may begin in lower case, and so may the remedy.</param>
+    /// <param name="problem">
+    /// A sentence without its full stop. It may begin in lower case, and so may the remedy.
+    /// </param>
     public static Finding Found(Severity severity, string check, string problem, string remedy) =>
         new()
         {
@@ -41,7 +43,9 @@ internal static class Wording
         return all.Count < 2 ? string.Concat(all) : $"{string.Join(", ", all.SkipLast(1))} and {all[^1]}";
     }
 
-    /// <summary>Returns "node a (store 1)", or "nodes a (store 1) and b (store 2)", and their site if they share one.</summary>
+    /// <summary>
+    /// Returns "node a (store 1)", or "nodes a (store 1) and b (store 2)", and their site if they share one.
+    /// </summary>
     public static string Nodes(IReadOnlyCollection<NodeReport> nodes) =>
         (nodes.Count == 1 ? "node " : "nodes ")
         + List(nodes.Select(n => n.StoreId == 0 ? n.Address : $"{n.Address} (store {n.StoreId})"))

@@ -25,7 +25,9 @@ internal static class HeatGrid
             _ => null,
         };
 
-    /// <param name="request">A valid request. The grid is widened to the borders of the ranges and intervals in which it ends.</param>
+    /// <param name="request">
+    /// A valid request. The grid is widened to the borders of the ranges and intervals in which it ends.
+    /// </param>
     public static HeatMap Join(HeatMapRequest request, IReadOnlyList<HeatRecordsResponse> stores)
     {
         var times = ChooseTimes(request, stores);
@@ -35,7 +37,8 @@ internal static class HeatGrid
             .SelectMany(s => s.Records)
             .Select(r => (Record: r, Profile: KeyProfile.Decode(r.Ranges)))
             .ToList();
-        // A store may have recorded several regions as one range. Their borders let the grid give each region an equal share.
+        // A store may have recorded several regions as one range. Their borders let the grid give each region an equal
+        // share.
         var borders = KeyBorders.Of(
             stores
                 .SelectMany(s => KeyBorders.Decode(HeatRanges.Parser.ParseFrom(s.Borders)).Starts)

@@ -3,7 +3,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Regions.Monitoring.Heat;
 
-/// <summary>The records of one metric. The older they are, the more time each of them covers. Single-threaded.</summary>
+/// <summary>
+/// The records of one metric. The older they are, the more time each of them covers. Single-threaded.
+/// </summary>
 internal sealed class HeatSeries
 {
     public const int MaxRecords = 200;

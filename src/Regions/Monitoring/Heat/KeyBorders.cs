@@ -5,7 +5,8 @@ using TiKvActors.Protocol.Keys;
 namespace TiKvActors.Regions.Monitoring.Heat;
 
 /// <summary>
-/// Divides all keys into ranges. The first range starts at the empty key, and each ends where the next one starts. Immutable.
+/// Divides all keys into ranges. The first range starts at the empty key, and each ends where the next one starts.
+/// Immutable.
 /// </summary>
 internal sealed class KeyBorders
 {
@@ -49,7 +50,9 @@ internal sealed class KeyBorders
         return found >= 0 ? found : ~found - 1;
     }
 
-    /// <summary>Returns the index after the last range with keys before an exclusive end. An empty end is the end of all keys.</summary>
+    /// <summary>
+    /// Returns the index after the last range with keys before an exclusive end. An empty end is the end of all keys.
+    /// </summary>
     public int IndexAfter(ByteString end)
     {
         if (end.IsEmpty)

@@ -34,8 +34,8 @@ internal sealed class KeyProfile(KeyBorders borders, double[] values)
         ];
 
     /// <summary>
-    /// Encodes the profile, and merges ranges as far as needed to fit it into a size. The total stays the same. The result is empty if all
-    /// values are 0.
+    /// Encodes the profile, and merges ranges as far as needed to fit it into a size. The total stays the same. The
+    /// result is empty if all values are 0.
     /// </summary>
     public ByteString EncodeWithin(int maxBytes)
     {

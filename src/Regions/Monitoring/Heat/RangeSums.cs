@@ -1,18 +1,22 @@
 namespace TiKvActors.Regions.Monitoring.Heat;
 
-/// <summary>The total of the ranges of a <see cref="KeyBorders"/> from one index up to, but not including, another.</summary>
+/// <summary>
+/// The total of the ranges of a <see cref="KeyBorders"/> from one index up to, but not including, another.
+/// </summary>
 internal readonly record struct RangeValue(int From, int To, double Value);
 
 /// <summary>
-/// Adds up values whose ranges overlap, because they come from several stores or times, or from before and after a split. A value that
-/// covers several ranges is divided evenly among them.
+/// Adds up values whose ranges overlap, because they come from several stores or times, or from before and after a
+/// split. A value that covers several ranges is divided evenly among them.
 /// </summary>
 internal sealed class RangeSums(int count)
 {
     /// <summary>How much the sum of each range differs from that of the range before it.</summary>
     private readonly double[] _steps = new double[count + 1];
 
-    /// <summary>The same for the number of values that cover a range. Without it, rounding would leave traces in empty ranges.</summary>
+    /// <summary>
+    /// The same for the number of values that cover a range. Without it, rounding would leave traces in empty ranges.
+    /// </summary>
     private readonly int[] _coverSteps = new int[count + 1];
 
     /// <param name="weight">The factor by which the values are multiplied.</param>

@@ -3,8 +3,8 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Regions.Monitoring.History;
 
 /// <summary>
-/// The latest events of a node. Each kind has a ring of its own, so elections in thousands of regions push out only other elections.
-/// Thread-safe.
+/// The latest events of a node. Each kind has a ring of its own, so elections in thousands of regions push out only
+/// other elections. Thread-safe.
 /// </summary>
 public sealed class EventLog(TimeProvider time)
 {

@@ -17,7 +17,10 @@ internal sealed class NodeHistory
     private readonly Queue<NodeSample> _samples = new();
     private long _lastEnd;
 
-    /// <summary>Returns the end of a sample that is taken now: the last multiple of the interval. So all nodes use the same ends.</summary>
+    /// <summary>
+    /// Returns the end of a sample that is taken now: the last multiple of the interval. So all nodes use the same
+    /// ends.
+    /// </summary>
     public static long EndAt(long nowMillis) => (nowMillis + ToleranceMillis) / IntervalMillis * IntervalMillis;
 
     /// <summary>Returns the time until the next sample is due.</summary>
@@ -45,7 +48,8 @@ internal sealed class NodeHistory
     }
 
     /// <summary>
-    /// Returns copies of the samples, oldest first, merged into steps. The first and the last one may cover only a part of their step.
+    /// Returns copies of the samples, oldest first, merged into steps. The first and the last one may cover only a part
+    /// of their step.
     /// </summary>
     /// <param name="historySeconds">How far to go back from the newest sample.</param>
     /// <param name="stepSeconds">Rounded up to a multiple of the interval, and limited to an hour.</param>

@@ -8,8 +8,8 @@ namespace TiKvActors.Regions.Monitoring.History;
 internal static class ReportSize
 {
     /// <summary>
-    /// Halves the largest list of a report until the report fits. The newest entries and the longest lock waits remain. Settings are kept
-    /// or dropped as a whole, because a missing one would look like a difference between nodes.
+    /// Halves the largest list of a report until the report fits. The newest entries and the longest lock waits remain.
+    /// Settings are kept or dropped as a whole, because a missing one would look like a difference between nodes.
     /// </summary>
     public static void Fit(NodeReport report, int maxBytes)
     {

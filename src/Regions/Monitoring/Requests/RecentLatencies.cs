@@ -2,7 +2,9 @@ using System.Numerics;
 
 namespace TiKvActors.Regions.Monitoring.Requests;
 
-/// <summary>Counts durations until they are taken, in buckets that are at most a sixteenth of their values wide. Thread-safe.</summary>
+/// <summary>
+/// Counts durations until they are taken, in buckets that are at most a sixteenth of their values wide. Thread-safe.
+/// </summary>
 internal sealed class RecentLatencies
 {
     private const int StepBits = 4;
@@ -13,7 +15,9 @@ internal sealed class RecentLatencies
     public void Add(double seconds) =>
         Interlocked.Increment(ref _counts[BucketOf((uint)Math.Clamp(seconds * 1e6, 1, uint.MaxValue))]);
 
-    /// <summary>Removes the durations, and returns their number and their 99th percentile, rounded up. Both are 0 without any.</summary>
+    /// <summary>
+    /// Removes the durations, and returns their number and their 99th percentile, rounded up. Both are 0 without any.
+    /// </summary>
     public (ulong Count, uint P99Micros) Take()
     {
         Span<long> counts = stackalloc long[_counts.Length];

@@ -6,12 +6,15 @@ using TiKvActors.Protocol.RaftServerpb;
 namespace TiKvActors.Regions.Monitoring.Requests;
 
 /// <summary>
-/// Times what one replica does for all of its requests together: writing to the journal, and applying entries. It also carries traces from
-/// the leader to the followers, in the messages that have a traced request's entry. Not thread-safe.
+/// Times what one replica does for all of its requests together: writing to the journal, and applying entries. It also
+/// carries traces from the leader to the followers, in the messages that have a traced request's entry. Not
+/// thread-safe.
 /// </summary>
 internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
 {
-    /// <summary>The most traced writes that a replica follows at a time. Further ones get no spans of followers.</summary>
+    /// <summary>
+    /// The most traced writes that a replica follows at a time. Further ones get no spans of followers.
+    /// </summary>
     private const int MaxTraced = 256;
 
     private readonly record struct ReceivedEntry(ulong Index, ActivityContext Parent, long ReceivedAt);
@@ -56,7 +59,9 @@ internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
         }
     }
 
-    /// <param name="lastIndex">The end of this replica's log before the message. Entries up to it are repetitions.</param>
+    /// <param name="lastIndex">
+    /// The end of this replica's log before the message. Entries up to it are repetitions.
+    /// </param>
     public void OnReceived(TracedEntries traces, ulong lastIndex)
     {
         if (!RequestTrace.IsEnabled)
@@ -101,7 +106,9 @@ internal sealed class ReplicaMonitor(RequestMonitor monitor, ulong regionId)
             _received = null;
     }
 
-    /// <summary>Notes that a leader hands committed entries to its applier. They are timed unless earlier ones still are.</summary>
+    /// <summary>
+    /// Notes that a leader hands committed entries to its applier. They are timed unless earlier ones still are.
+    /// </summary>
     public void OnApplying(ulong lastIndex)
     {
         if (_applying.LastIndex == 0)

@@ -76,7 +76,9 @@ internal sealed class RequestKind
     public static RequestKind? Of(IRegionRequest request) =>
         _byType.TryGetValue(request.GetType(), out var kind) ? kind : null;
 
-    /// <summary>Returns the first key of a request of this kind, or null, and the start timestamp of its transaction, or 0.</summary>
+    /// <summary>
+    /// Returns the first key of a request of this kind, or null, and the start timestamp of its transaction, or 0.
+    /// </summary>
     public (ByteString? Key, ulong StartTs) SubjectOf(IRegionRequest request) => _subject(request);
 
     private static RequestKind Read<T>(string name, Func<T, (ByteString?, ulong)> subject)

@@ -3,13 +3,18 @@ using System.Diagnostics.Metrics;
 
 namespace TiKvActors.Regions.Monitoring.Requests;
 
-/// <summary>Counts one node's requests, and publishes their metrics (docs/operating/monitoring.md#requests). Thread-safe.</summary>
+/// <summary>
+/// Counts one node's requests, and publishes their metrics (docs/operating/monitoring.md#requests). Thread-safe.
+/// </summary>
 internal sealed class RequestMetrics : IDisposable
 {
-    /// <summary>The stages of one in this many reads are published. Publishing a read's stages costs more than all else here.</summary>
+    /// <summary>
+    /// The stages of one in this many reads are published. Publishing a read's stages costs more than all else here.
+    /// </summary>
     public const int ReadsPerSample = 16;
 
-    // All nodes of a process share the instruments. OpenTelemetry would end a metric for all nodes when one of them disposed its meter.
+    // All nodes of a process share the instruments. OpenTelemetry would end a metric for all nodes when one of them
+    // disposed its meter.
     private static readonly Meter _meter = new("TiKvActors");
     private static readonly ConcurrentDictionary<RequestMetrics, bool> _nodes = [];
 
@@ -112,7 +117,9 @@ internal sealed class RequestMetrics : IDisposable
 
     public void AddApplication(TimeSpan duration) => _apply.Record(duration.TotalSeconds, _node);
 
-    /// <summary>Creates a histogram of seconds, in which each bucket ends at twice the end of the previous one.</summary>
+    /// <summary>
+    /// Creates a histogram of seconds, in which each bucket ends at twice the end of the previous one.
+    /// </summary>
     private static Histogram<double> NewHistogram(string name, string description, double first, int buckets)
     {
         double[] ends = [.. Enumerable.Range(0, buckets).Select(i => first * (1 << i))];
@@ -131,7 +138,9 @@ internal sealed class RequestMetrics : IDisposable
         where count > 0
         select new Measurement<long>(count, _node, new("result", result.Name), new("type", kind.Name));
 
-    /// <summary>Also reports 0 for a kind that has only succeeded, so that Prometheus sees its first failure as an increase.</summary>
+    /// <summary>
+    /// Also reports 0 for a kind that has only succeeded, so that Prometheus sees its first failure as an increase.
+    /// </summary>
     private IEnumerable<Measurement<long>> ObserveFailures() =>
         from kind in RequestKind.All
         where RequestResult.All.Any(result => CountOf(kind, result) > 0)

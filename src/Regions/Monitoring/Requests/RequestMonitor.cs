@@ -6,7 +6,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Regions.Monitoring.Requests;
 
 /// <param name="SlowThreshold">Requests that take longer go into the slow log.</param>
-/// <param name="TraceSampleRatio">The fraction of the requests without a trace context for which a trace begins, from 0 to 1.</param>
+/// <param name="TraceSampleRatio">
+/// The fraction of the requests without a trace context for which a trace begins, from 0 to 1.
+/// </param>
 internal sealed record RequestMonitorSettings(TimeSpan SlowThreshold, double TraceSampleRatio);
 
 /// <summary>Counts, times and traces the requests of one node, and keeps the slow ones. Thread-safe.</summary>
@@ -47,8 +49,8 @@ public sealed class RequestMonitor : IDisposable
     internal RequestMetrics Metrics { get; }
 
     /// <summary>
-    /// Sets the sample's reads, writes, errors and their 99th percentiles to those of the requests that were answered since the previous
-    /// call. The percentiles are at most 7% too high.
+    /// Sets the sample's reads, writes, errors and their 99th percentiles to those of the requests that were answered
+    /// since the previous call. The percentiles are at most 7% too high.
     /// </summary>
     public void TakeSample(NodeSample sample)
     {

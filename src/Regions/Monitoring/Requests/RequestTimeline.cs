@@ -3,9 +3,9 @@ using System.Runtime.CompilerServices;
 namespace TiKvActors.Regions.Monitoring.Requests;
 
 /// <summary>
-/// Measures how long one request stays in each stage. The request is in exactly one stage at a time, so the stages add up to its duration.
-/// Nothing may be decided from a timeline, because it reads the clock; the simulation's requests have none. Only the thread that has the
-/// request may use it.
+/// Measures how long one request stays in each stage. The request is in exactly one stage at a time, so the stages add
+/// up to its duration. Nothing may be decided from a timeline, because it reads the clock; the simulation's requests
+/// have none. Only the thread that has the request may use it.
 /// </summary>
 internal sealed class RequestTimeline
 {
@@ -21,7 +21,9 @@ internal sealed class RequestTimeline
     private int _passed = 1 << (int)RequestStage.Queue;
     private volatile bool _hasEnded;
 
-    /// <summary>The time in each stage, in units of the clock's timestamps. Floats keep the object small, and are exact enough.</summary>
+    /// <summary>
+    /// The time in each stage, in units of the clock's timestamps. Floats keep the object small, and are exact enough.
+    /// </summary>
     private StageSums _sums;
 
     /// <param name="startedAt">The timestamp of <paramref name="time"/> at which the request entered the queue.</param>
@@ -47,7 +49,9 @@ internal sealed class RequestTimeline
     /// <summary>The time from the start to the last change of the stage, or to the end.</summary>
     public double Seconds => (double)(_enteredAt - _startedAt) / _time.TimestampFrequency;
 
-    /// <summary>Ends the current stage, and begins another one. The times of a stage that is entered repeatedly are added up.</summary>
+    /// <summary>
+    /// Ends the current stage, and begins another one. The times of a stage that is entered repeatedly are added up.
+    /// </summary>
     public void Enter(RequestStage stage)
     {
         if (stage == Stage)
@@ -57,7 +61,9 @@ internal sealed class RequestTimeline
         _passed |= 1 << (int)stage;
     }
 
-    /// <summary>Notes that the request's writes are in an entry of the leader's log, which is not being persisted yet.</summary>
+    /// <summary>
+    /// Notes that the request's writes are in an entry of the leader's log, which is not being persisted yet.
+    /// </summary>
     public void EnterLog(ulong index)
     {
         EntryIndex = index;

@@ -3,8 +3,8 @@ using System.Diagnostics;
 namespace TiKvActors.Regions.Monitoring.Requests;
 
 /// <summary>
-/// The spans of one request on this node: one for the request, and one below it for each stage. They contain neither keys nor values.
-/// A request moves between threads, so none of its spans ever stays <see cref="Activity.Current"/>.
+/// The spans of one request on this node: one for the request, and one below it for each stage. They contain neither
+/// keys nor values. A request moves between threads, so none of its spans ever stays <see cref="Activity.Current"/>.
 /// </summary>
 internal sealed class RequestTrace
 {
@@ -102,7 +102,9 @@ internal sealed class RequestTrace
         _span.SetEndTime(origin + duration).Stop();
     }
 
-    /// <summary>Hides the thread's current span, and restores it afterwards. Starting and stopping a span both change it.</summary>
+    /// <summary>
+    /// Hides the thread's current span, and restores it afterwards. Starting and stopping a span both change it.
+    /// </summary>
     private readonly struct OutsideOfSpans(Activity? current) : IDisposable
     {
         public static OutsideOfSpans Enter()

@@ -3,7 +3,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Regions.Monitoring.Requests;
 
 /// <summary>Keeps a node's latest slow requests, and has some of them logged. Thread-safe.</summary>
-/// <param name="log">Receives a request, and the number of slow requests that were not logged since the previous one.</param>
+/// <param name="log">
+/// Receives a request, and the number of slow requests that were not logged since the previous one.
+/// </param>
 internal sealed class SlowLog(TimeProvider time, Action<SlowRequest, int> log)
 {
     public const int Capacity = 256;

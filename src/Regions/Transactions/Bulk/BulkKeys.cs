@@ -6,7 +6,9 @@ using TiKvActors.Regions.Transactions.Raw;
 
 namespace TiKvActors.Regions.Transactions.Bulk;
 
-/// <summary>Checks and converts the keys of bulk requests. A check returns why the request is invalid, or null.</summary>
+/// <summary>
+/// Checks and converts the keys of bulk requests. A check returns why the request is invalid, or null.
+/// </summary>
 internal static class BulkKeys
 {
     private static readonly ByteString _rawStart = ByteString.CopyFrom(RawKeySpace.RawPrefix);
@@ -42,7 +44,9 @@ internal static class BulkKeys
             : $"the range from {KeyText.Brief(start.Span)} to {KeyText.Brief(end.Span)} is empty, or has keys of another kind or prefix";
     }
 
-    /// <summary>Returns whether region keys of this kind are memcomparable. Otherwise they are the request keys.</summary>
+    /// <summary>
+    /// Returns whether region keys of this kind are memcomparable. Otherwise they are the request keys.
+    /// </summary>
     public static bool IsEncoded(KeyKind kind, APIVersion mode) =>
         kind == KeyKind.Transactional || mode == APIVersion.V2;
 

@@ -11,7 +11,9 @@ using TiKvActors.Storage.Raw;
 
 namespace TiKvActors.Regions.Transactions.Bulk;
 
-/// <summary>Packs the rows from the beginning of a range of region keys, until the page is full. Reads one page only.</summary>
+/// <summary>
+/// Packs the rows from the beginning of a range of region keys, until the page is full. Reads one page only.
+/// </summary>
 internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, ByteString start, ByteString end)
 {
     private const int MaxPageBytes = 2 << 20;
@@ -19,7 +21,9 @@ internal sealed class ExportPage(ExportRowsRequest request, APIVersion mode, Byt
     /// <summary>Limits the time of a page whose keys are mostly deleted or expired.</summary>
     private const int MaxKeysPassed = 100_000;
 
-    /// <summary>How many keys after a lock are searched for more locks, so that the client resolves them together.</summary>
+    /// <summary>
+    /// How many keys after a lock are searched for more locks, so that the client resolves them together.
+    /// </summary>
     private const int KeysAfterLock = 64;
 
     private readonly int _pageBytes = (int)Math.Clamp(request.PageBytes, 1, MaxPageBytes);

@@ -13,7 +13,9 @@ using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions.Transactions.Bulk;
 
-/// <summary>Reads a page of rows for a backup, or their checksum. It leaves the block cache alone, and makes no region split.</summary>
+/// <summary>
+/// Reads a page of rows for a backup, or their checksum. It leaves the block cache alone, and makes no region split.
+/// </summary>
 /// <param name="pins">Null if the store cannot pin snapshots.</param>
 internal sealed class ExportRows(
     ExportRowsRequest request,
@@ -77,7 +79,9 @@ internal sealed class ExportRows(
         }
     }
 
-    /// <param name="current">The region with which the peer checked the request. The snapshot may be newer or, if pinned, older.</param>
+    /// <param name="current">
+    /// The region with which the peer checked the request. The snapshot may be newer or, if pinned, older.
+    /// </param>
     private ExportRowsResponse Read(IDataSnapshot snapshot, ulong regionId, Region current, MonotonicClock clock)
     {
         if (

@@ -15,8 +15,8 @@ using TiKvActors.Storage.Raw;
 namespace TiKvActors.Regions.Transactions.Bulk;
 
 /// <summary>
-/// Writes rows to a region that an import has closed. Transactional rows are written as committed, without locks: their start timestamp is
-/// the import's id.
+/// Writes rows to a region that an import has closed. Transactional rows are written as committed, without locks: their
+/// start timestamp is the import's id.
 /// </summary>
 internal sealed class ImportRows(ImportRowsRequest request, TimeSpan deadline, RequestScope scope)
     : WriteRequest(request.Context, deadline)

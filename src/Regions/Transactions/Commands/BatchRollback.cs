@@ -5,7 +5,9 @@ using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions.Transactions.Commands;
 
-/// <summary>Rolls back the client's own transaction on the given keys. A key on which it is already committed fails the request.</summary>
+/// <summary>
+/// Rolls back the client's own transaction on the given keys. A key on which it is already committed fails the request.
+/// </summary>
 internal sealed class BatchRollback(BatchRollbackRequest request) : TxnCommand
 {
     private readonly ByteString[] _keys = RequestKeys.Sorted(RequestKeys.Of(request.Keys));

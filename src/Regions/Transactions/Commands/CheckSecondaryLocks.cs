@@ -6,8 +6,9 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// Checks the locks of an async commit, which is committed once all of them are set. If a lock is missing, the transaction isn't committed
-/// and must never be: the command leaves a protected rollback record, which no later write may replace.
+/// Checks the locks of an async commit, which is committed once all of them are set. If a lock is missing, the
+/// transaction isn't committed and must never be: the command leaves a protected rollback record, which no later write
+/// may replace.
 /// </summary>
 internal sealed class CheckSecondaryLocks(CheckSecondaryLocksRequest request) : TxnCommand
 {

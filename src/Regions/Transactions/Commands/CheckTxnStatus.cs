@@ -8,18 +8,19 @@ using Action = TiKvActors.Protocol.Kvrpcpb.Action;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// Finds out what became of a transaction, for a client that has met one of its locks. The transaction's primary key decides: it is
-/// committed, rolled back, or alive. A transaction that is alive has to commit above the reader's timestamp from then on; one whose lock
-/// has expired is rolled back here.
+/// Finds out what became of a transaction, for a client that has met one of its locks. The transaction's primary key
+/// decides: it is committed, rolled back, or alive. A transaction that is alive has to commit above the reader's
+/// timestamp from then on; one whose lock has expired is rolled back here.
 /// </summary>
 internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
 {
     public override IReadOnlyList<ByteString> Keys { get; } = [RegionKeys.FromTxnKey(request.PrimaryKey)];
 
     /// <summary>
-    /// Covers the rollback that may be left at the transaction's start, and the caller, which goes on to read at its own timestamp (2^64-1
-    /// stands for the latest version). CurrentTs doesn't count: it may be an estimate, good enough only for the age of a lock. If commits
-    /// had to be above it, they could be above everything that PD has issued, and the next snapshots would miss them.
+    /// Covers the rollback that may be left at the transaction's start, and the caller, which goes on to read at its
+    /// own timestamp (2^64-1 stands for the latest version). CurrentTs doesn't count: it may be an estimate, good
+    /// enough only for the age of a lock. If commits had to be above it, they could be above everything that PD has
+    /// issued, and the next snapshots would miss them.
     /// </summary>
     public override ulong ReadTs =>
         Math.Max(request.LockTs, request.CallerStartTs == ulong.MaxValue ? 0 : request.CallerStartTs);
@@ -64,8 +65,8 @@ internal sealed class CheckTxnStatus(CheckTxnStatusRequest request) : TxnCommand
     {
         if (request.ResolvingPessimisticLock || found.Kind != LockKind.Pessimistic)
             return new CheckTxnStatusResponse { Error = KeyErrors.PrimaryMismatch(Key, found) };
-        // The caller has met a prewritten lock, so this key is the final primary. The pessimistic lock on it names an earlier one:
-        // it is a leftover.
+        // The caller has met a prewritten lock, so this key is the final primary. The pessimistic lock on it names an
+        // earlier one: it is a leftover.
         var response = DecideMissing(reader, writes, other: null);
         if (response.Error is null)
             writes.DeleteLock(Key);

@@ -7,9 +7,10 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// Removes versions that no read at or above the safe point can see. It works in steps: one step finds keys with such versions, the next
-/// latches these keys and removes the versions. All locks of transactions that began before the safe point have to be resolved already.
-/// Records exactly at the safe point stay: a transaction that began there may still write, and one of them may be its rollback record.
+/// Removes versions that no read at or above the safe point can see. It works in steps: one step finds keys with such
+/// versions, the next latches these keys and removes the versions. All locks of transactions that began before the safe
+/// point have to be resolved already. Records exactly at the safe point stay: a transaction that began there may still
+/// write, and one of them may be its rollback record.
 /// </summary>
 /// <param name="from">The region key at which the search begins.</param>
 internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCommand
@@ -19,8 +20,8 @@ internal sealed class CollectGarbage(GCRequest request, ByteString from) : TxnCo
     private const int BytesPerStep = 256 * 1024;
 
     /// <summary>
-    /// The limits of a request for one page. They are lower than those of a step, so that other commands, and other work on the same CPU
-    /// core, wait only for a short time.
+    /// The limits of a request for one page. They are lower than those of a step, so that other commands, and other
+    /// work on the same CPU core, wait only for a short time.
     /// </summary>
     private const int RecordsPerPage = 256;
     private const int KeysScannedPerPage = 2_000;

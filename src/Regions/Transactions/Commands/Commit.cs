@@ -5,7 +5,9 @@ using TiKvActors.Storage.Mvcc;
 
 namespace TiKvActors.Regions.Transactions.Commands;
 
-/// <summary>The second phase of a two-phase commit. If one key cannot be committed, the request writes nothing.</summary>
+/// <summary>
+/// The second phase of a two-phase commit. If one key cannot be committed, the request writes nothing.
+/// </summary>
 internal sealed class Commit(CommitRequest request) : TxnCommand
 {
     private readonly ByteString[] _keys = RequestKeys.Sorted(RequestKeys.Of(request.Keys));

@@ -7,9 +7,9 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// The second half of a flashback. Every key of the range that has changed since the given version gets its old value back, as a new
-/// version at the commit timestamp. Then the region accepts other requests again. It works in steps, and a client may repeat the request
-/// after any of them.
+/// The second half of a flashback. Every key of the range that has changed since the given version gets its old value
+/// back, as a new version at the commit timestamp. Then the region accepts other requests again. It works in steps, and
+/// a client may repeat the request after any of them.
 /// </summary>
 /// <param name="after">The region key that was searched last; null in the first step.</param>
 internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? after = null) : TxnCommand
@@ -84,8 +84,8 @@ internal sealed class Flashback(FlashbackToVersionRequest request, ByteString? a
             var longValue = was is { ShortValue: null } ? reader.ReadValue(key.Span, was) : null;
             if (!writes.IsEmpty && writes.Bytes + (longValue?.Length ?? 0) >= BytesPerStep)
                 return false;
-            // An earlier attempt with another commit timestamp may have left a record that refers to the same value. Remove it, or garbage
-            // collection would delete the value with it.
+            // An earlier attempt with another commit timestamp may have left a record that refers to the same value.
+            // Remove it, or garbage collection would delete the value with it.
             if (
                 reader.SeekWrite(key.Span, ulong.MaxValue) is (var commitTs, { } newest)
                 && newest.StartTs == request.StartTs

@@ -7,8 +7,8 @@ namespace TiKvActors.Regions.Transactions.Commands;
 /// <summary>Commits one key: its lock becomes a write record.</summary>
 internal static class KeyCommits
 {
-    /// <param name="isDecided">The transaction is known to be committed at this timestamp. The lock's minimal commit timestamp is ignored
-    /// then: otherwise the lock would stay forever.</param>
+    /// <param name="isDecided">The transaction is known to be committed at this timestamp. The lock's minimal commit
+    /// timestamp is ignored then: otherwise the lock would stay forever.</param>
     /// <returns>Null if the key is committed, by this call or an earlier one.</returns>
     public static KeyError? Commit(
         MvccReader reader,
@@ -29,7 +29,8 @@ internal static class KeyCommits
 
         if (commitTs < found.MinCommitTs && !isDecided)
             return KeyErrors.CommitTsExpired(key, found, commitTs);
-        // A pessimistic lock that was never prewritten is left from a statement that was retried: the transaction changed nothing here.
+        // A pessimistic lock that was never prewritten is left from a statement that was retried: the transaction
+        // changed nothing here.
         if (found.Kind != LockKind.Pessimistic)
             writes.PutWrite(key, commitTs, RecordOf(found, commitTs));
         writes.DeleteLock(key);

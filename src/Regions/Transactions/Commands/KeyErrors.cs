@@ -6,7 +6,9 @@ using Reason = TiKvActors.Protocol.Kvrpcpb.WriteConflict.Types.Reason;
 
 namespace TiKvActors.Regions.Transactions.Commands;
 
-/// <summary>Creates the errors that a command reports for a key. The methods take region keys; the errors name user keys.</summary>
+/// <summary>
+/// Creates the errors that a command reports for a key. The methods take region keys; the errors name user keys.
+/// </summary>
 internal static class KeyErrors
 {
     public static KeyError Locked(ByteString key, LockRecord found) => new() { Locked = found.ToLockInfo(key.Span) };
@@ -40,7 +42,9 @@ internal static class KeyErrors
     }
 
     /// <summary>Tells a request that has waited for a lock that the lock is gone.</summary>
-    /// <param name="commitTs">The commit timestamp of the transaction that held the lock; 0 if it wrote nothing.</param>
+    /// <param name="commitTs">
+    /// The commit timestamp of the transaction that held the lock; 0 if it wrote nothing.
+    /// </param>
     public static KeyError Released(ByteString key, ulong startTs, ulong holderTs, ulong commitTs, ByteString primary)
     {
         var userKey = RegionKeys.ToTxnKey(key);

@@ -5,9 +5,10 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// Rolls back one key. This leaves a rollback record at the start timestamp, which makes a late prewrite of the transaction fail. An
-/// optimistic prewrite also fails on any newer record, so a newer rollback record replaces ("collapses") an older one. Protected rollback
-/// records are never replaced: those of primary keys, and of keys that decide an async commit.
+/// Rolls back one key. This leaves a rollback record at the start timestamp, which makes a late prewrite of the
+/// transaction fail. An optimistic prewrite also fails on any newer record, so a newer rollback record replaces
+/// ("collapses") an older one. Protected rollback records are never replaced: those of primary keys, and of keys that
+/// decide an async commit.
 /// </summary>
 internal static class KeyRollbacks
 {
@@ -28,7 +29,9 @@ internal static class KeyRollbacks
     }
 
     /// <param name="found">The transaction's lock on the key.</param>
-    /// <returns>What was known of the transaction before. If it was already decided, only the lock is removed.</returns>
+    /// <returns>
+    /// What was known of the transaction before. If it was already decided, only the lock is removed.
+    /// </returns>
     public static TxnRecord RollBack(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found)
     {
         var record = reader.FindTransaction(key.Span, found.StartTs);
@@ -41,7 +44,9 @@ internal static class KeyRollbacks
         return record;
     }
 
-    /// <summary>Rolls back a key on which the transaction has no lock, or only a pessimistic one that the caller removes.</summary>
+    /// <summary>
+    /// Rolls back a key on which the transaction has no lock, or only a pessimistic one that the caller removes.
+    /// </summary>
     /// <param name="other">Another transaction's lock on the key.</param>
     public static TxnRecord RollBackUnlocked(
         MvccReader reader,
@@ -55,8 +60,8 @@ internal static class KeyRollbacks
         var record = reader.FindTransaction(key.Span, startTs);
         if (record.Fate != TxnFate.Unknown)
             return record;
-        // An async commit may get this start timestamp as its commit timestamp. Its write record would then replace the rollback record, so
-        // its lock has to remember the rollback.
+        // An async commit may get this start timestamp as its commit timestamp. Its write record would then replace the
+        // rollback record, so its lock has to remember the rollback.
         if (
             isProtected
             && record.Overlapped is null

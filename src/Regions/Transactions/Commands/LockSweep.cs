@@ -21,7 +21,8 @@ internal interface ILockSweep
 }
 
 /// <summary>
-/// Ends a region's locks in steps: one step finds up to 256 locks, the next latches their keys and ends those that still exist.
+/// Ends a region's locks in steps: one step finds up to 256 locks, the next latches their keys and ends those that
+/// still exist.
 /// </summary>
 /// <param name="after">The last region key of the previous step.</param>
 internal sealed class LockSweep(ILockSweep sweep, ByteString? after = null) : TxnCommand

@@ -8,10 +8,11 @@ using Reason = TiKvActors.Protocol.Kvrpcpb.WriteConflict.Types.Reason;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// Locks keys before they are written, and reads their values if the client asks for them. If another transaction holds a lock, the request
-/// waits. When that lock is released, or if the key has a newer version than the client knows, the client has to send the request again
-/// with a newer timestamp. With <see cref="PessimisticLockWakeUpMode.WakeUpModeForceLock"/> it gets the lock in both cases, and is told of
-/// the newer version.
+/// Locks keys before they are written, and reads their values if the client asks for them. If another transaction holds
+/// a lock, the request waits. When that lock is released, or if the key has a newer version than the client knows, the
+/// client has to send the request again with a newer timestamp. With
+/// <see cref="PessimisticLockWakeUpMode.WakeUpModeForceLock"/> it gets the lock in both cases, and is told of the newer
+/// version.
 /// </summary>
 internal sealed class PessimisticLock : TxnCommand
 {
@@ -21,7 +22,9 @@ internal sealed class PessimisticLock : TxnCommand
     private readonly ByteString[] _requestKeys;
     private readonly ByteString[] _keys;
 
-    /// <summary>The key for which the request has waited, and the start timestamp of the transaction that had locked it.</summary>
+    /// <summary>
+    /// The key for which the request has waited, and the start timestamp of the transaction that had locked it.
+    /// </summary>
     private (ByteString Key, ulong StartTs)? _awaited;
 
     public PessimisticLock(PessimisticLockRequest request)
@@ -80,8 +83,8 @@ internal sealed class PessimisticLock : TxnCommand
     }
 
     /// <summary>
-    /// Waits for the first lock. The refusal names all locks of other transactions, so that the client can resolve them together if those
-    /// transactions are dead.
+    /// Waits for the first lock. The refusal names all locks of other transactions, so that the client can resolve them
+    /// together if those transactions are dead.
     /// </summary>
     private TxnDecision Wait(MvccReader reader, int first, LockRecord found)
     {
@@ -146,8 +149,8 @@ internal sealed class PessimisticLock : TxnCommand
     }
 
     /// <summary>
-    /// Handles a key that the transaction has already locked: the request was repeated, or another statement locks the key at a
-    /// later timestamp.
+    /// Handles a key that the transaction has already locked: the request was repeated, or another statement locks the
+    /// key at a later timestamp.
     /// </summary>
     private Result LockAgain(MvccReader reader, TxnWrites writes, ByteString key, LockRecord found, bool mustNotExist)
     {
@@ -240,7 +243,9 @@ internal sealed class PessimisticLock : TxnCommand
 
         public ByteString Value { get; init; } = ByteString.Empty;
 
-        /// <summary>The commit timestamp of a newer version in spite of which the key was locked; 0 if there is none.</summary>
+        /// <summary>
+        /// The commit timestamp of a newer version in spite of which the key was locked; 0 if there is none.
+        /// </summary>
         public ulong ConflictTs { get; init; }
 
         public static Result Fail(KeyError error) => new() { Error = error };

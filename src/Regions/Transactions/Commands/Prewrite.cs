@@ -7,9 +7,10 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// The first phase of a two-phase commit: writes locks that carry the new values. Two faster ways need no second phase. An async commit is
-/// committed as soon as all of its locks are set, at the highest of their minimal commit timestamps. A one-phase commit, whose keys are all
-/// in this request, writes no locks at all. If neither is possible, the command falls back to two phases and answers with timestamps of 0.
+/// The first phase of a two-phase commit: writes locks that carry the new values. Two faster ways need no second phase.
+/// An async commit is committed as soon as all of its locks are set, at the highest of their minimal commit timestamps.
+/// A one-phase commit, whose keys are all in this request, writes no locks at all. If neither is possible, the command
+/// falls back to two phases and answers with timestamps of 0.
 /// </summary>
 internal sealed class Prewrite : TxnCommand
 {
@@ -83,7 +84,10 @@ internal sealed class Prewrite : TxnCommand
     /// <param name="ReplacesLock">The key has a pessimistic lock of the same transaction.</param>
     private readonly record struct PlannedLock(ByteString Key, Mutation Mutation, LockRecord Lock, bool ReplacesLock);
 
-    /// <summary>Decides what to write when no key is in the way: a one-phase commit, an async commit, or the first of two phases.</summary>
+    /// <summary>
+    /// Decides what to write when no key is in the way: a one-phase commit, an async commit, or the first of two
+    /// phases.
+    /// </summary>
     private sealed class Plan(PrewriteRequest request)
     {
         private bool _isOnePhase = request.TryOnePc;
@@ -92,7 +96,9 @@ internal sealed class Prewrite : TxnCommand
 
         public List<PlannedLock> Locks { get; } = new(request.Mutations.Count);
 
-        /// <summary>Takes account of a key that an earlier attempt has prewritten, which limits how this one can commit.</summary>
+        /// <summary>
+        /// Takes account of a key that an earlier attempt has prewritten, which limits how this one can commit.
+        /// </summary>
         public void AddPrewritten(LockRecord prewritten)
         {
             _isOnePhase = false;

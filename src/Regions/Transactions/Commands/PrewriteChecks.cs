@@ -20,12 +20,14 @@ internal enum PrewriteOutcome
     Committed,
 
     /// <summary>
-    /// Another transaction has locked the key. The remaining keys are checked all the same, so that the client learns of all locks at once.
+    /// Another transaction has locked the key. The remaining keys are checked all the same, so that the client learns
+    /// of all locks at once.
     /// </summary>
     Locked,
 
     /// <summary>
-    /// An assertion failed. This is reported only if no other key fails for another reason, of which it may be a consequence.
+    /// An assertion failed. This is reported only if no other key fails for another reason, of which it may be a
+    /// consequence.
     /// </summary>
     AssertionFailed,
     Refused,
@@ -41,14 +43,15 @@ internal readonly record struct PrewriteFinding(
 );
 
 /// <summary>
-/// Checks whether a transaction may write a key. An optimistic transaction may if the key has no record since its start. A pessimistic
-/// transaction has locked its keys before, and they were checked then; keys that it did not lock are protected by its locks on other keys.
+/// Checks whether a transaction may write a key. An optimistic transaction may if the key has no record since its
+/// start. A pessimistic transaction has locked its keys before, and they were checked then; keys that it did not lock
+/// are protected by its locks on other keys.
 /// </summary>
 internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader, ByteString[] sortedKeys)
 {
     /// <summary>
-    /// The number of keys from which on one search first finds out whether the range between them has any write records. When data is
-    /// loaded in bulk it has none, which saves a search for each key.
+    /// The number of keys from which on one search first finds out whether the range between them has any write
+    /// records. When data is loaded in bulk it has none, which saves a search for each key.
     /// </summary>
     private const int ManyKeys = 12;
 
@@ -103,8 +106,8 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     }
 
     /// <summary>
-    /// Whether the search for write records can be skipped: the key is known to have none since the transaction's start, and older records
-    /// matter only to mutations that depend on the key's value.
+    /// Whether the search for write records can be skipped: the key is known to have none since the transaction's
+    /// start, and older records matter only to mutations that depend on the key's value.
     /// </summary>
     private bool IsUnwritten(Mutation mutation, ByteString key) =>
         mutation.Op is Op.Put or Op.Del && reader.KnownWrites?.HasNoneSince(key.Span, _startTs) == true;
@@ -162,7 +165,8 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     }
 
     /// <summary>
-    /// Handles a record that is as new as the transaction's start: another transaction wrote the key, or this one was decided.
+    /// Handles a record that is as new as the transaction's start: another transaction wrote the key, or this one was
+    /// decided.
     /// </summary>
     private PrewriteFinding? CheckNewer(int index, ByteString key, CommittedWrite found)
     {
@@ -186,7 +190,9 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
         };
     }
 
-    /// <summary>Returns a finding if the key's records show that the transaction is committed or rolled back, else null.</summary>
+    /// <summary>
+    /// Returns a finding if the key's records show that the transaction is committed or rolled back, else null.
+    /// </summary>
     private PrewriteFinding? CheckDecided(ByteString key)
     {
         var own = reader.FindTransaction(key.Span, _startTs);
@@ -231,9 +237,9 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     }
 
     /// <param name="newestTs">
-    /// The commit timestamp of the key's newest record; 0 if it isn't known to be above the transaction's start. If it is above, as it can
-    /// be on a key that a pessimistic transaction has not locked, the transaction has to commit above it: a hint in that record may lead
-    /// readers past everything below.
+    /// The commit timestamp of the key's newest record; 0 if it isn't known to be above the transaction's start. If it
+    /// is above, as it can be on a key that a pessimistic transaction has not locked, the transaction has to commit
+    /// above it: a hint in that record may lead readers past everything below.
     /// </param>
     private LockRecord NewLock(Mutation mutation, LockRecord? replaced, LastChange lastChange, ulong newestTs) =>
         new()
@@ -268,7 +274,8 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
             : PessimisticAction.SkipPessimisticCheck;
 
     /// <summary>
-    /// Replaces the finding if the transaction is already committed: the lock or record in the way may be newer than its commit.
+    /// Replaces the finding if the transaction is already committed: the lock or record in the way may be newer than
+    /// its commit.
     /// </summary>
     private PrewriteFinding UnlessCommitted(ByteString key, PrewriteFinding finding)
     {
@@ -281,8 +288,8 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     private PrewriteFinding Locked(ByteString key, LockRecord found)
     {
         var error = KeyErrors.Locked(key, found);
-        // A pessimistic transaction already holds the locks that matter, so another one without them has no claim to this key. A TTL of 0
-        // makes the client resolve its lock at once.
+        // A pessimistic transaction already holds the locks that matter, so another one without them has no claim to
+        // this key. A TTL of 0 makes the client resolve its lock at once.
         if (_isPessimistic)
             error.Locked.LockTtl = 0;
         return new PrewriteFinding(PrewriteOutcome.Locked, error);

@@ -7,8 +7,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// Checks requests for errors that don't depend on the stored data. Every check returns null, or a sentence that names the input and
-/// the limit.
+/// Checks requests for errors that don't depend on the stored data. Every check returns null, or a sentence that names
+/// the input and the limit.
 /// </summary>
 /// <param name="checkEntry">Checks a key, and the length of its value.</param>
 internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntry)
@@ -90,7 +90,8 @@ internal readonly struct RequestChecks(Func<ByteString, long, string?> checkEntr
 
         if (bytes > RequestLimits.MaxEntryBytes)
             return $"entry too large: the mutations have {bytes} bytes, the limit is {RequestLimits.MaxEntryBytes}";
-        // A one-phase commit needs all keys in one request, and the list of secondaries is stored in the primary's lock.
+        // A one-phase commit needs all keys in one request, and the list of secondaries is stored in the primary's
+        // lock.
         return hasPrimary || !(request.TryOnePc || request.Secondaries.Count > 0)
             ? null
             : $"the primary {KeyText.Brief(request.PrimaryLock.Span)} is not among the mutations";

@@ -18,7 +18,9 @@ internal static class RequestKeys
     public static (ByteString Start, ByteString End) RangeOf(ByteString start, ByteString end) =>
         (RegionKeys.FromTxnKey(start), RegionKeys.FromTxnKey(end));
 
-    /// <summary>Returns the keys in ascending order without duplicates. Clients usually send them so: then it is the same array.</summary>
+    /// <summary>
+    /// Returns the keys in ascending order without duplicates. Clients usually send them so: then it is the same array.
+    /// </summary>
     public static ByteString[] Sorted(ByteString[] keys)
     {
         var isSorted = true;

@@ -5,19 +5,21 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Commands;
 
 /// <summary>
-/// One step of a Percolator command in one region. From what a snapshot says about some keys it decides what to write and what to answer.
-/// It is pure: it uses no clock and no random numbers. The caller latches <see cref="Keys"/> before it takes the snapshot, and releases
-/// them when the writes are committed in the log. It proposes the writes in the term of the snapshot, else they are refused (see
-/// "Invariants" in docs/internals/architecture.md).
+/// One step of a Percolator command in one region. From what a snapshot says about some keys it decides what to write
+/// and what to answer. It is pure: it uses no clock and no random numbers. The caller latches <see cref="Keys"/> before
+/// it takes the snapshot, and releases them when the writes are committed in the log. It proposes the writes in the
+/// term of the snapshot, else they are refused (see "Invariants" in docs/internals/architecture.md).
 /// </summary>
 internal abstract class TxnCommand
 {
-    /// <summary>Region keys, ascending and without duplicates. Empty for a step that only searches for the keys of the next one.</summary>
+    /// <summary>
+    /// Region keys, ascending and without duplicates. Empty for a step that only searches for the keys of the next one.
+    /// </summary>
     public abstract IReadOnlyList<ByteString> Keys { get; }
 
     /// <summary>
-    /// If not 0, the command reads at this timestamp, or leaves a rollback there that no commit may overwrite. Commit timestamps that are
-    /// chosen above all reads have to be above this one from then on.
+    /// If not 0, the command reads at this timestamp, or leaves a rollback there that no commit may overwrite. Commit
+    /// timestamps that are chosen above all reads have to be above this one from then on.
     /// </summary>
     public virtual ulong ReadTs => 0;
 
@@ -29,31 +31,36 @@ internal abstract class TxnCommand
 
 internal abstract record TxnDecision
 {
-    /// <summary>Answers once <paramref name="Writes"/> are committed in the log, or at once if there are none.</summary>
+    /// <summary>
+    /// Answers once <paramref name="Writes"/> are committed in the log, or at once if there are none.
+    /// </summary>
     /// <param name="AsyncCommitTs">
-    /// If not 0, the timestamp at which the transaction commits, or from which on it can. A read at or above it that comes after the
-    /// proposal has to see the writes.
+    /// If not 0, the timestamp at which the transaction commits, or from which on it can. A read at or above it that
+    /// comes after the proposal has to see the writes.
     /// </param>
     internal sealed record Answer(IMessage Response, TxnWrites? Writes = null, ulong AsyncCommitTs = 0) : TxnDecision;
 
     /// <summary>
-    /// Goes on with another step, which latches its own keys, once <paramref name="Writes"/> are committed in the log. The request's epoch
-    /// has to be checked again then: if the region was split, the command would miss the keys that it lost.
+    /// Goes on with another step, which latches its own keys, once <paramref name="Writes"/> are committed in the log.
+    /// The request's epoch has to be checked again then: if the region was split, the command would miss the keys that
+    /// it lost.
     /// </summary>
     internal sealed record Next(TxnCommand Command, TxnWrites? Writes = null) : TxnDecision;
 
-    /// <summary>Closes the region to all requests but those of a flashback, or opens it again. Then goes on, or answers.</summary>
+    /// <summary>
+    /// Closes the region to all requests but those of a flashback, or opens it again. Then goes on, or answers.
+    /// </summary>
     /// <param name="StartTs">The start timestamp of the flashback; 0 opens the region.</param>
     /// <param name="Then">What follows. It must not write anything.</param>
     internal sealed record SetFlashback(ulong StartTs, TxnDecision Then) : TxnDecision;
 
     /// <summary>
-    /// Chooses the timestamp of an async commit or a one-phase commit. It has to be above the timestamp of every read so far, so it is
-    /// chosen when no other read can come between the choice and the proposal.
+    /// Chooses the timestamp of an async commit or a one-phase commit. It has to be above the timestamp of every read
+    /// so far, so it is chosen when no other read can come between the choice and the proposal.
     /// </summary>
     /// <param name="ChooseCommitTs">
-    /// Takes the highest timestamp at which the region was read, or null if that isn't known: then the transaction falls back to
-    /// two phases.
+    /// Takes the highest timestamp at which the region was read, or null if that isn't known: then the transaction
+    /// falls back to two phases.
     /// </param>
     internal sealed record CommitAboveReads(Func<ulong?, Answer> ChooseCommitTs) : TxnDecision;
 
@@ -61,7 +68,9 @@ internal abstract record TxnDecision
     /// <param name="Key">Region key.</param>
     /// <param name="StartTs">The start timestamp of the transaction that waits.</param>
     /// <param name="Refusal">The answer if the request does not wait, or has waited too long.</param>
-    /// <param name="Timeout">How long the caller is willing to wait; null for the longest time that the server allows.</param>
+    /// <param name="Timeout">
+    /// How long the caller is willing to wait; null for the longest time that the server allows.
+    /// </param>
     /// <param name="Then">The command that decides after the wait.</param>
     internal sealed record WaitForLock(
         ByteString Key,

@@ -31,7 +31,8 @@ internal static class TxnCommands
     public static IReadOnlyList<Type> Requests => _all.Keys;
 
     /// <param name="checkEntry">
-    /// Returns what is wrong with a key and a value of the given length, or null. This depends on the cluster's API mode.
+    /// Returns what is wrong with a key and a value of the given length, or null. This depends on the cluster's API
+    /// mode.
     /// </param>
     /// <returns>A command, or the reason why the request is invalid.</returns>
     public static (TxnCommand? Command, string? Refusal) Create(

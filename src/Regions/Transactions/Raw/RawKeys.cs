@@ -7,15 +7,15 @@ using TiKvActors.Storage;
 namespace TiKvActors.Regions.Transactions.Raw;
 
 /// <summary>
-/// Checks raw requests before they go to a region: API mode, keys, sizes and TTL. Each check returns null if the request is valid.
-/// Otherwise it returns a sentence that names the input and the limit.
+/// Checks raw requests before they go to a region: API mode, keys, sizes and TTL. Each check returns null if the
+/// request is valid. Otherwise it returns a sentence that names the input and the limit.
 /// </summary>
 internal static class RawKeys
 {
     private const int PrefixBytes = 4;
 
-    // The maximum length of a range bound, without its prefix. It is one byte longer than a key, because a scan continues from the
-    // successor of the last key that it found.
+    // The maximum length of a range bound, without its prefix. It is one byte longer than a key, because a scan
+    // continues from the successor of the last key that it found.
     private const int MaxBoundBytes = RequestLimits.MaxKeyBytes + 1;
 
     /// <param name="context">The context of the request. Null: the request uses the cluster's API mode.</param>
@@ -48,8 +48,9 @@ internal static class RawKeys
         CheckPrefix(key, mode) ?? RequestLimits.CheckEntry(UserKey(key, mode), valueBytes);
 
     /// <summary>
-    /// Checks the range [start, end). In V1, an empty end means no limit. In V2, both bounds must belong to the same keyspace, or the end
-    /// is where the next keyspace begins. Beyond that are the keys of other keyspaces, and transactional data, which has another format.
+    /// Checks the range [start, end). In V1, an empty end means no limit. In V2, both bounds must belong to the same
+    /// keyspace, or the end is where the next keyspace begins. Beyond that are the keys of other keyspaces, and
+    /// transactional data, which has another format.
     /// </summary>
     public static string? CheckRange(ByteString start, ByteString end, APIVersion mode)
     {
@@ -88,8 +89,8 @@ internal static class RawKeys
     }
 
     /// <summary>
-    /// Checks the column family. In API mode v2, raw and transactional data share the store, and transactions own the families lock
-    /// and write.
+    /// Checks the column family. In API mode v2, raw and transactional data share the store, and transactions own the
+    /// families lock and write.
     /// </summary>
     public static string? CheckFamily(string cf, APIVersion mode)
     {

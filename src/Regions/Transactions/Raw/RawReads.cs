@@ -25,8 +25,8 @@ internal abstract class RawRead(IRegionRequest request, TimeSpan deadline, Reque
     public override (int Bytes, int Rows) Sent => scope.Sent;
 
     /// <summary>
-    /// Uses a region error if the response has no other field for it. TiKV's clients ignore an error in a raw pair, and would take the
-    /// response for complete.
+    /// Uses a region error if the response has no other field for it. TiKV's clients ignore an error in a raw pair, and
+    /// would take the response for complete.
     /// </summary>
     public override void FailRead(string why)
     {
@@ -110,7 +110,9 @@ internal sealed class RawGetTtl(RawGetKeyTTLRequest request, TimeSpan deadline, 
 internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline, RequestScope scope)
     : RawRead(request, deadline, scope)
 {
-    /// <summary>Requests with more keys than this count as scans, so that they do not delay the readers that answer gets.</summary>
+    /// <summary>
+    /// Requests with more keys than this count as scans, so that they do not delay the readers that answer gets.
+    /// </summary>
     private const int ManyKeys = 256;
 
     private readonly ByteString[] _keys = [.. request.Keys.Select(k => RegionKeys.FromRawRequestKey(scope.Mode, k))];
@@ -152,7 +154,8 @@ internal sealed class RawBatchGet(RawBatchGetRequest request, TimeSpan deadline,
 internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, RequestScope scope)
     : RawRead(request, deadline, scope)
 {
-    // These bounds are region keys. In a reverse scan, the start is the exclusive upper bound, and the end is the inclusive lower one.
+    // These bounds are region keys. In a reverse scan, the start is the exclusive upper bound, and the end is the
+    // inclusive lower one.
     private readonly ByteString _lower = RegionKeys.FromRawRequestKey(
         scope.Mode,
         request.Reverse ? request.EndKey : request.StartKey
@@ -213,7 +216,9 @@ internal sealed class RawScan(RawScanRequest request, TimeSpan deadline, Request
     public override void Fail(Error error) => Scope.Responder.Respond(new RawScanResponse { RegionError = error });
 }
 
-/// <summary>Scans several ranges. Each range is limited to the region. It is an error if a range begins outside of the region.</summary>
+/// <summary>
+/// Scans several ranges. Each range is limited to the region. It is an error if a range begins outside of the region.
+/// </summary>
 internal sealed class RawBatchScan(RawBatchScanRequest request, TimeSpan deadline, RequestScope scope)
     : RawRead(request, deadline, scope)
 {

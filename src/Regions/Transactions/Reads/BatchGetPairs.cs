@@ -4,9 +4,9 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
-/// Collects the pairs of a batch get, up to the maximum size of the response. A value that does not fit is replaced by an error for its
-/// key: if the key were left out, the client would take it for absent. If even the errors do not fit, the last values are replaced by
-/// errors, too, to make room.
+/// Collects the pairs of a batch get, up to the maximum size of the response. A value that does not fit is replaced by
+/// an error for its key: if the key were left out, the client would take it for absent. If even the errors do not fit,
+/// the last values are replaced by errors, too, to make room.
 /// </summary>
 internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
 {
@@ -20,7 +20,8 @@ internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
     private int _lastValue;
 
     /// <param name="pair">
-    /// A pair with a value or an error. It may come from a partial response in which values were already replaced by errors.
+    /// A pair with a value or an error. It may come from a partial response in which values were already replaced by
+    /// errors.
     /// </param>
     /// <returns>The size of the pair as it was added.</returns>
     public int Add(KvPair pair)
@@ -43,7 +44,8 @@ internal sealed class BatchGetPairs(RepeatedField<KvPair> pairs, int maxBytes)
     }
 
     /// <summary>
-    /// Replaces the last values by errors until the response fits. If the errors alone are too large, the response remains too large.
+    /// Replaces the last values by errors until the response fits. If the errors alone are too large, the response
+    /// remains too large.
     /// </summary>
     private void MakeRoom()
     {

@@ -13,15 +13,17 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
-/// Scans ranges for TiDB, and passes their pairs to a <see cref="Job"/>. It works in slices of a few milliseconds, between which the reader
-/// serves other scans.
+/// Scans ranges for TiDB, and passes their pairs to a <see cref="Job"/>. It works in slices of a few milliseconds,
+/// between which the reader serves other scans.
 /// </summary>
 internal sealed class CoprocessorRead : SnapshotRead
 {
     /// <summary>A page ends when its job keeps this much.</summary>
     private const int PageBytes = 4 << 20;
 
-    /// <summary>A page with this many pairs ends before a lock or when its time is up, so that they need not be read again.</summary>
+    /// <summary>
+    /// A page with this many pairs ends before a lock or when its time is up, so that they need not be read again.
+    /// </summary>
     private const int PairsWorthKeeping = 1024;
 
     private const int KeysBetweenClockReadings = 16;
@@ -32,7 +34,9 @@ internal sealed class CoprocessorRead : SnapshotRead
 
     private static readonly TimeSpan _sliceTime = TimeSpan.FromMilliseconds(5);
 
-    /// <summary>Scans share the readers evenly. Without this limit, many long scans would all miss their deadlines together.</summary>
+    /// <summary>
+    /// Scans share the readers evenly. Without this limit, many long scans would all miss their deadlines together.
+    /// </summary>
     private static readonly TimeSpan _pageTime = TimeSpan.FromSeconds(2);
 
     private readonly Request _request;
@@ -41,7 +45,9 @@ internal sealed class CoprocessorRead : SnapshotRead
     /// <summary>The smallest range around all ranges, in region keys; null if there are none.</summary>
     private readonly (ByteString Start, ByteString End)? _bounds;
 
-    /// <summary>The ranges in region keys, in the order of the scan. The current one shrinks at the end of a slice.</summary>
+    /// <summary>
+    /// The ranges in region keys, in the order of the scan. The current one shrinks at the end of a slice.
+    /// </summary>
     private readonly List<(ByteString Start, ByteString End)> _ranges;
     private readonly ScanDetailV2 _scanned = new();
     private readonly Response _response = new();
@@ -90,7 +96,9 @@ internal sealed class CoprocessorRead : SnapshotRead
 
     public override bool IsBackground => _request.Tp != Job.DagType;
 
-    /// <summary>Checks the keyspace of each range. Bounds come from constants in SQL, and so may be longer than any key.</summary>
+    /// <summary>
+    /// Checks the keyspace of each range. Bounds come from constants in SQL, and so may be longer than any key.
+    /// </summary>
     public static string? Check(Request request, TxnKeys keys) =>
         request.StartTs == 0
             ? "the request has no start_ts"
@@ -180,7 +188,9 @@ internal sealed class CoprocessorRead : SnapshotRead
         return Outcome.ScanIsOver;
     }
 
-    /// <summary>Recognizes the rows that TiDB has found in an index. A get is much cheaper than a scan of one key.</summary>
+    /// <summary>
+    /// Recognizes the rows that TiDB has found in an index. A get is much cheaper than a scan of one key.
+    /// </summary>
     private bool IsOneKey(ByteString start, ByteString end)
     {
         if (_job!.KeyBytes <= 0 || start.IsEmpty || start.Length != end.Length)

@@ -10,8 +10,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
-/// Scans transactional rows. A locked key becomes a pair with an error, and the scan goes on behind it. A write conflict (isolation level
-/// RCCheckTS) ends the scan.
+/// Scans transactional rows. A locked key becomes a pair with an error, and the scan goes on behind it. A write
+/// conflict (isolation level RCCheckTS) ends the scan.
 /// </summary>
 internal sealed class KvScan(ScanRequest request, TimeSpan deadline, RequestScope scope)
     : SnapshotRead(request, request.Version, deadline, scope)

@@ -10,8 +10,8 @@ using TiKvActors.Storage.Mvcc;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
-/// Returns locks of all kinds that were set up to a timestamp, in key order. The client resolves them and relies on having seen all of
-/// them, so the request fails if they don't fit the response.
+/// Returns locks of all kinds that were set up to a timestamp, in key order. The client resolves them and relies on
+/// having seen all of them, so the request fails if they don't fit the response.
 /// </summary>
 internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, RequestScope scope)
     : TxnRead(request, deadline, scope)
@@ -28,7 +28,9 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
 
     public override bool IsScan => true;
 
-    /// <summary>After the scan, transactions whose locks it has not seen can commit only above this timestamp.</summary>
+    /// <summary>
+    /// After the scan, transactions whose locks it has not seen can commit only above this timestamp.
+    /// </summary>
     public override ulong ReadTs => request.MaxVersion;
 
     public override bool Covers(ByteString regionKey) =>
@@ -37,7 +39,9 @@ internal sealed class KvScanLock(ScanLockRequest request, TimeSpan deadline, Req
     public override Error? CheckKeys(Region region) =>
         request.AllKeyspaces && _start.IsEmpty ? null : RowScan.CheckStart(region, _start, isReverse: false);
 
-    /// <summary>Also accepts the scan during an import, which looks for locks itself, and must not hold up garbage collection.</summary>
+    /// <summary>
+    /// Also accepts the scan during an import, which looks for locks itself, and must not hold up garbage collection.
+    /// </summary>
     public override Error? CheckOpen(Region region) => region.IsImporting ? null : base.CheckOpen(region);
 
     public override void Execute(IDataSnapshot snapshot, Region region, MonotonicClock clock)

@@ -33,7 +33,8 @@ internal sealed class MvccGetByKey(MvccGetByKeyRequest request, TimeSpan deadlin
 }
 
 /// <summary>
-/// Finds the first key of the region that a transaction has locked or written, and returns everything that is stored for it.
+/// Finds the first key of the region that a transaction has locked or written, and returns everything that is stored
+/// for it.
 /// </summary>
 internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan deadline, RequestScope scope)
     : TxnRead(request, deadline, scope)
@@ -106,7 +107,9 @@ internal sealed class MvccGetByStartTs(MvccGetByStartTsRequest request, TimeSpan
 
 internal static class MvccInfos
 {
-    /// <returns>Null if the result would be too large for the response. Incomplete if the scope finds no memory for it.</returns>
+    /// <returns>
+    /// Null if the result would be too large for the response. Incomplete if the scope finds no memory for it.
+    /// </returns>
     public static MvccInfo? Read(
         IDataSnapshot snapshot,
         ByteString key,

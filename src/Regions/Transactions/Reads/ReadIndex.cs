@@ -5,8 +5,8 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
-/// Returns the log index up to which a replica must have applied the log before it reads at a timestamp. Everything that is committed below
-/// that timestamp is applied then.
+/// Returns the log index up to which a replica must have applied the log before it reads at a timestamp. Everything
+/// that is committed below that timestamp is applied then.
 /// </summary>
 internal sealed class ReadIndex(ReadIndexRequest request, TimeSpan deadline, RequestScope scope)
     : IndexRequest(request.Context, deadline)

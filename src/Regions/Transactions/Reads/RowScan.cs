@@ -12,7 +12,8 @@ using TiKvActors.Storage.Raw;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
-/// Scans the raw rows of [lower, upper) within a region. It skips expired rows, and checks the deadline from time to time.
+/// Scans the raw rows of [lower, upper) within a region. It skips expired rows, and checks the deadline from time to
+/// time.
 /// </summary>
 internal sealed class RowScan(
     IDataSnapshot snapshot,
@@ -40,8 +41,8 @@ internal sealed class RowScan(
     public int NextRowBytes { get; private set; }
 
     /// <summary>
-    /// Checks that a scan begins in the region. The start is the first key of a forward scan, or the exclusive upper bound of a reverse
-    /// one. It may be unbounded.
+    /// Checks that a scan begins in the region. The start is the first key of a forward scan, or the exclusive upper
+    /// bound of a reverse one. It may be unbounded.
     /// </summary>
     public static Error? CheckStart(Region region, ByteString start, bool isReverse)
     {
@@ -49,7 +50,9 @@ internal sealed class RowScan(
         return inside ? null : RegionErrors.KeyNotInRegion(start, region);
     }
 
-    /// <param name="leftBytes">The remaining size of the response. It is reduced by the size of the added pairs.</param>
+    /// <param name="leftBytes">
+    /// The remaining size of the response. It is reduced by the size of the added pairs.
+    /// </param>
     /// <param name="scope">Reserves memory for the pairs. The scan ends if there is none.</param>
     public void Run(int limit, RepeatedField<KvPair> pairs, ref int leftBytes, RequestScope scope)
     {
@@ -89,7 +92,8 @@ internal sealed class RowScan(
     }
 
     /// <summary>
-    /// Removes the last rows until there is room for the resume key. If all rows are removed, nothing fits into the response.
+    /// Removes the last rows until there is room for the resume key. If all rows are removed, nothing fits into the
+    /// response.
     /// </summary>
     private void MakeRoomForResumeKey(RepeatedField<KvPair> pairs, int added, ref int leftBytes)
     {

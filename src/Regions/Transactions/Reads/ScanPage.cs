@@ -14,7 +14,9 @@ internal sealed class ScanPage(RepeatedField<KvPair> pairs, int maxBytes, bool i
 
     public int Count => pairs.Count;
 
-    /// <summary>The start key that continues the scan with the first pair that did not fit; null as long as all did.</summary>
+    /// <summary>
+    /// The start key that continues the scan with the first pair that did not fit; null as long as all did.
+    /// </summary>
     public ByteString? ResumeKey { get; private set; }
 
     /// <summary>The size of the pair that did not fit, together with the resume key.</summary>

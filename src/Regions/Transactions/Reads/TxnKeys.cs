@@ -6,9 +6,10 @@ using TiKvActors.Protocol.Kvrpcpb;
 namespace TiKvActors.Regions.Transactions.Reads;
 
 /// <summary>
-/// Checks which keys a transactional request may use. A request of API V2 may use the keys that begin with 'x' and its keyspace. A request
-/// of V1 may use all keys; in a cluster of mode v2, however, keys that begin with 'r' or 'x' belong to V2. Each check returns null if the
-/// request is valid. Otherwise it returns a sentence that names the input and the limit.
+/// Checks which keys a transactional request may use. A request of API V2 may use the keys that begin with 'x' and its
+/// keyspace. A request of V1 may use all keys; in a cluster of mode v2, however, keys that begin with 'r' or 'x' belong
+/// to V2. Each check returns null if the request is valid. Otherwise it returns a sentence that names the input and the
+/// limit.
 /// </summary>
 internal readonly struct TxnKeys
 {
@@ -55,14 +56,15 @@ internal readonly struct TxnKeys
         CheckPrefix(key) ?? RequestLimits.CheckEntry(UserKey(key), valueBytes);
 
     /// <summary>
-    /// Checks the range [start, end). An empty end means no limit. In V2, both bounds must belong to the same keyspace, or the end is where
-    /// the next keyspace begins.
+    /// Checks the range [start, end). An empty end means no limit. In V2, both bounds must belong to the same keyspace,
+    /// or the end is where the next keyspace begins.
     /// </summary>
     public string? CheckRange(ByteString start, ByteString end)
     {
         if (CheckKeyspace(start, end) is { } refusal)
             return refusal;
-        // A bound may be one byte longer than a key, because a scan continues from the successor of the last key that it found.
+        // A bound may be one byte longer than a key, because a scan continues from the successor of the last key that
+        // it found.
         var longest = RequestLimits.MaxKeyBytes + 1 + (HasKeyspacePrefix ? PrefixBytes : 0);
         foreach (var bound in (ReadOnlySpan<ByteString>)[start, end])
         {
@@ -84,8 +86,8 @@ internal readonly struct TxnKeys
                 + "or the range must end where the next keyspace begins";
 
     /// <summary>
-    /// Returns the parts of a range that the request may access, in ascending order. <see cref="CheckRange"/> must have accepted the range.
-    /// All bounds are region keys.
+    /// Returns the parts of a range that the request may access, in ascending order. <see cref="CheckRange"/> must have
+    /// accepted the range. All bounds are region keys.
     /// </summary>
     public IReadOnlyList<(ByteString Start, ByteString End)> PartsOf(ByteString start, ByteString end)
     {
@@ -126,8 +128,8 @@ internal readonly struct TxnKeys
     }
 
     /// <summary>
-    /// Returns whether <paramref name="end"/> is the start of the next keyspace. After the last keyspace, that is the byte after 'x', with
-    /// or without zeros behind it.
+    /// Returns whether <paramref name="end"/> is the start of the next keyspace. After the last keyspace, that is the
+    /// byte after 'x', with or without zeros behind it.
     /// </summary>
     private static bool IsNextKeyspace(ReadOnlySpan<byte> keyspace, ReadOnlySpan<byte> end)
     {

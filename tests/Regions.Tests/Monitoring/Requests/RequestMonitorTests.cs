@@ -9,7 +9,9 @@ using TiKvActors.Regions.Monitoring.Requests;
 
 namespace TiKvActors.Regions.Tests.Monitoring.Requests;
 
-/// <summary>Tests counts, percentiles and the slow log. Listeners hear all tests of the process, so each has a node of its own.</summary>
+/// <summary>
+/// Tests counts, percentiles and the slow log. Listeners hear all tests of the process, so each has a node of its own.
+/// </summary>
 public sealed class RequestMonitorTests : IDisposable
 {
     private readonly ManualTime _time = new();

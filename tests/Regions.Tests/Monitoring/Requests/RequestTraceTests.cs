@@ -7,7 +7,9 @@ using TiKvActors.Regions.Monitoring.Requests;
 
 namespace TiKvActors.Regions.Tests.Monitoring.Requests;
 
-/// <summary>Tests the spans of requests. Other tests start none, because they neither send a context nor sample.</summary>
+/// <summary>
+/// Tests the spans of requests. Other tests start none, because they neither send a context nor sample.
+/// </summary>
 public sealed class RequestTraceTests : IDisposable
 {
     private const string TraceId = "0123456789abcdef0123456789abcdef";

@@ -7,7 +7,9 @@ using TiKvActors.Persistence.Rows;
 namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>Produces the results of queries, page by page. Thread-safe.</summary>
-/// <param name="refreshInterval">The shortest time between two looks for new events. Null: a query ends when it has caught up.</param>
+/// <param name="refreshInterval">
+/// The shortest time between two looks for new events. Null: a query ends when it has caught up.
+/// </param>
 internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, TimeSpan? refreshInterval)
 {
     public IAsyncEnumerable<IEnumerable<string>> PersistenceIds() =>
@@ -108,7 +110,9 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
             store.RetryAsync(() => store.Indexes.NumberAsync(index, cancellationToken), cancellationToken);
     }
 
-    /// <summary>Returns the next pointers. Reads that of the offset with them, to check that all are of the same history.</summary>
+    /// <summary>
+    /// Returns the next pointers. Reads that of the offset with them, to check that all are of the same history.
+    /// </summary>
     private async Task<List<Pointer>> ReadAfterAsync(
         IndexName index,
         QueryOffset after,
@@ -134,7 +138,9 @@ internal sealed class JournalQueries(PluginStore store, EventAdapters adapters, 
             );
     }
 
-    /// <summary>Checks that the last event of a query is unchanged or deleted, so that the next ones are of the same history.</summary>
+    /// <summary>
+    /// Checks that the last event of a query is unchanged or deleted, so that the next ones are of the same history.
+    /// </summary>
     private async Task CheckAsync(Delivered? delivered, CancellationToken cancellationToken)
     {
         if (delivered is null)

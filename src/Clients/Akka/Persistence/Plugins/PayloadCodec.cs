@@ -8,7 +8,9 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Persistence.Plugins;
 
-/// <summary>Converts events and snapshots with the application's serializers, whose exceptions reach the caller. Thread-safe.</summary>
+/// <summary>
+/// Converts events and snapshots with the application's serializers, whose exceptions reach the caller. Thread-safe.
+/// </summary>
 internal sealed class PayloadCodec(ExtendedActorSystem system)
 {
     private const int MaxEventBytes = RequestLimits.MaxEntryBytes - RequestLimits.MaxKeyBytes;

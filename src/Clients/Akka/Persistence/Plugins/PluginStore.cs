@@ -9,7 +9,9 @@ using TiKvActors.Persistence.Rows;
 
 namespace TiKvActors.Persistence.Plugins;
 
-/// <summary>The tables that a plugin's settings name, and the calls that wait while their cluster is unavailable. Thread-safe.</summary>
+/// <summary>
+/// The tables that a plugin's settings name, and the calls that wait while their cluster is unavailable. Thread-safe.
+/// </summary>
 internal sealed class PluginStore
 {
     private const int WarningIntervalMs = 10_000;
@@ -57,14 +59,17 @@ internal sealed class PluginStore
 
     public PayloadCodec Codec { get; }
 
-    /// <exception cref="ConfigurationException">The actor system has no such plugin, or the plugin has no cluster.</exception>
+    /// <exception cref="ConfigurationException">
+    /// The actor system has no such plugin, or the plugin has no cluster.
+    /// </exception>
     public static PluginStore Of(ActorSystem system, string pluginId) =>
         system.Settings.Config.HasPath(pluginId)
             ? new PluginStore(system, system.Settings.Config.GetConfig(pluginId))
             : throw new ConfigurationException($"the actor system has no plugin {pluginId}: call WithTikvPersistence");
 
     /// <summary>
-    /// Defers the errors of the settings to the plugin's first call, which reports them. If its constructor failed, actors would only wait.
+    /// Defers the errors of the settings to the plugin's first call, which reports them. If its constructor failed,
+    /// actors would only wait.
     /// </summary>
     public static Lazy<PluginStore> Defer(ActorSystem system, Config plugin) =>
         new(() => new PluginStore(system, plugin));
@@ -103,7 +108,9 @@ internal sealed class PluginStore
     public Task<long> ReadHeadAsync(string id, CancellationToken cancellationToken) =>
         RetryAsync(() => Events.ReadHeadAsync(id, cancellationToken), cancellationToken);
 
-    /// <summary>Returns the events of a range from one snapshot, so that a concurrent deletion leaves no hole in them.</summary>
+    /// <summary>
+    /// Returns the events of a range from one snapshot, so that a concurrent deletion leaves no hole in them.
+    /// </summary>
     public async IAsyncEnumerable<List<StoredEvent>> ReadEventsAsync(
         string id,
         long from,

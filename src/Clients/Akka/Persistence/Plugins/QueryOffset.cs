@@ -1,8 +1,8 @@
 namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>
-/// An offset as applications store it. Its decimal digits are a 1, twelve for the position, and six for the stamp. In a journal that was
-/// set back, the position may belong to another event, which has another stamp.
+/// An offset as applications store it. Its decimal digits are a 1, twelve for the position, and six for the stamp. In a
+/// journal that was set back, the position may belong to another event, which has another stamp.
 /// </summary>
 /// <param name="Position">The offset within the index, from 1.</param>
 /// <param name="Stamp">Null for a plain position, as earlier builds have returned it.</param>

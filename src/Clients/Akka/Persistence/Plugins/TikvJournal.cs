@@ -8,7 +8,8 @@ using TiKvActors.Persistence.Rows;
 namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>
-/// The journal plugin. It rejects only events that it can't convert. Every error of the cluster is a failure, which stops the actor.
+/// The journal plugin. It rejects only events that it can't convert. Every error of the cluster is a failure, which
+/// stops the actor.
 /// </summary>
 internal sealed class TikvJournal(Config config) : AsyncWriteJournal
 {
@@ -97,7 +98,8 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         var sender = Incarnation.Of(Sender, persistenceId);
         // Only this read takes a turn, so that a long deletion delays no write.
         var highest = await CheckFenceAsync(persistenceId, sender, cancellationToken).ConfigureAwait(false);
-        // Otherwise one incarnation could delete the events and another the snapshot, each relying on what the other deletes.
+        // Otherwise one incarnation could delete the events and another the snapshot, each relying on what the other
+        // deletes.
         if (sender?.SnapshotStore is { } snapshots)
             await snapshots
                 .ClaimAsync(persistenceId, sender.Snapshots, highest, cancellationToken)
@@ -107,7 +109,9 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
             .ConfigureAwait(false);
     }
 
-    /// <summary>Writes in several transactions if necessary: Akka hands over the whole backlog of <c>PersistAsync</c> at once.</summary>
+    /// <summary>
+    /// Writes in several transactions if necessary: Akka hands over the whole backlog of <c>PersistAsync</c> at once.
+    /// </summary>
     private async Task WriteAsync(string id, IActorRef sender, IEnumerable<Converted> writes)
     {
         var incarnation = Incarnation.Of(sender, id);

@@ -18,7 +18,9 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
         CancellationToken cancellationToken = default
     ) => await Store.CheckHealthAsync(cancellationToken).ConfigureAwait(false);
 
-    /// <summary>Passes the fence of the snapshots for an incarnation that has reached a sequence number. Thread-safe.</summary>
+    /// <summary>
+    /// Passes the fence of the snapshots for an incarnation that has reached a sequence number. Thread-safe.
+    /// </summary>
     /// <inheritdoc cref="SnapshotTable.ClaimAsync"/>
     public Task ClaimAsync(string id, SnapshotFence fence, long sequenceNr, CancellationToken cancellationToken) =>
         _queues.RunAsync(id, () =>
@@ -81,7 +83,8 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
 
     protected override Task DeleteAsync(SnapshotMetadata metadata, CancellationToken cancellationToken)
     {
-        // Akka cleans up after a failed save. But saves are atomic, and one whose answer was lost may have replaced the only snapshot.
+        // Akka cleans up after a failed save. But saves are atomic, and one whose answer was lost may have replaced the
+        // only snapshot.
         if (ReferenceEquals(metadata, _failedSave))
             return Task.CompletedTask;
         var number = metadata.SequenceNr;
@@ -105,7 +108,9 @@ internal sealed class TikvSnapshotStore(Config config) : SnapshotStore
             cancellationToken
         );
 
-    /// <summary>Changes snapshots, unless the sender has missed an event. The change itself checks for missed snapshots.</summary>
+    /// <summary>
+    /// Changes snapshots, unless the sender has missed an event. The change itself checks for missed snapshots.
+    /// </summary>
     /// <param name="sequenceNr">A sequence number that the sender has reached.</param>
     private Task ChangeAsync(
         string id,

@@ -6,9 +6,9 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Persistence.Rows;
 
 /// <summary>
-/// Orders the events of each index so that a reader never skips one. Writers leave pointers in the index's outbox. Any reader moves them
-/// to numbered pages, and two that try at once conflict on the head. So a late commit gets a later offset, and every snapshot shows the
-/// offsets without gaps. Thread-safe.
+/// Orders the events of each index so that a reader never skips one. Writers leave pointers in the index's outbox. Any
+/// reader moves them to numbered pages, and two that try at once conflict on the head. So a late commit gets a later
+/// offset, and every snapshot shows the offsets without gaps. Thread-safe.
 /// </summary>
 internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout keys)
 {
@@ -17,12 +17,14 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
     private const int PagesPerRead = 32;
     private const int MaxWatermarks = 10_000;
 
-    /// <summary>How long after its start a writer may commit. Part of the format: all writers and readers must agree on it.</summary>
+    /// <summary>
+    /// How long after its start a writer may commit. Part of the format: all writers and readers must agree on it.
+    /// </summary>
     private static readonly long _commitWindow = TimestampLayout.Compose(10_000, 0);
 
     /// <summary>
-    /// The start timestamp below which each outbox is empty for good. Scans begin there. Otherwise each one would pass over all the rows
-    /// that were deleted since the last garbage collection.
+    /// The start timestamp below which each outbox is empty for good. Scans begin there. Otherwise each one would pass
+    /// over all the rows that were deleted since the last garbage collection.
     /// </summary>
     private readonly ConcurrentDictionary<IndexName, Watermark> _watermarks = new();
 
@@ -39,7 +41,9 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
         await transaction.CommitBeforeAsync((ulong)(startTs + _commitWindow)).ConfigureAwait(false);
     }
 
-    /// <summary>Gives an offset to every event that was committed before the call. May be repeated after any failure.</summary>
+    /// <summary>
+    /// Gives an offset to every event that was committed before the call. May be repeated after any failure.
+    /// </summary>
     /// <returns>The highest offset.</returns>
     public async Task<long> NumberAsync(IndexName index, CancellationToken cancellationToken)
     {
@@ -65,7 +69,9 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
         }
     }
 
-    /// <summary>Returns the pointers that follow an offset: at least one, and none beyond <paramref name="last"/>.</summary>
+    /// <summary>
+    /// Returns the pointers that follow an offset: at least one, and none beyond <paramref name="last"/>.
+    /// </summary>
     /// <param name="last">An offset that exists, and is above <paramref name="after"/>.</param>
     public async Task<List<Pointer>> ReadAsync(
         IndexName index,
@@ -98,7 +104,9 @@ internal sealed class EventIndexes(ITransactionClient transactions, KeyLayout ke
             );
     }
 
-    /// <returns>The new head, the transaction's timestamp, and the start timestamp below which it has taken every visible row.</returns>
+    /// <returns>
+    /// The new head, the transaction's timestamp, and the start timestamp below which it has taken every visible row.
+    /// </returns>
     private async Task<(long Head, long SnapshotTs, long Reached)> NumberOldestAsync(
         ITransaction transaction,
         IndexName index,

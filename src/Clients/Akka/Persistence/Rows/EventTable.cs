@@ -7,14 +7,18 @@ internal readonly record struct StoredEvent(long SequenceNr, EventRow Row)
     public long Bytes => Row.CalculateSize();
 }
 
-/// <summary>Reads and deletes the events of entities. Ranges include both ends. Every call may be repeated. Thread-safe.</summary>
+/// <summary>
+/// Reads and deletes the events of entities. Ranges include both ends. Every call may be repeated. Thread-safe.
+/// </summary>
 internal sealed class EventTable(ITransactionClient transactions, KeyLayout keys)
 {
     private const int EventsPerRead = 4096;
     private const int BytesPerRead = 4 << 20;
     private const int EventsPerDeletion = 1024;
 
-    /// <summary>Returns the entity's highest sequence number, which deletions don't lower; 0 if it has never written.</summary>
+    /// <summary>
+    /// Returns the entity's highest sequence number, which deletions don't lower; 0 if it has never written.
+    /// </summary>
     public async Task<long> ReadHeadAsync(string id, CancellationToken cancellationToken)
     {
         using var snapshot = await transactions.SnapshotAsync(cancellationToken).ConfigureAwait(false);

@@ -4,8 +4,8 @@ using TiKvActors.Client;
 namespace TiKvActors.Persistence.Rows;
 
 /// <summary>
-/// Appends events. Entities that write at the same time share a transaction. No write waits for a timer: batches form while earlier ones
-/// commit. Thread-safe.
+/// Appends events. Entities that write at the same time share a transaction. No write waits for a timer: batches form
+/// while earlier ones commit. Thread-safe.
 /// </summary>
 /// <param name="listsAllEvents">Whether events are added to <see cref="IndexName.AllEvents"/>.</param>
 internal sealed class EventWriter(
@@ -15,7 +15,8 @@ internal sealed class EventWriter(
     bool listsAllEvents
 )
 {
-    // The client commits in one round trip up to 4 KiB of keys and 1 MiB. These limits leave room for a few outbox rows.
+    // The client commits in one round trip up to 4 KiB of keys and 1 MiB. These limits leave room for a few outbox
+    // rows.
     private const int BatchKeyBytes = 3500;
     private const int BatchValueBytes = 512 << 10;
 
@@ -31,9 +32,13 @@ internal sealed class EventWriter(
     private Batch? _newest;
     private int _running;
 
-    /// <summary>Writes events atomically, and makes <paramref name="last"/> the entity's highest sequence number.</summary>
+    /// <summary>
+    /// Writes events atomically, and makes <paramref name="last"/> the entity's highest sequence number.
+    /// </summary>
     /// <param name="previous">The entity's highest sequence number, as the writer knows it.</param>
-    /// <exception cref="WriterFencedException">The entity has another highest sequence number; nothing was written.</exception>
+    /// <exception cref="WriterFencedException">
+    /// The entity has another highest sequence number; nothing was written.
+    /// </exception>
     /// <exception cref="TikvException">The transaction has failed, or its outcome is unknown.</exception>
     public Task WriteAsync(string id, long previous, long last, IReadOnlyList<StoredEvent> events)
     {

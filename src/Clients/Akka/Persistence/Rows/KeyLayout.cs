@@ -16,8 +16,9 @@ internal readonly record struct IndexName(char Kind, string Tag)
 }
 
 /// <summary>
-/// Builds the plugin's keys: the prefix, a letter for the kind, a name, a letter for the part, and numbers of 8 bytes. A name has 2 bytes
-/// of its hash and 2 of its length in front. The hash spreads consecutive ids over the regions. All numbers are big-endian.
+/// Builds the plugin's keys: the prefix, a letter for the kind, a name, a letter for the part, and numbers of 8 bytes.
+/// A name has 2 bytes of its hash and 2 of its length in front. The hash spreads consecutive ids over the regions. All
+/// numbers are big-endian.
 /// </summary>
 internal sealed class KeyLayout(TikvBytes prefix)
 {
@@ -33,7 +34,9 @@ internal sealed class KeyLayout(TikvBytes prefix)
 
     public byte[] Chunk(string id, long sequenceNr, int chunk) => Key('s', id, 'c', sequenceNr, chunk);
 
-    /// <param name="lastOffset">The offset of the page's last pointer. So a scan from any offset begins with the page that has it.</param>
+    /// <param name="lastOffset">
+    /// The offset of the page's last pointer. So a scan from any offset begins with the page that has it.
+    /// </param>
     public byte[] Page(IndexName index, long lastOffset) => Key(index.Kind, index.Tag, 'e', lastOffset);
 
     public byte[] Head(IndexName index) => Key(index.Kind, index.Tag, 'h');

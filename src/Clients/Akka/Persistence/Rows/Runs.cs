@@ -5,7 +5,9 @@ internal static class Runs
     private const int MaxItems = 1024;
     private const int MaxBytes = 2 << 20;
 
-    /// <summary>Splits items into runs that suit one call of the cluster. An item above the limit is a run of its own.</summary>
+    /// <summary>
+    /// Splits items into runs that suit one call of the cluster. An item above the limit is a run of its own.
+    /// </summary>
     public static IEnumerable<T[]> Of<T>(IEnumerable<T> items, Func<T, long> bytesOf)
     {
         var run = new List<T>();

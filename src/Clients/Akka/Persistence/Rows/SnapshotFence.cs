@@ -1,15 +1,18 @@
 namespace TiKvActors.Persistence.Rows;
 
 /// <summary>
-/// Decides whether one incarnation of an entity may change its snapshots. It may if it has seen or made their last change, or if it has
-/// more events than the incarnation that made it. So a predecessor's late snapshot doesn't lock out its successor. One caller at a time.
+/// Decides whether one incarnation of an entity may change its snapshots. It may if it has seen or made their last
+/// change, or if it has more events than the incarnation that made it. So a predecessor's late snapshot doesn't lock
+/// out its successor. One caller at a time.
 /// </summary>
 internal sealed class SnapshotFence
 {
     private readonly Guid _incarnation = Guid.NewGuid();
     private long _sequenceNr;
 
-    /// <summary>The last change that the incarnation has seen; null if it has recovered without asking for a snapshot.</summary>
+    /// <summary>
+    /// The last change that the incarnation has seen; null if it has recovered without asking for a snapshot.
+    /// </summary>
     private ulong? _seenChange;
 
     public void NoteLoad(SnapshotHead head) => _seenChange = head.ChangedAt;

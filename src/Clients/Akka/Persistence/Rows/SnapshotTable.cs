@@ -9,13 +9,17 @@ internal sealed record StoredSnapshot(long SequenceNr, long Timestamp, Payload P
 /// <summary>Selects snapshots by their sequence numbers and timestamps. Both ends are included.</summary>
 internal sealed record SnapshotRange(long From, long To, long Earliest = 0, long Latest = long.MaxValue);
 
-/// <summary>Stores each snapshot of an entity as a row and chunks, which change in one transaction. Thread-safe.</summary>
+/// <summary>
+/// Stores each snapshot of an entity as a row and chunks, which change in one transaction. Thread-safe.
+/// </summary>
 internal sealed class SnapshotTable(ITransactionClient transactions, KeyLayout keys)
 {
     private const int ChunkBytes = 512 << 10;
 
     /// <summary>Saves a snapshot in place of the one with the same sequence number.</summary>
-    /// <exception cref="TxnTooLargeException">The snapshot exceeds <see cref="TikvClientOptions.MaxTransactionBytes"/>.</exception>
+    /// <exception cref="TxnTooLargeException">
+    /// The snapshot exceeds <see cref="TikvClientOptions.MaxTransactionBytes"/>.
+    /// </exception>
     /// <inheritdoc cref="ChangeAsync"/>
     public Task SaveAsync(
         string id,

@@ -4,8 +4,8 @@ using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
 namespace TiKvActors.Hosting.Grpc.Pages.Pd;
 
 /// <summary>
-/// The body of a request, or a value in it. Remembers which values the page has read. A value of the wrong type ends the request with
-/// status 400.
+/// The body of a request, or a value in it. Remembers which values the page has read. A value of the wrong type ends
+/// the request with status 400.
 /// </summary>
 internal sealed class JsonInput
 {
@@ -85,7 +85,9 @@ internal sealed class JsonInput
             this[name].ReadAll();
     }
 
-    /// <summary>Accepts fields that are not supported while they are false, 0 or empty. Go's tools send such fields unasked.</summary>
+    /// <summary>
+    /// Accepts fields that are not supported while they are false, 0 or empty. Go's tools send such fields unasked.
+    /// </summary>
     public void AcceptUnset(params string[] names)
     {
         foreach (

@@ -97,7 +97,9 @@ internal static class OperatorPages
             ),
         };
 
-    /// <summary>Splits a region at the keys in the body. No operator begins: the split is done when the page answers.</summary>
+    /// <summary>
+    /// Splits a region at the keys in the body. No operator begins: the split is done when the page answers.
+    /// </summary>
     private static async Task<object?> SplitAsync(PageRequest page)
     {
         var id = page.Body["region_id"].Number();

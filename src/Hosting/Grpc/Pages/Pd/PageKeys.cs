@@ -33,7 +33,8 @@ internal static class PageKeys
         };
 
     /// <summary>
-    /// Refuses plain keys in a cluster whose regions begin at encoded keys. PD would keep them, and tools could not show them.
+    /// Refuses plain keys in a cluster whose regions begin at encoded keys. PD would keep them, and tools could not
+    /// show them.
     /// </summary>
     public static async Task CheckEncodingAsync(PageRequest page, IEnumerable<ByteString> keys)
     {

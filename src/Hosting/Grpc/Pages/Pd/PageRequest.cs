@@ -12,9 +12,9 @@ using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
 namespace TiKvActors.Hosting.Grpc.Pages.Pd;
 
 /// <summary>
-/// A request for one of PD's pages, and the way to PD. It remembers which parameters the page has read, in the query and in the body. Any
-/// other parameter is refused before the first change, and before the answer. So a page must read all of its parameters before it changes
-/// anything, and can't ignore one.
+/// A request for one of PD's pages, and the way to PD. It remembers which parameters the page has read, in the query
+/// and in the body. Any other parameter is refused before the first change, and before the answer. So a page must read
+/// all of its parameters before it changes anything, and can't ignore one.
 /// </summary>
 internal sealed class PageRequest
 {
@@ -70,7 +70,9 @@ internal sealed class PageRequest
     /// <summary>Returns a part of the path.</summary>
     public string Route(string name) => (string)_http.Request.RouteValues[name]!;
 
-    /// <summary>Returns the bytes of the path after a prefix. The web server's own decoding would keep only text.</summary>
+    /// <summary>
+    /// Returns the bytes of the path after a prefix. The web server's own decoding would keep only text.
+    /// </summary>
     public ByteString PathAfter(string prefix)
     {
         var path = ZeroEscapes.Unmask(_http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0]);
@@ -153,7 +155,9 @@ internal sealed class PageRequest
         return AskAsync<T>(request);
     }
 
-    /// <summary>Like <see cref="ChangeAsync"/>, but returns the answer of a page that has nothing else to say.</summary>
+    /// <summary>
+    /// Like <see cref="ChangeAsync"/>, but returns the answer of a page that has nothing else to say.
+    /// </summary>
     public async Task<object?> ConfirmAsync<T>(IPdRequest request)
         where T : IPdResponse
     {

@@ -8,13 +8,15 @@ using TiKvActors.Hosting.Grpc.Services;
 
 namespace TiKvActors.Hosting.Grpc.Pages.Pd;
 
-/// <summary>Answers a request for one page, or throws an <see cref="RpcException"/> such as those of <see cref="PageErrors"/>.</summary>
+/// <summary>
+/// Answers a request for one page, or throws an <see cref="RpcException"/> such as those of <see cref="PageErrors"/>.
+/// </summary>
 /// <returns>The value that is sent as JSON.</returns>
 internal delegate Task<object?> Page(PageRequest request);
 
 /// <summary>
-/// Serves <c>/pd/api</c> on PD's port, in the format that PD's tools read. Fields that this cluster doesn't know are left out. A parameter
-/// that the page has not read is refused: see <see cref="PageRequest"/>.
+/// Serves <c>/pd/api</c> on PD's port, in the format that PD's tools read. Fields that this cluster doesn't know are
+/// left out. A parameter that the page has not read is refused: see <see cref="PageRequest"/>.
 /// </summary>
 internal sealed class PdPages
 {

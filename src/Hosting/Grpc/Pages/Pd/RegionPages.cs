@@ -178,7 +178,9 @@ internal static class RegionPages
             ? int.MaxValue
             : (int)Math.Min(page.QueryNumber("limit") ?? DefaultLimit, int.MaxValue);
 
-    /// <summary>Returns regions in the order of their keys, even if they are more than one answer of PD can have.</summary>
+    /// <summary>
+    /// Returns regions in the order of their keys, even if they are more than one answer of PD can have.
+    /// </summary>
     private static async Task<List<RegionStatus>> ScanAsync(
         PageRequest page,
         ListRegionsRequest request,

@@ -5,7 +5,9 @@ using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Hosting.Grpc.Pages.Pd;
 
-/// <summary>The pages that show and change placement rules, their groups, and bundles: a group together with all of its rules.</summary>
+/// <summary>
+/// The pages that show and change placement rules, their groups, and bundles: a group together with all of its rules.
+/// </summary>
 internal static class RulePages
 {
     private delegate IEnumerable<PlacementRuleChanged> Changes(PageRequest page, ListPlacementRulesResponse known);

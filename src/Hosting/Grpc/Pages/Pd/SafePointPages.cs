@@ -29,7 +29,9 @@ internal static class SafePointPages
         pages.Get("v1/min-resolved-ts/{id}", page => MinResolvedTsAsync(page, [page.Id], tellsStores: false));
     }
 
-    /// <summary>Returns the barriers as service safe points, and the transactions' safe point as that of gc_worker.</summary>
+    /// <summary>
+    /// Returns the barriers as service safe points, and the transactions' safe point as that of gc_worker.
+    /// </summary>
     private static async Task<object?> SafePointsAsync(PageRequest page)
     {
         var response = await page.AskAsync<GetGCStateResponse>(new GetGCStateRequest());
@@ -57,8 +59,8 @@ internal static class SafePointPages
     }
 
     /// <summary>
-    /// Returns the timestamps up to which stores answer stale reads. It is 0 for a store that doesn't know its own or doesn't answer;
-    /// clients then ask that store themselves.
+    /// Returns the timestamps up to which stores answer stale reads. It is 0 for a store that doesn't know its own or
+    /// doesn't answer; clients then ask that store themselves.
     /// </summary>
     /// <param name="ids">The ids of the stores; empty for all stores.</param>
     private static async Task<object?> MinResolvedTsAsync(PageRequest page, HashSet<ulong> ids, bool tellsStores)

@@ -26,7 +26,8 @@ internal static class SchedulerPages
         });
         pages.Delete("v1/schedulers/{name}", page => ChangeAsync(page, page.Route("name"), SchedulerChange.Remove));
 
-        // pd-ctl takes evict-leader and grant-leader for one scheduler each, with a list of stores that these paths show and change.
+        // pd-ctl takes evict-leader and grant-leader for one scheduler each, with a list of stores that these paths
+        // show and change.
         pages.Get("v1/scheduler-config/{name}/list", SettingsAsync);
         pages.Post("v1/scheduler-config/{name}/config", AddStoreAsync);
         pages.Delete("v1/scheduler-config/{name}/delete/{id}", page =>
@@ -144,7 +145,8 @@ internal static class SchedulerPages
             : throw NotFound($"scheduler {name} not found");
 
     /// <summary>
-    /// Returns a scheduler's name in PD's form, followed by its store or key range: for example evict-leader-scheduler-1.
+    /// Returns a scheduler's name in PD's form, followed by its store or key range: for example
+    /// evict-leader-scheduler-1.
     /// </summary>
     private static string FullName(SchedulerStatus status) =>
         status.Scheduler.Name

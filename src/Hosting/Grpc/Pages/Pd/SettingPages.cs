@@ -89,7 +89,8 @@ internal static class SettingPages
         };
 
     /// <summary>
-    /// Reverses <see cref="ToPd"/>. PD's tools may put the section before the name, as in schedule.leader-schedule-limit.
+    /// Reverses <see cref="ToPd"/>. PD's tools may put the section before the name, as in
+    /// schedule.leader-schedule-limit.
     /// </summary>
     private static IEnumerable<(string Name, string Value)> FromPd(JsonInput setting) =>
         (setting.Name.Split('.', 2) is ["schedule" or "replication", var rest] ? rest : setting.Name) switch
@@ -126,7 +127,9 @@ internal static class SettingPages
         return limits;
     }
 
-    /// <summary>Sets the limit of the stores with the labels in the body; without labels, of all present and future stores.</summary>
+    /// <summary>
+    /// Sets the limit of the stores with the labels in the body; without labels, of all present and future stores.
+    /// </summary>
     private static async Task<object?> SetLimitsAsync(PageRequest page)
     {
         var rate = Rate(page.Body);

@@ -8,7 +8,9 @@ using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
 
 namespace TiKvActors.Hosting.Grpc.Pages.Pd;
 
-/// <summary>The pages that show and remove stores. Those for their settings are in <see cref="SettingPages"/>.</summary>
+/// <summary>
+/// The pages that show and remove stores. Those for their settings are in <see cref="SettingPages"/>.
+/// </summary>
 internal static class StorePages
 {
     private static readonly string[] _sizeUnits = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];

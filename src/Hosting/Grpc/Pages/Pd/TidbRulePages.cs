@@ -4,7 +4,8 @@ namespace TiKvActors.Hosting.Grpc.Pages.Pd;
 
 /// <summary>
 /// The pages of TiDB's table attributes and TiFlash replicas. The cluster has neither. TiDB lists and removes
-/// them whenever it drops a table, and that succeeds. Adding one fails with status 400, because TiDB would take 404 for a success.
+/// them whenever it drops a table, and that succeeds. Adding one fails with status 400, because TiDB would take 404 for
+/// a success.
 /// </summary>
 internal static class TidbRulePages
 {
