@@ -220,7 +220,7 @@ internal static class LogMessages
     public static void TableDamaged(this ILoggingAdapter log, string directory, string damage) =>
         log.Error(
             "TKA150 A table file in {Directory} is damaged. The node no longer compacts its data, and must be replaced "
-                + "(docs/operating/operations.md#replace-a-damaged-store): {Damage}",
+                + "(docs/operating/recovery.md#replace-a-damaged-store): {Damage}",
             directory,
             damage
         );

@@ -75,7 +75,7 @@ public sealed class DiskTests
     }
 
     /// <summary>
-    /// The procedure "Free a full disk" in docs/operating/operations.md, with RocksDB's default sizes.
+    /// The procedure "Free a full disk" in docs/operating/troubleshooting.md, with RocksDB's default sizes.
     /// </summary>
     [TmpfsFact]
     [Trait("Tier", "Full")]

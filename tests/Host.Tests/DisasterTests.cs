@@ -8,7 +8,7 @@ using Xunit.Abstractions;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Follows the procedures of docs/operating/operations.md for nodes that have lost data, and for the loss of most
+/// Follows the procedures of docs/operating/recovery.md for nodes that have lost data, and for the loss of most
 /// nodes.
 /// </summary>
 [Trait("Tier", "Full")]

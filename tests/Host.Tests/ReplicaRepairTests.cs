@@ -12,7 +12,7 @@ using Xunit.Abstractions;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Follows the procedures "Repair replicas that differ" and "Replace a damaged store" in docs/operating/operations.md.
+/// Follows the procedures "Repair replicas that differ" and "Replace a damaged store" in docs/operating/recovery.md.
 /// </summary>
 [Trait("Tier", "Full")]
 public class ReplicaRepairTests(ITestOutputHelper print)

@@ -5,7 +5,7 @@ using Xunit.Abstractions;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>Tests the procedure "Restart nodes one by one" of docs/operating/operations.md.</summary>
+/// <summary>Tests the procedure "Restart nodes one by one" of docs/operating/nodes.md.</summary>
 [Trait("Tier", "Full")]
 public sealed class RollingRestartTests(ITestOutputHelper print) : IDisposable
 {

@@ -9,7 +9,7 @@ using Xunit.Abstractions;
 namespace TiKvActors.Host.Tests;
 
 /// <summary>
-/// Tests a cluster and its commands over TLS, with the settings that docs/operating/operations.md shows.
+/// Tests a cluster and its commands over TLS, with the settings that docs/operating/tls.md shows.
 /// </summary>
 public sealed class TlsTests(ITestOutputHelper print) : IDisposable
 {
@@ -203,7 +203,7 @@ public sealed class TlsTests(ITestOutputHelper print) : IDisposable
     /// </summary>
     private string Settings()
     {
-        var page = File.ReadAllText(Path.Combine(Repository.Root, "docs", "operating", "operations.md"));
+        var page = File.ReadAllText(Path.Combine(Repository.Root, "docs", "operating", "tls.md"));
         var blocks = page.Split("```hocon\n").Skip(1).Select(block => block.Split("```")[0]);
         var documented = blocks.Single(block => block.Contains(DocumentedDirectory, StringComparison.Ordinal));
         var intermediate = _authority.Intermediate("Nodes");

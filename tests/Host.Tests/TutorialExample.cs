@@ -2,7 +2,7 @@ using TiKvActors.Client;
 
 namespace TiKvActors.Host.Tests;
 
-/// <summary>The examples of docs/start/dotnet.md. ReadmeTests runs them.</summary>
+/// <summary>The examples of docs/coding/dotnet.md. ReadmeTests runs them.</summary>
 internal static class TutorialExample
 {
     private sealed record Product(string Name, int Cents);

@@ -21,7 +21,7 @@ public static class NodeOutages
                 (
                     failure,
                     node.Damaged.IsCompleted
-                        ? "The store stays closed: replace it (docs/operating/operations.md#replace-a-damaged-store)"
+                        ? "The store stays closed: replace it (docs/operating/recovery.md#replace-a-damaged-store)"
                         : "The store is closed, and tries to open again: check its disk, and the node's log"
                 )
             );

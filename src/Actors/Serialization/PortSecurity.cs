@@ -21,7 +21,7 @@ public static class PortSecurity
     private const string Helios = "akka.remote.helios.tcp";
 
     private const string Remedy =
-        "Set tikv.tls, which secures all ports of a node (docs/operating/operations.md, \"TLS\"), "
+        "Set tikv.tls, which secures all ports of a node (docs/operating/tls.md), "
         + "or allow this with tikv.allow-plaintext = on";
 
     /// <summary>Checks a port that has no TLS.</summary>
@@ -84,7 +84,7 @@ public static class PortSecurity
             throw new ConfigurationException(
                 $"{what} needs the actor protocol's port ({ActorProtocol}) on loopback or under mutual TLS, even with "
                     + "tikv.allow-plaintext: a stranger could exhaust the memory with a few bytes. "
-                    + "Set tikv.tls (docs/operating/operations.md, \"TLS\")"
+                    + "Set tikv.tls (docs/operating/tls.md)"
             );
         }
     }

@@ -54,7 +54,7 @@ internal static class VerifyCommands
                     {
                         output.Alert(
                             "The replica that differs may be the only right one. "
-                                + "Choose which ones go: ./tkv ctl region replace-replica ID STORE (docs/operating/operations.md)"
+                                + "Choose which ones go: ./tkv ctl region replace-replica ID STORE (docs/operating/recovery.md)"
                         );
                     }
 

@@ -70,7 +70,7 @@ internal sealed class ReplicationMonitor(
         if (up > 1 && members.Count <= 1)
         {
             yield return $"PD's state is stored on a single node, {members.OwnAddress}: if that node is lost, the cluster is lost. "
-                + "Store it on other nodes, too: AdminApi.AddMemberAsync(ID, HOST:PORT) (docs/operating/operations.md)";
+                + "Store it on other nodes, too: AdminApi.AddMemberAsync(ID, HOST:PORT) (docs/operating/nodes.md)";
         }
     }
 }

@@ -84,7 +84,7 @@ internal sealed class ReplicaReplacement(
             if (stores.StatsOf(store.Id) is { Damage: { Length: > 0 } damage })
             {
                 yield return $"store {store.Id} at {store.Address} has a damaged file and must be replaced "
-                    + $"(docs/operating/operations.md#replace-a-damaged-store): {damage}";
+                    + $"(docs/operating/recovery.md#replace-a-damaged-store): {damage}";
             }
         }
 

@@ -2,7 +2,7 @@ namespace TiKvActors.Storage.Resources;
 
 /// <summary>
 /// Divides a node's memory and file descriptors among its caches and queues: see "Memory" in
-/// docs/operating/operations.md. The properties are the values of settings that say <c>auto</c>.
+/// docs/operating/configuration.md. The properties are the values of settings that say <c>auto</c>.
 /// </summary>
 /// <param name="MemoryBytes">All memory of the node. RocksDB gets about 30 % of it.</param>
 /// <param name="HeapBytes">The part of it for .NET's heap.</param>

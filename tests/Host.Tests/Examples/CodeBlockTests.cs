@@ -13,10 +13,10 @@ public sealed partial class CodeBlockTests
     private static readonly (string Page, string Text, string Reason)[] _exceptions =
     [
         ("README.md", "WebApplication.CreateBuilder", "PackageTests builds and runs it from the page"),
-        ("docs/operating/operations.md", "tikv.tls", "TlsTests and WalkthroughTests start nodes with it from the page"),
+        ("docs/operating/tls.md", "tikv.tls", "TlsTests and WalkthroughTests start nodes with it from the page"),
         ("docs/operating/access.md", "\"caller\"", "AccessClusterTests compares it with a line of a real audit log"),
         ("docs/operating/scheduling.md", "-->", "a diagram"),
-        ("docs/start/clients.md", "txnkv.NewClient", "run by hand with v2.0.7, because the tests need no Go"),
+        ("docs/coding/clients.md", "txnkv.NewClient", "run by hand with v2.0.7, because the tests need no Go"),
     ];
 
     /// <summary>What a test writes, and what the page shows in its place.</summary>

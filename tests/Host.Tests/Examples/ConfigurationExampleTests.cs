@@ -17,7 +17,7 @@ using TiKvActors.Tests.Shared;
 namespace TiKvActors.Host.Tests.Examples;
 
 /// <summary>
-/// Reads the settings that docs/start/dotnet.md and docs/start/applications.md show. No cluster runs.
+/// Reads the settings that docs/coding/dotnet.md and docs/start/applications.md show. No cluster runs.
 /// </summary>
 public sealed class ConfigurationExampleTests : IDisposable
 {

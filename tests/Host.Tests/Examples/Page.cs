@@ -8,7 +8,7 @@ internal sealed partial record Page(string Path, string Text)
 {
     /// <summary>The pages for users.</summary>
     public static IEnumerable<Page> All =>
-        new[] { "start", "concepts", "operating" }
+        new[] { "start", "concepts", "coding", "operating" }
             .SelectMany(folder => Repository.Files($"docs/{folder}", "*.md"))
             .Append("README.md")
             .Select(Read);

@@ -77,7 +77,7 @@ public sealed class WalkthroughTests : IDisposable
         File.Copy(_shell.FileOf($"certs/db{number}.key"), $"{etc}/node.key");
         File.WriteAllText(
             $"{etc}/tls.conf",
-            OnMachine(Page.Read("docs/operating/operations.md").Section("TLS").Blocks.Single().Code)
+            OnMachine(Page.Read("docs/operating/tls.md").Section("TLS").Blocks.Single().Code)
         );
         // The management port listens on 127.0.0.1, which these machines share.
         return _shell.Start($"{OnMachine(line)} --port-offset {_offset} --set tikv.management.port={8557 + number}");

@@ -5,7 +5,7 @@ using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Tests.Watches;
 
-/// <summary>The examples of docs/start/watch.md.</summary>
+/// <summary>The examples of docs/coding/watch.md.</summary>
 internal static class WatchExamples
 {
     public static async Task RunAsync(TikvClient tikv, TextWriter console, CancellationToken cancellationToken)

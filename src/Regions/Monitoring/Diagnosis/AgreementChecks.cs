@@ -110,7 +110,7 @@ internal static class AgreementChecks
             let values = given.UnionBy(compared.Select(n => (n.Address, Value: "not set")), v => v.Address).ToList()
             where values.DistinctBy(v => v.Value).Count() > 1
             group $"{given.Key} ({Values(values)})" by _sharedSettings.Contains(given.Key);
-        const string Restart = $"one node after the other ({Operations}#restart-nodes-one-by-one)";
+        const string Restart = "one node after the other (docs/operating/nodes.md#restart-nodes-one-by-one)";
         foreach (var settings in different)
         {
             var finding = settings.Key

@@ -88,10 +88,13 @@ internal static class AvailabilityChecks
                 : $"start the {(isOne ? "node" : "nodes")} again, or check the network";
         var (what, section) = outage switch
         {
-            { PdLacksMajority: true } => ("recover PD", "recover-pd-after-most-pd-nodes-are-lost"),
-            { RegionsWithoutMajority: > 0 } => ("recover the regions", "recover-regions-that-lost-their-majority"),
-            _ => (isOne ? "replace the node" : "replace the nodes", "replace-a-dead-node"),
+            { PdLacksMajority: true } => ("recover PD", "recovery.md#recover-pd-after-most-pd-nodes-are-lost"),
+            { RegionsWithoutMajority: > 0 } => (
+                "recover the regions",
+                "recovery.md#recover-regions-that-lost-their-majority"
+            ),
+            _ => (isOne ? "replace the node" : "replace the nodes", "nodes.md#replace-a-dead-node"),
         };
-        return $"{first}. If the data is lost for good, {what} ({Operations}#{section})";
+        return $"{first}. If the data is lost for good, {what} (docs/operating/{section})";
     }
 }

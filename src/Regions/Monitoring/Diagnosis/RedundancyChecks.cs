@@ -91,7 +91,7 @@ internal static class RedundancyChecks
                 replicas < SafeReplicas && stores >= SafeReplicas ? Severity.Warning : Severity.Note,
                 Checks.Redundancy,
                 $"{List(lacks)}, so the failure of one node could stop the cluster",
-                $"to survive that, {string.Join(", then ", steps)} ({Operations}#add-a-node)"
+                $"to survive that, {string.Join(", then ", steps)} (docs/operating/nodes.md#add-a-node)"
             );
     }
 }

@@ -22,7 +22,7 @@ internal static class RegionChecks
                 Severity.Critical,
                 Checks.Regions,
                 $"{RegionsHave(outage.RegionsWithoutMajority)} no majority, because stores were destroyed",
-                $"recover them ({Operations}#recover-regions-that-lost-their-majority)"
+                "recover them (docs/operating/recovery.md#recover-regions-that-lost-their-majority)"
             );
         }
 
@@ -46,7 +46,7 @@ internal static class RegionChecks
                 Severity.Critical,
                 Checks.Regions,
                 $"{RegionsHave(different.Regions)} replicas that differ{Examples(different)}",
-                $"decide which replica is right, and replace the others ({Operations}#repair-replicas-that-differ)"
+                "decide which replica is right, and replace the others (docs/operating/recovery.md#repair-replicas-that-differ)"
             );
         }
 
@@ -135,7 +135,7 @@ internal static class RegionChecks
                     Severity.Warning,
                     Checks.Disks,
                     $"files of {names} are damaged",
-                    $"replace {names} ({Operations}#replace-a-damaged-store)"
+                    $"replace {names} (docs/operating/recovery.md#replace-a-damaged-store)"
                 )
                 .Quoting(stores.Select(s => s.Damage));
         }

@@ -14,7 +14,8 @@ internal static class ResourceChecks
     /// </summary>
     private const ulong AmpleBytes = 5UL << 30;
 
-    private const string Relieve = $"{Operations}#relieve-a-node-that-is-short-of-memory-or-file-descriptors";
+    private const string Relieve =
+        "docs/operating/troubleshooting.md#relieve-a-node-that-is-short-of-memory-or-file-descriptors";
 
     /// <param name="IsShort">Returns whether the resource is running out.</param>
     /// <param name="Left">Returns the part of the resource that is left.</param>
@@ -35,7 +36,7 @@ internal static class ResourceChecks
             r => r.AvailableBytes < Math.Min(r.DiskBytes / 10, Math.Max(r.UsedBytes, AmpleBytes)),
             r => (double)r.AvailableBytes / r.DiskBytes,
             r => $"{Sizes.Text(r.AvailableBytes)} of {Sizes.Text(r.DiskBytes)} are free",
-            $"free some space or add a store, before writes are refused ({Operations}#free-a-full-disk)"
+            "free some space or add a store, before writes are refused (docs/operating/troubleshooting.md#free-a-full-disk)"
         ),
         // A node refuses new clients from a little more than half of the limit: it keeps the rest for its files.
         new(
@@ -52,7 +53,7 @@ internal static class ResourceChecks
             r => r.MemoryLimitBytes > 0 && r.MemoryBytes > r.MemoryLimitBytes / 10 * 9,
             r => 1 - ((double)r.MemoryBytes / r.MemoryLimitBytes),
             r => $"{Sizes.Text(r.MemoryBytes)} of {Sizes.Text(r.MemoryLimitBytes)} are in use",
-            $"add memory, or lower tikv.resources.memory ({Operations}#memory)"
+            "add memory, or lower tikv.resources.memory (docs/operating/configuration.md#memory)"
         ),
     ];
 

@@ -7,8 +7,6 @@ namespace TiKvActors.Regions.Monitoring.Diagnosis;
 /// <summary>Writes the sentences of findings.</summary>
 internal static class Wording
 {
-    public const string Operations = "docs/operating/operations.md";
-
     private const int MaxListed = 5;
 
     /// <param name="problem">

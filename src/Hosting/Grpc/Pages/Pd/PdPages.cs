@@ -59,7 +59,7 @@ internal sealed class PdPages
                     WriteAsync(
                         http,
                         StatusCodes.Status404NotFound,
-                        $"{http.Request.Method} {http.Request.Path} is not supported: docs/start/clients.md lists the pages"
+                        $"{http.Request.Method} {http.Request.Path} is not supported: docs/coding/clients.md lists the pages"
                     )
             )
         );
