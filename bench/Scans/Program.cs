@@ -11,7 +11,7 @@ using TiKvActors.Storage.Stores;
 
 // Measures what a transactional scan costs a store, on one thread: it reads the rows from the engine and serializes
 // responses of 10,000 pairs. README.md has the command and the latest results.
-const int PageKeys = 10_000;
+const int EndpointKeys = 10_000;
 const int Gets = 200_000;
 const int ValueBytes = 100;
 var keys = args.Length > 0 ? int.Parse(args[0], CultureInfo.InvariantCulture) : 1_000_000;
@@ -115,7 +115,7 @@ static int Scan(DataSnapshot snapshot, bool isReverse, bool keysOnly)
             }
         );
         found++;
-        if (found % PageKeys != 0)
+        if (found % EndpointKeys != 0)
             continue;
         page.ToByteArray();
         page = new ScanResponse();

@@ -83,7 +83,7 @@ public sealed class SilenceTests(SilenceTests.Node node) : IClassFixture<Silence
                     ),
                 ],
                 _ => Task.FromResult(true),
-                pages: null,
+                endpoints: null,
                 (_, _) => { },
                 "test.host",
                 "test.port"

@@ -28,7 +28,7 @@ public sealed class KeyspacePageTests : IDisposable
             """{"name":"pdctl","config":{"a":"b"}}""",
             HttpStatusCode.BadRequest
         );
-        Assert.Equal("this page does not support config", refusal.GetString());
+        Assert.Equal("this endpoint does not support config", refusal.GetString());
         await SendAsync(HttpMethod.Get, "v2/keyspaces/pdctl", null, HttpStatusCode.NotFound);
 
         var created = await SendAsync(HttpMethod.Post, "v2/keyspaces", """{"name":"pdctl","config":{}}""");

@@ -15,7 +15,7 @@ namespace TiKvActors.Stress;
 /// </summary>
 internal sealed class ProcessCluster : IAsyncDisposable
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(60);
 
     private static readonly TimeSpan _connectInterval = TimeSpan.FromMilliseconds(100);
 
@@ -90,20 +90,20 @@ internal sealed class ProcessCluster : IAsyncDisposable
     public async Task StartAsync(CancellationToken cancellation)
     {
         await Task.WhenAll(_nodes.Select(n => n.StartAsync())).WaitAsync(cancellation);
-        await Task.WhenAll(_nodes.Select(n => n.ClientsServedAsync())).WaitAsync(_patience, cancellation);
+        await Task.WhenAll(_nodes.Select(n => n.ClientsServedAsync())).WaitAsync(_timeout, cancellation);
         await ServesAsync(cancellation);
         if (_plan is null)
             return;
-        await using var client = await ConnectAsync(new TikvClientOptions { CallTimeout = _patience }, cancellation);
+        await using var client = await ConnectAsync(new TikvClientOptions { CallTimeout = _timeout }, cancellation);
         await client.Admin.Sites.SetAsync(_plan, cancellation);
-        await SiteProgress.WaitAsync(client.Admin, _plan, _patience, null, cancellation);
+        await SiteProgress.WaitAsync(client.Admin, _plan, _timeout, null, cancellation);
     }
 
     /// <summary>Waits until a linearizable read of every region succeeds.</summary>
     public async Task ServesAsync(CancellationToken cancellation)
     {
         await using var client = await ConnectAsync(
-            new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience },
+            new TikvClientOptions { ConnectTimeout = _timeout, CallTimeout = _timeout },
             cancellation
         );
         await client.Raw.ChecksumAsync(default, default, cancellation);
@@ -122,13 +122,13 @@ internal sealed class ProcessCluster : IAsyncDisposable
     public async Task<string?> DifferenceOfReplicasAsync(CancellationToken cancellation)
     {
         await using var client = await ConnectAsync(
-            new TikvClientOptions { ConnectTimeout = _patience, CallTimeout = _patience },
+            new TikvClientOptions { ConnectTimeout = _timeout, CallTimeout = _timeout },
             cancellation
         );
         var watch = Stopwatch.StartNew();
         while (await FindDifferenceAsync(client.Admin, cancellation) is { } difference)
         {
-            if (watch.Elapsed > _patience)
+            if (watch.Elapsed > _timeout)
                 return difference;
             await Task.Delay(TimeSpan.FromMilliseconds(200), cancellation);
         }
@@ -192,7 +192,7 @@ internal sealed class ProcessCluster : IAsyncDisposable
             {
                 return await TikvClient.ConnectAsync(Endpoints, options with { Tls = Tls }, cancellation);
             }
-            catch (ConnectionFailedException) when (watch.Elapsed < _patience)
+            catch (ConnectionFailedException) when (watch.Elapsed < _timeout)
             {
                 await Task.Delay(_connectInterval, cancellation);
             }

@@ -13,20 +13,20 @@ namespace TiKvActors.Actors.Gateway;
 internal static class LockWaitInfo
 {
     /// <param name="peers">The peers of this store; null if the store does not serve.</param>
-    /// <param name="patience">
+    /// <param name="timeout">
     /// How long to wait for each peer. A peer that does not answer in time, for example while it recovers, is left out.
     /// </param>
-    public static async Task<GetLockWaitInfoResponse> RunAsync(PeerRouter? peers, TimeSpan patience)
+    public static async Task<GetLockWaitInfoResponse> RunAsync(PeerRouter? peers, TimeSpan timeout)
     {
-        var waits = await Task.WhenAll((peers?.PeersWithLockWaits ?? []).Select(peer => WaitsAsync(peer, patience)));
+        var waits = await Task.WhenAll((peers?.PeersWithLockWaits ?? []).Select(peer => WaitsAsync(peer, timeout)));
         return new GetLockWaitInfoResponse { Entries = { waits.SelectMany(w => w) } };
     }
 
-    private static async Task<IReadOnlyList<WaitForEntry>> WaitsAsync(IActorRef peer, TimeSpan patience)
+    private static async Task<IReadOnlyList<WaitForEntry>> WaitsAsync(IActorRef peer, TimeSpan timeout)
     {
         try
         {
-            return (await peer.Ask<PeerStatus>(PeerMessage.GetStatus.Instance, patience)).WaitsForLocks;
+            return (await peer.Ask<PeerStatus>(PeerMessage.GetStatus.Instance, timeout)).WaitsForLocks;
         }
         catch (AskTimeoutException)
         {

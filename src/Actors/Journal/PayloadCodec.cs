@@ -1,6 +1,5 @@
 using System.Runtime.InteropServices;
 using Akka.Actor;
-using Akka.Serialization;
 
 namespace TiKvActors.Actors.Journal;
 

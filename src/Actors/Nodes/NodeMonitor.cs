@@ -20,7 +20,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
     }
 
     /// <summary>How long another node may take to answer.</summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(2);
 
     /// <summary>
     /// Round trips are measured at the long interval on an idle node, and at the short one while reports are read.
@@ -45,7 +45,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
         var system = Context.System;
         _tikv = tikv;
         _roundTrips = new RoundTrips(address =>
-            MonitorAt(system, address).Ask<ActorIdentity>(new Identify(null), _patience)
+            MonitorAt(system, address).Ask<ActorIdentity>(new Identify(null), _timeout)
         );
         _reporter = new NodeReporter(system, tikv, _roundTrips);
     }
@@ -159,7 +159,7 @@ internal sealed class NodeMonitor : UntypedActor, IWithTimers
         }
 
         MonitorAt(Context.System, address)
-            .Ask<SetLogLevelResponse>(new SetLogLevelRequest { Level = Quoted(level) }, _patience)
+            .Ask<SetLogLevelResponse>(new SetLogLevelRequest { Level = Quoted(level) }, _timeout)
             .PipeTo(Sender, failure: _ => new SetLogLevelResponse
             {
                 Error = $"{address} does not answer, so its log level may not have changed",

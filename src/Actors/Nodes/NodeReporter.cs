@@ -21,7 +21,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
     /// <summary>
     /// How long a report waits for peers and shards of this node. Those that take longer are left out.
     /// </summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromMilliseconds(500);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMilliseconds(500);
 
     private readonly NodeRecords _records = NodeRecords.Get(system);
 
@@ -137,7 +137,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
 
     private async Task<IEnumerable<WaitingTransaction>> LockWaitsAsync()
     {
-        var waits = await LockWaitInfo.RunAsync(tikv.Node?.Services?.Router, _patience).ConfigureAwait(false);
+        var waits = await LockWaitInfo.RunAsync(tikv.Node?.Services?.Router, _timeout).ConfigureAwait(false);
         return waits
             .Entries.OrderByDescending(w => w.WaitTime)
             .Take(MaxLockWaits)
@@ -167,7 +167,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         try
         {
             var shards = (
-                await region.Ask<ShardRegionStats>(GetShardRegionStats.Instance, _patience).ConfigureAwait(false)
+                await region.Ask<ShardRegionStats>(GetShardRegionStats.Instance, _timeout).ConfigureAwait(false)
             ).Stats;
             return new EntityShards
             {

@@ -455,8 +455,8 @@ public sealed class TikvExtension : IExtension
 
     private async Task<Done> HandOverAsync()
     {
-        var patience = Settings.HandOverTimeout;
-        if (!HandsOver || patience == TimeSpan.Zero || Node is not { } node)
+        var timeout = Settings.HandOverTimeout;
+        if (!HandsOver || timeout == TimeSpan.Zero || Node is not { } node)
             return Done.Instance;
         await Task.WhenAll(
                 HandOverAsync("store", node.Services?.Store),
@@ -471,9 +471,9 @@ public sealed class TikvExtension : IExtension
                 return;
             try
             {
-                // The actor answers within its patience, unless it fails in the meantime.
+                // The actor answers within its timeout, unless it fails in the meantime.
                 await leads
-                    .Ask<PeerSupervisor.HandedOver>(new PeerSupervisor.HandOver(patience), patience + _handOverGrace)
+                    .Ask<PeerSupervisor.HandedOver>(new PeerSupervisor.HandOver(timeout), timeout + _handOverGrace)
                     .ConfigureAwait(false);
             }
             catch (AskTimeoutException)

@@ -21,12 +21,12 @@ internal interface IRegionCaller
 }
 
 /// <inheritdoc/>
-/// <param name="patience">The time limit of one request, including all attempts.</param>
+/// <param name="timeout">The time limit of one request, including all attempts.</param>
 /// <param name="end">
 /// When this token is cancelled, no more requests are sent, and callers get an
 /// <see cref="OperationCanceledException"/>.
 /// </param>
-internal sealed class RegionCaller(ActorTransport transport, TimeSpan patience, CancellationToken end) : IRegionCaller
+internal sealed class RegionCaller(ActorTransport transport, TimeSpan timeout, CancellationToken end) : IRegionCaller
 {
     // V1 leaves keys unchanged, because they are already region keys.
     private readonly RegionRouter _router = transport.NewRouter(new RawKeySpace(APIVersion.V1, KeyspaceId.Default));
@@ -34,7 +34,7 @@ internal sealed class RegionCaller(ActorTransport transport, TimeSpan patience, 
     public async Task<T> AskAsync<T>(ByteString key, Context context, Func<Region, IRegionRequest> build)
         where T : class, IRegionResponse
     {
-        var call = new Call(new Operation("request to a region"), CallKind.Read, patience, transport.Environment, end);
+        var call = new Call(new Operation("request to a region"), CallKind.Read, timeout, transport.Environment, end);
         while (true)
         {
             var region = await _router.LocateAsync(call, key);

@@ -7,11 +7,11 @@ namespace TiKvActors.Actors.Stores;
 /// such as one on a copy of its directory, must neither vote nor acknowledge entries for the store. So while messages
 /// arrive from the store's registered address, those from other addresses are rejected.
 /// </summary>
-/// <param name="patience">
+/// <param name="timeout">
 /// How long the registered address has to be silent before another address is accepted, because the store may have
 /// moved.
 /// </param>
-internal sealed class KnownSenders(TimeSpan patience)
+internal sealed class KnownSenders(TimeSpan timeout)
 {
     private sealed class Known(Address from, string? registered)
     {
@@ -33,7 +33,7 @@ internal sealed class KnownSenders(TimeSpan patience)
         if (known is null || !ReferenceEquals(known.Registered, registered) || !known.From.Equals(from))
         {
             if (registered is not null && registered != $"{from.Host}:{from.Port}")
-                return known is null || now - known.HeardAt >= patience;
+                return known is null || now - known.HeardAt >= timeout;
             _stores[storeId] = known = new Known(from, registered);
         }
 

@@ -220,7 +220,7 @@ internal abstract partial class PeerSupervisor : UntypedActor, IWithTimers, ISto
             _settings.Store.HibernateCheckInterval,
             new Random(HashCode.Combine(storeId, _incarnation)),
             (peer, _, lostStoreId) => peer.Tell(new PeerMessage.WakeUp(lostStoreId)),
-            to => _services.Links.GetValueOrDefault(to)?.Tell(StoreLink.SignOfLife.Instance)
+            to => _services.Links.GetValueOrDefault(to)?.Tell(StoreLink.Keepalive.Instance)
         );
     }
 

@@ -19,10 +19,10 @@ internal sealed class StoreLink : UntypedActor
     /// <param name="Address">The host:port of the store's Akka endpoint.</param>
     public sealed record AddressKnown(string Address);
 
-    /// <summary>Sends a sign of life to the other store, even if no peer has a message for it.</summary>
-    public sealed class SignOfLife
+    /// <summary>Sends a keepalive to the other store, even if no peer has a message for it.</summary>
+    public sealed class Keepalive
     {
-        public static readonly SignOfLife Instance = new();
+        public static readonly Keepalive Instance = new();
     }
 
     /// <summary>Tells the other store that this one needs safe timestamps, for regions that are led there.</summary>
@@ -93,8 +93,8 @@ internal sealed class StoreLink : UntypedActor
             case RaftMessage raft:
                 Enqueue(raft);
                 break;
-            case SignOfLife:
-                // Waiting messages are a sign of life as well.
+            case Keepalive:
+                // Waiting messages are a keepalive as well.
                 if (_waiting.Count == 0)
                     Send(new StoreRaftBatch());
                 break;

@@ -100,12 +100,12 @@ internal static class ConsoleCommand
     /// <summary>Checks the address and the certificates now, because a browser would not say what is wrong.</summary>
     private static async Task CheckAsync(HttpMessageInvoker client, Uri target, CancellationToken cancellation)
     {
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        patience.CancelAfter(_connectTimeout);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        timeout.CancelAfter(_connectTimeout);
         try
         {
             using var request = new HttpRequestMessage(HttpMethod.Get, new Uri(target, "alive"));
-            using var response = await client.SendAsync(request, patience.Token);
+            using var response = await client.SendAsync(request, timeout.Token);
             response.EnsureSuccessStatusCode();
         }
         catch (Exception e)

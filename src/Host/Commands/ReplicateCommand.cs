@@ -46,16 +46,11 @@ internal static class ReplicateCommand
         return command;
     }
 
-    /// <param name="patience">How long to wait for the next sign of progress.</param>
-    private static async Task WaitAsync(
-        AdminApi admin,
-        Output output,
-        TimeSpan patience,
-        CancellationToken cancellation
-    )
+    /// <param name="timeout">How long to wait for the next sign of progress.</param>
+    private static async Task WaitAsync(AdminApi admin, Output output, TimeSpan timeout, CancellationToken cancellation)
     {
         var told = "";
-        var progress = new StallWatch(patience, TimeProvider.System);
+        var progress = new StallWatch(timeout, TimeProvider.System);
         while (true)
         {
             var now = await admin.GetReplicationAsync(cancellation);

@@ -76,12 +76,12 @@ internal static class UnsafeCommand
             throw new CommandException(ExitCode.Failed, "not confirmed: this step was not begun");
     }
 
-    /// <param name="patience">How long to wait for the next sign of progress.</param>
+    /// <param name="timeout">How long to wait for the next sign of progress.</param>
     private sealed class Recovery(
         AdminApi admin,
         Output output,
         ulong[] storeIds,
-        TimeSpan patience,
+        TimeSpan timeout,
         CancellationToken cancellation
     )
     {
@@ -129,7 +129,7 @@ internal static class UnsafeCommand
         private async Task<RegionRecovery> UntilAsync(bool isConfirmed, bool fills, Func<RegionRecovery, bool> isDone)
         {
             var told = "";
-            var progress = new StallWatch(patience, TimeProvider.System);
+            var progress = new StallWatch(timeout, TimeProvider.System);
             while (true)
             {
                 var now = await admin.RecoverRegionsAsync(storeIds, isConfirmed, fills, cancellation);
@@ -155,7 +155,7 @@ internal static class UnsafeCommand
                 )
                     throw new CommandException(
                         ExitCode.Failed,
-                        $"no progress for {patience.TotalSeconds:0} s: {told}. Repeat the command to go on"
+                        $"no progress for {timeout.TotalSeconds:0} s: {told}. Repeat the command to go on"
                     );
                 await Task.Delay(_pollInterval, cancellation);
             }

@@ -8,8 +8,8 @@ using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Hosting;
+using TiKvActors.Hosting.Grpc.Endpoints;
 using TiKvActors.Hosting.Grpc.Guards;
-using TiKvActors.Hosting.Grpc.Pages;
 using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Protocol;
 using TiKvActors.Storage.Resources;
@@ -17,7 +17,7 @@ using TiKvActors.Storage.Resources;
 namespace TiKvActors.Host.Management;
 
 /// <summary>
-/// Serves a node's management port: the console, and pages for supervisors, load balancers and Prometheus.
+/// Serves a node's management port: the console, and endpoints for supervisors, load balancers and Prometheus.
 /// </summary>
 internal sealed class ManagementServer : IAsyncDisposable
 {
@@ -45,7 +45,7 @@ internal sealed class ManagementServer : IAsyncDisposable
         builder.Listen(settings.Host, settings.Port, "tikv.management.host", "tikv.management.port", configure);
         var web = builder.Build();
         web.Use(BrowserGuard.Of(host.System.Settings.Config).CheckUnlessProbeAsync);
-        web.Use(new PageGuard(host.Access).CheckAsync);
+        web.Use(new EndpointGuard(host.Access).CheckAsync);
         reword ??= message => message;
         var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings, reword));
         web.Use((http, next) => http.GetEndpoint() is null ? console.Value(http) : next(http));
@@ -82,7 +82,7 @@ internal sealed class ManagementServer : IAsyncDisposable
     }
 
     /// <summary>
-    /// Refuses input that a page would ignore. Its sender may rely on it, as with <c>dry-run=true</c>.
+    /// Refuses input that an endpoint would ignore. Its sender may rely on it, as with <c>dry-run=true</c>.
     /// </summary>
     private static Task RefuseUnknownInputAsync(HttpContext http, RequestDelegate next)
     {
@@ -93,11 +93,11 @@ internal sealed class ManagementServer : IAsyncDisposable
 
     private static void Map(WebApplication web, TikvHost host, ManagementSettings settings, Func<string, string> reword)
     {
-        // These pages ignore parameters, because some load balancers and scrapers add their own.
+        // These endpoints ignore parameters, because some load balancers and scrapers add their own.
         string[] getOrHead = [HttpMethods.Get, HttpMethods.Head];
         web.MapMethods("/alive", getOrHead, () => Results.Text("alive\n"));
         web.MapMethods("/ready", getOrHead, () => ReadyAsync(host, reword));
-        MetricsPage.Map(web);
+        MetricsEndpoint.Map(web);
 
         var strict = web.MapGroup("").WithMetadata(new KnownParameters());
         strict.MapMethods("/safe-to-stop", getOrHead, () => SafeToStopAsync(host));
@@ -183,7 +183,7 @@ internal sealed class ManagementServer : IAsyncDisposable
         return Results.Text($"{address}: {operation} has begun\n", statusCode: StatusCodes.Status202Accepted);
     }
 
-    /// <summary>The only parameters that a page takes.</summary>
+    /// <summary>The only parameters that an endpoint takes.</summary>
     private sealed class KnownParameters(params string[] names)
     {
         /// <returns>Null if the request has no other input.</returns>

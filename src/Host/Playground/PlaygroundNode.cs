@@ -5,7 +5,7 @@ using TiKvActors.Host.Management;
 using TiKvActors.Host.Server;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
-using TiKvActors.Hosting.Grpc.Pages;
+using TiKvActors.Hosting.Grpc.Endpoints;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
@@ -57,7 +57,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
             IReadOnlyList<SettingSource> sources = [.. options.ReadSources(), new(SettingOrigins.Default, Defaults())];
             _host = await TikvHost.StartAsync(
                 PlaygroundAddress.ManagementOf(number, options).AddTo(Node(UserSettings.Combine(sources)).ToConfig()),
-                [UserSettings.OriginsOf(sources), new StatusPagesSetup(MetricsPage.Map)]
+                [UserSettings.OriginsOf(sources), new StatusEndpointsSetup(MetricsEndpoint.Map)]
             );
         }
         catch (Exception e) when (PortInUse.Describe(e, PlaygroundAddress.Host, Port) is { } problem)

@@ -6,7 +6,7 @@ using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
 using TiKvActors.Hosting.Grpc;
-using TiKvActors.Hosting.Grpc.Pages;
+using TiKvActors.Hosting.Grpc.Endpoints;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
 
@@ -168,7 +168,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         {
             return await TikvHost.StartAsync(
                 management.AddTo(node.ToConfig()),
-                [.. node.Setups, new StatusPagesSetup(MetricsPage.Map)]
+                [.. node.Setups, new StatusEndpointsSetup(MetricsEndpoint.Map)]
             );
         }
         catch (ArgumentException e)

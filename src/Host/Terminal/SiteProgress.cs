@@ -18,7 +18,7 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
     /// <summary>
     /// A store that has just returned gets no leaders for a while, and a failed transfer is not repeated at once.
     /// </summary>
-    private static readonly TimeSpan _leastPatience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _minTimeout = TimeSpan.FromSeconds(30);
 
     public bool IsDone => this is { Replicas: 0, Leaders: 0, MovesPd: false };
 
@@ -48,19 +48,19 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
     }
 
     /// <summary>Waits until replicas, leaders and PD are where the plan wants them.</summary>
-    /// <param name="patience">How long to wait for the next sign of progress.</param>
+    /// <param name="timeout">How long to wait for the next sign of progress.</param>
     /// <param name="tell">Gets each change.</param>
     /// <exception cref="CommandException">Nothing has moved for too long.</exception>
     public static async Task WaitAsync(
         AdminApi admin,
         SitePlan plan,
-        TimeSpan patience,
+        TimeSpan timeout,
         Action<string>? tell,
         CancellationToken cancellation
     )
     {
         var told = "";
-        var watch = new StallWatch(patience > _leastPatience ? patience : _leastPatience, TimeProvider.System);
+        var watch = new StallWatch(timeout > _minTimeout ? timeout : _minTimeout, TimeProvider.System);
         while (
             await ReadAsync(admin, plan.Keyspace is null ? plan.Primary : null, cancellation) is { IsDone: false } now
         )

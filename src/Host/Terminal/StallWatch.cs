@@ -4,8 +4,8 @@ namespace TiKvActors.Host.Terminal;
 /// Tells whether a command that waits for the cluster is getting anywhere. Numbers that only go up and down, as they do
 /// while regions split and merge, are no progress.
 /// </summary>
-/// <param name="patience">How long to wait for the next progress.</param>
-internal sealed class StallWatch(TimeSpan patience, TimeProvider time)
+/// <param name="timeout">How long to wait for the next progress.</param>
+internal sealed class StallWatch(TimeSpan timeout, TimeProvider time)
 {
     /// <summary>The states so far that no other state has beaten.</summary>
     private readonly List<long[]> _best = [];
@@ -19,7 +19,7 @@ internal sealed class StallWatch(TimeSpan patience, TimeProvider time)
     public bool HasStalled(params long[] left)
     {
         if (_best.Exists(earlier => IsAsGood(earlier, left)))
-            return time.GetElapsedTime(_lastProgress) > patience;
+            return time.GetElapsedTime(_lastProgress) > timeout;
         _best.RemoveAll(earlier => IsAsGood(left, earlier));
         _best.Add(left);
         _lastProgress = time.GetTimestamp();

@@ -6,9 +6,9 @@ using Grpc.Core;
 using Microsoft.AspNetCore.Routing;
 using TiKvActors.Actors;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Hosting.Grpc.Endpoints;
+using TiKvActors.Hosting.Grpc.Endpoints.Pd;
 using TiKvActors.Hosting.Grpc.Guards;
-using TiKvActors.Hosting.Grpc.Pages;
-using TiKvActors.Hosting.Grpc.Pages.Pd;
 using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Protocol;
@@ -165,7 +165,7 @@ internal sealed class GrpcNode : IAsyncDisposable
                     "tikv.grpc.port",
                     StoreServices(actors, _access),
                     _ => Task.FromResult(actors is { WhyClosed: null, Node.Health: not null }),
-                    pages: null
+                    endpoints: null
                 )
                 .ConfigureAwait(false);
             StoreAddress = AddressOf(_store);
@@ -176,7 +176,7 @@ internal sealed class GrpcNode : IAsyncDisposable
                         "tikv.grpc.status-port",
                         [],
                         _ => Task.FromResult(true),
-                        pages => StatusPages.Map(pages, actors)
+                        endpoints => StatusEndpoints.Map(endpoints, actors)
                     )
                     .ConfigureAwait(false)
             );
@@ -194,7 +194,7 @@ internal sealed class GrpcNode : IAsyncDisposable
                 "tikv.grpc.pd-port",
                 services,
                 members.AreServedAsync,
-                isServer ? pages => PdPages.Map(pages, actors) : null
+                isServer ? endpoints => PdEndpoints.Map(endpoints, actors) : null
             )
             .ConfigureAwait(false);
         _otherServers.Add(pd);
@@ -317,7 +317,7 @@ internal sealed class GrpcNode : IAsyncDisposable
         string portKey,
         IReadOnlyCollection<GrpcService> services,
         Func<CancellationToken, Task<bool>> isServing,
-        Action<IEndpointRouteBuilder>? pages
+        Action<IEndpointRouteBuilder>? endpoints
     ) =>
         GrpcServer.StartAsync(
             _settings.Common with
@@ -327,7 +327,7 @@ internal sealed class GrpcNode : IAsyncDisposable
             },
             services,
             isServing,
-            pages,
+            endpoints,
             Report,
             "tikv.grpc.host",
             portKey

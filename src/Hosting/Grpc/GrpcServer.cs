@@ -14,7 +14,7 @@ using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Hosting.Grpc;
 
-/// <summary>A port that serves gRPC with reflection and health checks, and HTTP pages beside it.</summary>
+/// <summary>A port that serves gRPC with reflection and health checks, and HTTP endpoints beside it.</summary>
 internal sealed class GrpcServer : IAsyncDisposable
 {
     private static readonly TimeSpan _firstBytesTimeout = TimeSpan.FromSeconds(30);
@@ -37,7 +37,7 @@ internal sealed class GrpcServer : IAsyncDisposable
     public int Port { get; }
 
     /// <param name="isServing">Returns what health checks answer.</param>
-    /// <param name="pages">Maps the HTTP pages.</param>
+    /// <param name="endpoints">Maps the HTTP endpoints.</param>
     /// <param name="report">
     /// Called, on any thread, when a handler fails or when changed certificates cannot be read.
     /// </param>
@@ -49,7 +49,7 @@ internal sealed class GrpcServer : IAsyncDisposable
         GrpcSettings settings,
         IReadOnlyCollection<GrpcService> services,
         Func<CancellationToken, Task<bool>> isServing,
-        Action<IEndpointRouteBuilder>? pages,
+        Action<IEndpointRouteBuilder>? endpoints,
         Action<string, Exception?> report,
         string hostKey,
         string portKey
@@ -74,22 +74,24 @@ internal sealed class GrpcServer : IAsyncDisposable
             web.MapGrpcService(service.Define(guard, web.Lifetime.ApplicationStopping));
         web.MapGrpcHealthChecksService();
         web.MapGrpcReflectionService();
-        pages?.Invoke(GuardPages(web, settings));
+        endpoints?.Invoke(GuardEndpoints(web, settings));
         await web.StartAsync(settings.Host, settings.Port, portKey).ConfigureAwait(false);
         return new GrpcServer(web, endpoint!.IPEndPoint?.Port ?? 0);
     }
 
     /// <summary>
-    /// Returns the routes for pages. The route, and not a header that a client chooses, tells a page from a gRPC call.
+    /// Returns the routes for endpoints. The route, and not a header that a client chooses, tells an endpoint from a
+    /// gRPC call.
     /// </summary>
-    private static IEndpointRouteBuilder GuardPages(WebApplication web, GrpcSettings settings)
+    private static IEndpointRouteBuilder GuardEndpoints(WebApplication web, GrpcSettings settings)
     {
         if (settings.Access is not { } access)
             return web;
-        var guard = new PageGuard(access);
+        var guard = new EndpointGuard(access);
         web.UseWhen(
-            http => http.GetEndpoint()?.Metadata.GetMetadata<PageGuard>() is not null,
-            pages => pages.Use(settings.Browsers.CheckUnlessProbeAsync).Use(guard.CheckAsync).Use(guard.RecordAsync)
+            http => http.GetEndpoint()?.Metadata.GetMetadata<EndpointGuard>() is not null,
+            endpoints =>
+                endpoints.Use(settings.Browsers.CheckUnlessProbeAsync).Use(guard.CheckAsync).Use(guard.RecordAsync)
         );
         return web.MapGroup("").WithMetadata(guard);
     }
@@ -111,8 +113,8 @@ internal sealed class GrpcServer : IAsyncDisposable
     /// </summary>
     public async ValueTask DisposeAsync()
     {
-        using var patience = new CancellationTokenSource(_lastAnswersTimeout);
-        await _web.StopAsync(patience.Token).ConfigureAwait(false);
+        using var timeout = new CancellationTokenSource(_lastAnswersTimeout);
+        await _web.StopAsync(timeout.Token).ConfigureAwait(false);
         await _web.DisposeAsync().ConfigureAwait(false);
     }
 

@@ -30,7 +30,7 @@ internal sealed record GrpcSettings(string Host, int Port)
     /// <summary>The certificates of the port; null for plaintext.</summary>
     public TlsSettings? Tls { get; init; }
 
-    /// <summary>Keeps other web sites from the port's HTTP pages.</summary>
+    /// <summary>Keeps other web sites from the port's HTTP endpoints.</summary>
     internal BrowserGuard Browsers { get; init; } = new([]);
 
     /// <summary>The access control of the node; null for a port that only the node's own process can reach.</summary>

@@ -18,14 +18,14 @@ internal sealed class MeteredBody(PipeReader inner, MemoryAccount memory) : Pipe
     /// <summary>A call may hold this much without reserving it, so small requests are never refused.</summary>
     private const int UnreservedBytes = 64 << 10;
 
-    private const int MaxPageBodyBytes = 4 << 20;
+    private const int MaxHttpBodyBytes = 4 << 20;
 
     private ReadOnlySequence<byte> _buffer;
     private long _reserved;
 
     PipeReader IRequestBodyPipeFeature.Reader => this;
 
-    /// <summary>Serves an HTTP request: a gRPC call with a metered body, a page with a short one.</summary>
+    /// <summary>Serves an HTTP request: a gRPC call with a metered body, an endpoint with a short one.</summary>
     public static async Task ServeAsync(HttpContext context, RequestDelegate serve, MemoryQuota quota)
     {
         using var account = new MemoryAccount(quota);
@@ -34,7 +34,7 @@ internal sealed class MeteredBody(PipeReader inner, MemoryAccount memory) : Pipe
         )
             context.Features.Set<IRequestBodyPipeFeature>(new MeteredBody(context.Request.BodyReader, account));
         else if (context.Features.Get<IHttpMaxRequestBodySizeFeature>() is { IsReadOnly: false } limit)
-            limit.MaxRequestBodySize = MaxPageBodyBytes;
+            limit.MaxRequestBodySize = MaxHttpBodyBytes;
         await serve(context);
     }
 

@@ -53,7 +53,7 @@ internal static class WarmUp
                     new GrpcSettings(path, 0),
                     services,
                     _ => Task.FromResult(true),
-                    pages: null,
+                    endpoints: null,
                     report,
                     path,
                     path

@@ -122,7 +122,7 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
             await Task.WhenAny(client.DisposeAsync().AsTask(), Task.Delay(_endGrace)).ConfigureAwait(false);
     }
 
-    private async Task<bool> EndsWithinAsync(TimeSpan patience)
+    private async Task<bool> EndsWithinAsync(TimeSpan timeout)
     {
         Task empty;
         lock (_gate)
@@ -134,6 +134,6 @@ internal sealed class SessionHost(ActorSystem system, SessionSettings settings)
             empty = _empty.Task;
         }
 
-        return await Task.WhenAny(empty, Task.Delay(patience)).ConfigureAwait(false) == empty;
+        return await Task.WhenAny(empty, Task.Delay(timeout)).ConfigureAwait(false) == empty;
     }
 }

@@ -21,7 +21,7 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
     /// <summary>A node runs many watches, so each gets less than in an application.</summary>
     private const int BufferBytes = 16 << 20;
 
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(5);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(5);
 
     private readonly long _limit =
         Math.Min(request.MaxResponseBytes == 0 ? DefaultMessageBytes : request.MaxResponseBytes, maxMessageBytes)
@@ -125,9 +125,9 @@ internal sealed class ActorWatch(SubscribeRequest request, long maxMessageBytes,
             return;
         Volatile.Write(ref _awaited, _batch.Number);
         send(_batch);
-        if (!await _acknowledged.WaitAsync(_patience, _end.Token).ConfigureAwait(false))
+        if (!await _acknowledged.WaitAsync(_timeout, _end.Token).ConfigureAwait(false))
             throw new TimeoutException(
-                $"no NextChangesRequest has followed batch {_batch.Number} within {_patience.TotalMinutes} minutes"
+                $"no NextChangesRequest has followed batch {_batch.Number} within {_timeout.TotalMinutes} minutes"
             );
         _batch = new ChangeBatch { Id = request.Id, Number = _batch.Number + 1 };
         _bytes = 0;

@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Access;
 /// <summary>One version of the policy, in a form for quick answers. Immutable.</summary>
 internal sealed class AccessRules
 {
-    private readonly HashSet<(string User, Need Need)> _granted = [];
+    private readonly HashSet<(string User, Permission Permission)> _granted = [];
     private readonly Dictionary<uint, KeyspaceLimit> _limits = [];
     private readonly HashSet<string> _readers = [];
     private readonly Dictionary<uint, string> _keyspaceNames = new() { [0] = "DEFAULT" };
@@ -18,7 +18,7 @@ internal sealed class AccessRules
         Policy = policy;
         foreach (var grant in policy.Grants)
         {
-            _granted.UnionWith(NeedsMetBy(grant).Select(need => (grant.User, need)));
+            _granted.UnionWith(PermissionsOf(grant).Select(permission => (grant.User, permission)));
             if (grant.Keyspace.Length == 0)
                 continue;
             _readers.Add(grant.User);
@@ -41,34 +41,35 @@ internal sealed class AccessRules
 
     public KeyspaceLimit? LimitOf(uint keyspace) => _limits.GetValueOrDefault(keyspace);
 
-    public bool HasGrants(string user) => _granted.Contains((user, new Need(Level.User)));
+    public bool HasGrants(string user) => _granted.Contains((user, new Permission(Level.User)));
 
     public bool ReadsSomeKeyspace(string user) => _readers.Contains(user);
 
     /// <summary>Returns whether grants decide what the caller may do.</summary>
     public bool ApplyTo(Caller caller) => Policy.IsEnabled && caller.Kind == CallerKind.User;
 
-    public bool Allow(Caller caller, Level level) => Allow(caller, new Need(level));
+    public bool Allow(Caller caller, Level level) => Allow(caller, new Permission(level));
 
-    public bool Allow(Caller caller, Need need) =>
+    public bool Allow(Caller caller, Permission permission) =>
         !ApplyTo(caller)
-        || need.Level switch
+        || permission.Level switch
         {
             Level.Anyone => true,
             Level.Node => false,
-            _ => _granted.Contains((caller.Name, need)) || _granted.Contains((caller.Name, new Need(Level.Admin))),
+            _ => _granted.Contains((caller.Name, permission))
+                || _granted.Contains((caller.Name, new Permission(Level.Admin))),
         };
 
     /// <returns>The error for the caller; null if it may make the call.</returns>
-    public string? WhyDenied(Caller caller, Need need) =>
-        Allow(caller, need)
+    public string? Authorize(Caller caller, Permission permission) =>
+        Allow(caller, permission)
             ? null
             : PermissionDenied.Text(
-                need.Level switch
+                permission.Level switch
                 {
                     _ when !HasGrants(caller.Name) => $"{caller.Title} has no grants",
-                    Level.Read => $"{caller.Title} may not read {NameOf(need.Keyspace)}",
-                    Level.Write => $"{caller.Title} may not write to {NameOf(need.Keyspace)}",
+                    Level.Read => $"{caller.Title} may not read {NameOf(permission.Keyspace)}",
+                    Level.Write => $"{caller.Title} may not write to {NameOf(permission.Keyspace)}",
                     Level.Monitor => $"{caller.Title} lacks the grant monitor",
                     Level.Admin => $"{caller.Title} lacks the grant admin",
                     _ => "only nodes may make this call",
@@ -78,7 +79,7 @@ internal sealed class AccessRules
     private string NameOf(uint keyspace) =>
         _keyspaceNames.TryGetValue(keyspace, out var name) ? $"keyspace {name}" : $"the keyspace with id {keyspace}";
 
-    private static IEnumerable<Need> NeedsMetBy(Grant grant) =>
+    private static IEnumerable<Permission> PermissionsOf(Grant grant) =>
         grant.Privilege switch
         {
             Privilege.Read => [new(Level.User), new(Level.Read, grant.KeyspaceId)],

@@ -24,10 +24,10 @@ internal sealed class StoreGuard(IGuardedStore store)
         if (!rules.ApplyTo(caller) && !rules.HasLimits)
             return default;
         var (level, keys) = StoreRequest.Of(request, rules.HasKeyspaces);
-        if (rules.WhyDenied(caller, new Need(keys is null ? level : Level.User)) is { } denial)
+        if (rules.Authorize(caller, new Permission(keys is null ? level : Level.User)) is { } denial)
             return Verdict.Deny(request, denial);
         if (keys?.Keyspace is { } keyspace)
-            return CheckIn(rules, caller, request, new Need(level, keyspace), now);
+            return CheckIn(rules, caller, request, new Permission(level, keyspace), now);
         if (keys is null || rules.Allow(caller, Level.Admin))
             return default;
         return keys.HasNoKeys
@@ -50,25 +50,31 @@ internal sealed class StoreGuard(IGuardedStore store)
         )
             return Verdict.Retry(request, RegionErrors.RegionNotFound(context.RegionId));
         if (KeyspaceFinder.OfRegionKeys(region.StartKey, region.EndKey, rules.HasKeyspaces) is { } keyspace)
-            return CheckIn(rules, caller, request, new Need(level, keyspace), now);
+            return CheckIn(rules, caller, request, new Permission(level, keyspace), now);
         return Verdict.Busy(
             request,
             $"region {region.Id} is not within one keyspace. PD splits off a new keyspace within seconds"
         );
     }
 
-    private Verdict CheckIn(AccessRules rules, Caller caller, IRegionRequest request, Need need, TimeSpan now)
+    private Verdict CheckIn(
+        AccessRules rules,
+        Caller caller,
+        IRegionRequest request,
+        Permission permission,
+        TimeSpan now
+    )
     {
-        if (rules.WhyDenied(caller, need) is { } denial)
+        if (rules.Authorize(caller, permission) is { } denial)
             return Verdict.Deny(request, denial);
         if (
-            rules.LimitOf(need.Keyspace) is { } limit
+            rules.LimitOf(permission.Keyspace) is { } limit
             && CheckLimit(limit, request, now) is { Answer: not null } refusal
         )
             return refusal;
-        return rules.Allow(caller, need with { Level = Level.Write })
+        return rules.Allow(caller, permission with { Level = Level.Write })
             ? default
-            : _readerLocks.Confine(request, need.Keyspace, now);
+            : _readerLocks.Confine(request, permission.Keyspace, now);
     }
 
     private Verdict CheckLimit(KeyspaceLimit limit, IRegionRequest request, TimeSpan now)

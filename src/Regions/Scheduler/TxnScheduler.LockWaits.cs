@@ -34,8 +34,8 @@ internal sealed partial class TxnScheduler
         // counts.
         var earlier = _woken.Remove(request, out var woken) ? woken : null;
         var since = earlier?.Since ?? now;
-        var patience = wait.Timeout is { } timeout && timeout < config.LockWaitLimit ? timeout : config.LockWaitLimit;
-        var until = earlier?.Until ?? now + patience;
+        var limit = wait.Timeout is { } timeout && timeout < config.LockWaitLimit ? timeout : config.LockWaitLimit;
+        var until = earlier?.Until ?? now + limit;
         Out.LockWaits.Add(_lockWaits.Add(request, wait, since, until < request.Deadline ? until : request.Deadline));
         OnLatchesAcquired(_latches.Release(request));
         // The request now waits for another key, so the next request may try the key that this one was woken for.

@@ -16,7 +16,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// </param>
 internal sealed class SnapshotOffers<TPeer>(
     IDataEngine engine,
-    TimeSpan patience,
+    TimeSpan timeout,
     ulong clusterId,
     ulong storeId,
     Action<TPeer, object> tell,
@@ -140,7 +140,7 @@ internal sealed class SnapshotOffers<TPeer>(
 
     public void DropIdle(TimeSpan now)
     {
-        foreach (var (key, offer) in _open.Where(o => now - o.Value.LastUsed > patience).ToList())
+        foreach (var (key, offer) in _open.Where(o => now - o.Value.LastUsed > timeout).ToList())
             Drop(key, offer);
     }
 

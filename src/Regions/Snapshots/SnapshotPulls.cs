@@ -10,7 +10,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// the limit wait in a queue, because a leader offers a refused snapshot again only after the chunk timeout. An urgent
 /// pull waits only if the running urgent pulls alone reach the limit. Single-threaded, deterministic.
 /// </summary>
-/// <param name="patience">
+/// <param name="timeout">
 /// How long a sender keeps a snapshot that isn't pulled. A pull that has waited longer fails.
 /// </param>
 /// <param name="start">
@@ -19,7 +19,7 @@ namespace TiKvActors.Regions.Snapshots;
 /// <param name="stop">Tells a receiver to stop. May be called again for a receiver that is already stopping.</param>
 internal sealed class SnapshotPulls<TPeer, TReceiver>(
     int max,
-    TimeSpan patience,
+    TimeSpan timeout,
     Func<TPeer, RaftMessage, TReceiver> start,
     Action<TReceiver> stop,
     Action<TPeer, PeerMessage.SnapshotPullFailed> fail
@@ -108,7 +108,7 @@ internal sealed class SnapshotPulls<TPeer, TReceiver>(
             if (!HasRoomFor(pull.Peer))
                 continue;
             _waiting.Remove(pull);
-            if (now - pull.Since < patience)
+            if (now - pull.Since < timeout)
             {
                 Pull(pull.Peer, pull.Announcement, now);
                 continue;

@@ -23,7 +23,7 @@ internal enum WakeReason
 }
 
 /// <summary>
-/// Tracks the hibernated peers of a store, and the stores of their regions' other peers. Exchanges one sign of life per
+/// Tracks the hibernated peers of a store, and the stores of their regions' other peers. Exchanges one keepalive per
 /// store for all regions together. Doesn't depend on an Akka cluster. Single-threaded, deterministic.
 /// </summary>
 /// <param name="lossAfter">How long another store may be silent before the peers that depend on it are woken.</param>
@@ -32,13 +32,13 @@ internal enum WakeReason
 /// Wakes a peer. The last argument is the id of the lost store, or 0 if none was lost. May be called again for the same
 /// peer until <see cref="Woke"/> is called.
 /// </param>
-/// <param name="sendSignOfLife">Sends a sign of life to the store with this id.</param>
+/// <param name="sendKeepalive">Sends a keepalive to the store with this id.</param>
 internal sealed class HibernatedPeers<TPeer>(
     TimeSpan lossAfter,
     TimeSpan checkAfter,
     Random random,
     Action<TPeer, WakeReason, ulong> wake,
-    Action<ulong> sendSignOfLife
+    Action<ulong> sendKeepalive
 )
     where TPeer : class
 {
@@ -69,10 +69,10 @@ internal sealed class HibernatedPeers<TPeer>(
     }
 
     /// <summary>
-    /// How long a store gets signs of life after its last message, in units of the time after which a silent store
+    /// How long a store gets keepalives after its last message, in units of the time after which a silent store
     /// counts as lost.
     /// </summary>
-    private const int SignOfLifePeriods = 60;
+    private const int KeepalivePeriods = 60;
 
     /// <summary>
     /// After one to two times this, in the same units, a leader looks for a member that was absent when it fell asleep.
@@ -88,7 +88,7 @@ internal sealed class HibernatedPeers<TPeer>(
     private readonly Dictionary<TPeer, Sleeper> _sleepers = [];
     private readonly SortedDictionary<ulong, Neighbour> _neighbours = [];
     private TimeSpan _lastTick;
-    private TimeSpan _nextSignsOfLife;
+    private TimeSpan _nextKeepalives;
     private TimeSpan _checkedAt;
     private TimeSpan _nextCheck = TimeSpan.MaxValue;
 
@@ -106,7 +106,7 @@ internal sealed class HibernatedPeers<TPeer>(
         foreach (var storeId in hibernation.Stores)
         {
             var neighbour = NeighbourOf(storeId);
-            // Start the timeout now: until now, the other store had no reason to send signs of life.
+            // Start the timeout now: until now, the other store had no reason to send keepalives.
             neighbour.Sleepers++;
             if (neighbour.Sleepers == 1)
                 neighbour.HeardAt = now;
@@ -163,7 +163,7 @@ internal sealed class HibernatedPeers<TPeer>(
             Lost(storeId, WakeReason.Silence);
         }
 
-        SendSignsOfLife(now);
+        SendKeepalives(now);
         if (now >= _nextCheck && now - _checkedAt >= _checkPause)
             Check(now);
     }
@@ -178,16 +178,16 @@ internal sealed class HibernatedPeers<TPeer>(
             neighbour.HeardAt = now;
     }
 
-    private void SendSignsOfLife(TimeSpan now)
+    private void SendKeepalives(TimeSpan now)
     {
-        if (now < _nextSignsOfLife)
+        if (now < _nextKeepalives)
             return;
-        _nextSignsOfLife = now + lossAfter / 4;
+        _nextKeepalives = now + lossAfter / 4;
         foreach (var (storeId, neighbour) in _neighbours)
         {
             // A store without hibernated peers sends signs as well: the other one may have some.
-            if (neighbour.Sleepers > 0 || now - neighbour.HeardAt < SignOfLifePeriods * lossAfter)
-                sendSignOfLife(storeId);
+            if (neighbour.Sleepers > 0 || now - neighbour.HeardAt < KeepalivePeriods * lossAfter)
+                sendKeepalive(storeId);
         }
     }
 

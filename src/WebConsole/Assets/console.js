@@ -90,7 +90,7 @@ function setStale(reason) {
 async function refresh() {
   const silent = 'This node does not answer. Every other node serves the console, too.';
   // A frozen node neither answers nor refuses.
-  const patience = setTimeout(() => setStale(silent), STALE_AFTER_MS);
+  const timeout = setTimeout(() => setStale(silent), STALE_AFTER_MS);
   try {
     const { ok, page } = await fetchPage(location.href, { headers: { 'X-Refresh': '1' } });
     if (!ok)
@@ -106,7 +106,7 @@ async function refresh() {
   } catch (error) {
     setStale(error.name === 'Error' ? error.message : silent);
   } finally {
-    clearTimeout(patience);
+    clearTimeout(timeout);
   }
 }
 

@@ -350,7 +350,7 @@ test('a parameter that is not supported is refused, and nothing changes', async 
   const state = () => Promise.all(['config', 'schedulers', 'config/rules', 'stores/limit', 'labels'].map(show));
   const before = await state();
   for (const path of ['ping', 'cluster', 'members', 'config', 'config/rules', 'stores', `store/${store}`, 'regions', 'operators', 'schedulers'])
-    await fails(400, /this page does not support nonsense/, 'GET', `${path}?nonsense=1`);
+    await fails(400, /this endpoint does not support nonsense/, 'GET', `${path}?nonsense=1`);
   for (const [name, path, body] of [
     ['ttlSecond', 'config?ttlSecond=5', { 'leader-schedule-limit': 1 }],
     ['remove-peer', 'config', { 'default-store-limit': { 'add-peer': 1, 'remove-peer': 1 } }],
@@ -359,7 +359,7 @@ test('a parameter that is not supported is refused, and nothing changes', async 
     ['ranges', 'schedulers', { name: 'evict-leader-scheduler', store_id: store, ranges: ['a', 'b'] }],
     ['group', 'operators', { name: 'split-region', region_id: region, policy: 'usekey', keys: [hex('p3')], group: 'g' }],
     ['the body', `store/${store}/state?state=Up`, { force: true }],
-  ]) await fails(400, new RegExp(`this page does not support ${name}$`), 'POST', path, body);
+  ]) await fails(400, new RegExp(`this endpoint does not support ${name}$`), 'POST', path, body);
   await fails(400, /there is no setting log.max-replicas/, 'POST', 'config', { 'log.max-replicas': 3 });
   await fails(400, /can't be turned off/, 'POST', 'config', { 'enable-placement-rules': 'false' });
   await succeeds('POST', 'config', { 'enable-placement-rules': 'true' });

@@ -89,7 +89,7 @@ public sealed class HibernatedPeersTests
     /// doesn't have.
     /// </summary>
     [Fact]
-    public void Signs_of_life_go_to_stores_that_share_a_hibernated_region_or_were_heard_lately()
+    public void Keepalives_go_to_stores_that_share_a_hibernated_region_or_were_heard_lately()
     {
         Pass(1);
         Assert.Empty(_signs);

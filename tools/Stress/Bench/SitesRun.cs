@@ -32,7 +32,7 @@ internal sealed class SitesRun(
     private const int Rounds = 3;
     private const int SnapshotMiB = 80;
 
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(2);
     private static readonly TimeSpan _staleness = TimeSpan.FromSeconds(3);
 
     /// <exception cref="CommandException">The cluster has failed a check.</exception>
@@ -159,7 +159,7 @@ internal sealed class SitesRun(
             stop
         );
         await Task.WhenAll(changed, raw.RunAsync(changed), transactions.RunAsync(changed))
-            .WaitAsync(2 * _patience, stop);
+            .WaitAsync(2 * _timeout, stop);
         using var snapshot = await inB.Transactions.SnapshotAsync(stop);
         var found = (await inB.Raw.BatchGetAsync(raw.Acknowledged, stop)).Concat(
             await snapshot.BatchGetAsync(transactions.Acknowledged, stop)
@@ -267,7 +267,7 @@ internal sealed class SitesRun(
         await SettleAsync(plan);
     }
 
-    private Task SettleAsync(SitePlan plan) => SiteProgress.WaitAsync(inB.Admin, plan, _patience, null, stop);
+    private Task SettleAsync(SitePlan plan) => SiteProgress.WaitAsync(inB.Admin, plan, _timeout, null, stop);
 
     private async Task CommitAsync(TikvClient client, params byte[][] keys)
     {

@@ -89,7 +89,7 @@ internal sealed class StopsRun : IAsyncDisposable
     private const int Served = 5;
 
     private static readonly TimeSpan _pollInterval = TimeSpan.FromMilliseconds(20);
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(2);
 
     private readonly StopsOptions _options;
     private readonly ProcessCluster _cluster;
@@ -371,10 +371,10 @@ internal sealed class StopsRun : IAsyncDisposable
         var watch = Stopwatch.StartNew();
         while (!await condition())
         {
-            if (watch.Elapsed > _patience)
+            if (watch.Elapsed > _timeout)
                 throw new CommandException(
                     ExitCode.Failed,
-                    $"timed out after {_patience.TotalSeconds:0} s while waiting until {what}"
+                    $"timed out after {_timeout.TotalSeconds:0} s while waiting until {what}"
                 );
             await Task.Delay(_pollInterval, cancellation);
         }

@@ -16,7 +16,7 @@ internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
     private const int MaxBatch = 5;
     private const int MaxKnocks = 200;
 
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan _connectInterval = TimeSpan.FromMilliseconds(200);
     private static readonly TimeSpan _knockInterval = TimeSpan.FromMilliseconds(50);
 
@@ -32,9 +32,9 @@ internal sealed class CheckLoad(LoadOptions load, HistoryWriter history)
             load.Endpoints,
             load.Client with
             {
-                AttemptTimeout = _patience,
-                SlowAttemptTimeout = _patience,
-                SilenceTimeout = _patience,
+                AttemptTimeout = _timeout,
+                SlowAttemptTimeout = _timeout,
+                SilenceTimeout = _timeout,
             }
         );
         var hasty = hastyClient.Raw;

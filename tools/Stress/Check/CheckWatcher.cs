@@ -5,7 +5,7 @@ namespace TiKvActors.Stress.Check;
 /// <summary>Watches all keys during a check, and records the updates for <see cref="WatchChecker"/>.</summary>
 internal sealed class CheckWatcher : IAsyncDisposable
 {
-    private static readonly TimeSpan _patience = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan _timeout = TimeSpan.FromMinutes(2);
 
     private readonly TikvClient _client;
     private readonly WatchOptions _options;
@@ -47,7 +47,7 @@ internal sealed class CheckWatcher : IAsyncDisposable
                 && WatchChecker.EndsWith(updates, pairs)
             )
                 return WatchChecker.FindProblem(updates, _options, history);
-            if (waited.Elapsed > _patience)
+            if (waited.Elapsed > _timeout)
                 return $"the watch has not reached the stored values; its last update is {updates.LastOrDefault()}";
         }
     }

@@ -14,7 +14,7 @@ internal sealed record CheckedFaults(
 )
 {
     /// <summary>The longest time that may pass from the return of a majority to the next successful write.</summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _timeout = TimeSpan.FromSeconds(30);
 
     public TimeSpan Length => new ServiceGap(Began, Ended).Length;
 
@@ -37,7 +37,7 @@ internal sealed record CheckedFaults(
         ];
 
     /// <summary>Whether the service resumed in time whenever a majority had returned.</summary>
-    public bool HasResumed(IReadOnlyCollection<long> writes) => Resumptions(writes).All(g => g.Length <= _patience);
+    public bool HasResumed(IReadOnlyCollection<long> writes) => Resumptions(writes).All(g => g.Length <= _timeout);
 
     /// <summary>Returns the faults that were under way during the gap.</summary>
     public IEnumerable<FaultDone> Under(ServiceGap gap) =>

@@ -29,7 +29,7 @@ internal sealed class Nemesis(
     private static readonly TimeSpan _adminTimeout = TimeSpan.FromSeconds(5);
 
     /// <summary>How long other faults may keep PD away before the check gives up ending a shuffle.</summary>
-    private static readonly TimeSpan _pdPatience = TimeSpan.FromMinutes(2);
+    private static readonly TimeSpan _pdTimeout = TimeSpan.FromMinutes(2);
 
     private static readonly string[] _shuffleSchedulers = ["random-merge", "shuffle-region", "shuffle-leader"];
 
@@ -437,10 +437,10 @@ internal sealed class Nemesis(
             }
             catch (TikvException e)
             {
-                if (watch.Elapsed > _pdPatience)
+                if (watch.Elapsed > _pdTimeout)
                     throw new CommandException(
                         ExitCode.Failed,
-                        $"PD has not removed the schedulers of a shuffle within {Text(_pdPatience)}: {e.Message}"
+                        $"PD has not removed the schedulers of a shuffle within {Text(_pdTimeout)}: {e.Message}"
                     );
                 await Task.Delay(TimeSpan.FromMilliseconds(100), cancellation);
             }

@@ -18,7 +18,7 @@ internal sealed class EtcdContender : IContender, IWatchable
 {
     private const int Members = 3;
     private const int MaxOperationsInTransaction = 128;
-    private static readonly TimeSpan _electionPatience = TimeSpan.FromSeconds(30);
+    private static readonly TimeSpan _electionTimeout = TimeSpan.FromSeconds(30);
 
     private readonly List<(Process Process, string Url, GrpcChannel Channel)> _members = [];
     private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false });
@@ -150,7 +150,7 @@ internal sealed class EtcdContender : IContender, IWatchable
     {
         for (
             var watch = Stopwatch.StartNew();
-            watch.Elapsed < _electionPatience && !_members.Exists(m => m.Process.HasExited);
+            watch.Elapsed < _electionTimeout && !_members.Exists(m => m.Process.HasExited);
 
         )
         {

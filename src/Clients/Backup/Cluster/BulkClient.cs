@@ -21,7 +21,7 @@ internal sealed class BulkClient
     /// <summary>
     /// A job waits this many times as long as other calls, so that it outlasts the failover of a store and of PD.
     /// </summary>
-    private const int Patience = 3;
+    private const int TimeoutFactor = 3;
 
     private const int RegionsAtATime = 8;
     private const int LocksPerPage = 256;
@@ -60,7 +60,7 @@ internal sealed class BulkClient
         new(
             new Operation(what),
             CallKind.Read,
-            Patience * Connection.Environment.Options.CallTimeout,
+            TimeoutFactor * Connection.Environment.Options.CallTimeout,
             Connection.Environment,
             cancellation
         );

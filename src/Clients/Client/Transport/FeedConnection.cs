@@ -69,12 +69,12 @@ internal sealed class FeedConnection
 
     public void Close() => _connection.Dispose();
 
-    private async Task RunAsync(TimeSpan patience)
+    private async Task RunAsync(TimeSpan timeout)
     {
         Exception cause = new IOException("the stream has ended");
-        using var silence = new CancellationTokenSource(patience);
+        using var silence = new CancellationTokenSource(timeout);
         using var closing = silence.Token.Register(() =>
-            _connection.Close($"no answer within {patience.TotalSeconds:0.#} s")
+            _connection.Close($"no answer within {timeout.TotalSeconds:0.#} s")
         );
         try
         {
@@ -86,7 +86,7 @@ internal sealed class FeedConnection
 
             )
             {
-                silence.CancelAfter(patience);
+                silence.CancelAfter(timeout);
                 unused = Dispatch(call.ResponseStream.Current) ? 0 : unused + 1;
             }
         }

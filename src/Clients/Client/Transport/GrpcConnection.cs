@@ -70,14 +70,14 @@ internal sealed class GrpcConnection : IDisposable
 
     /// <summary>Checks whether the server answers.</summary>
     /// <returns>True if the server has answered, with whatever status.</returns>
-    public async Task<bool> PingAsync(TimeSpan patience)
+    public async Task<bool> PingAsync(TimeSpan timeout)
     {
         try
         {
             using var call = Invoker.AsyncUnaryCall(
                 GrpcMethods.Health,
                 null,
-                new CallOptions(deadline: DateTime.UtcNow + patience),
+                new CallOptions(deadline: DateTime.UtcNow + timeout),
                 []
             );
             await call.ResponseAsync.ConfigureAwait(false);

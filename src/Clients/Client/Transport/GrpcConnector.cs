@@ -98,11 +98,11 @@ internal sealed class GrpcConnector : IDisposable
             NoDelay = true,
             LingerState = new LingerOption(true, 0),
         };
-        using var patience = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        patience.CancelAfter(_options.SilenceTimeout);
+        using var timeout = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        timeout.CancelAfter(_options.SilenceTimeout);
         try
         {
-            await socket.ConnectAsync(endpoint, patience.Token).ConfigureAwait(false);
+            await socket.ConnectAsync(endpoint, timeout.Token).ConfigureAwait(false);
             return new NetworkStream(socket, ownsSocket: true);
         }
         catch (OperationCanceledException e) when (!cancellation.IsCancellationRequested)

@@ -19,7 +19,7 @@ namespace TiKvActors.Hosting.Grpc.Guards;
 internal sealed partial class AuditLog(Func<ActorSystem> system, string directory, FileWrites files, TimeProvider time)
 {
     /// <summary>
-    /// Above the largest body that PD's pages accept, so that no padding pushes a parameter out of its record.
+    /// Above the largest body that PD's endpoints accept, so that no padding pushes a parameter out of its record.
     /// </summary>
     private const int MaxRequestLength = 5 << 20;
 

@@ -64,7 +64,7 @@ internal sealed class CallGuard(NodeAccess access)
         var caller = Callers.Of(call.GetHttpContext());
         await access.WaitForRulesAsync(caller).ConfigureAwait(false);
         var permit = access.Follow(caller, ActionOf(call.Method));
-        if (permit.Require(_ => new Need(CallRules.Of(call.Method, request: null).Level)) is { } denial)
+        if (permit.Require(_ => new Permission(CallRules.Of(call.Method, request: null).Level)) is { } denial)
         {
             permit.Dispose();
             throw Denied(denial);
@@ -82,7 +82,7 @@ internal sealed class CallGuard(NodeAccess access)
         var rule = CallRules.Of(method, request);
         if (
             (
-                rules.WhyDenied(caller, new Need(rule.Level))
+                rules.Authorize(caller, new Permission(rule.Level))
                 ?? UserBarriers.Confine(rules, caller, request, TimeProvider.System.GetUtcNow())
             )
             is not { } denial

@@ -201,11 +201,11 @@ internal sealed class NodeAccess : IAsyncDisposable
             await Task.Delay(_pacePause, cancellation).ConfigureAwait(false);
     }
 
-    /// <summary>Checks a need, and records a refusal.</summary>
+    /// <summary>Checks a permission, and records a refusal.</summary>
     /// <returns>The error for the caller; null if it may make the call.</returns>
-    internal string? WhyDenied(AccessRules rules, Caller caller, Need need, string action)
+    internal string? Authorize(AccessRules rules, Caller caller, Permission permission, string action)
     {
-        var denial = rules.WhyDenied(caller, need);
+        var denial = rules.Authorize(caller, permission);
         if (denial is not null)
             Audit.RecordRefusal(caller, action, denial);
         return denial;

@@ -8,7 +8,7 @@ namespace TiKvActors.Hosting.Grpc.Guards;
 /// </summary>
 internal sealed class StreamPermit(NodeAccess access, Caller caller, string method) : IDisposable
 {
-    private readonly HashSet<Need> _needs = [];
+    private readonly HashSet<Permission> _permissions = [];
     private readonly CancellationTokenSource _revoked = new();
 
     /// <summary>Cancelled when the stream must end.</summary>
@@ -21,18 +21,18 @@ internal sealed class StreamPermit(NodeAccess access, Caller caller, string meth
     public static StreamPermit? Of(ServerCallContext call) =>
         call.UserState.TryGetValue(typeof(StreamPermit), out var permit) ? (StreamPermit)permit : null;
 
-    /// <summary>Checks a further need, and remembers it if the caller has it.</summary>
+    /// <summary>Checks a further permission, and remembers it if the caller has it.</summary>
     /// <returns>The error for the caller; null if it has the grant.</returns>
-    public string? Require(Func<AccessRules, Need> needOf)
+    public string? Require(Func<AccessRules, Permission> permissionOf)
     {
         // The lock keeps a change of the rules from being checked between the decision and its record.
-        lock (_needs)
+        lock (_permissions)
         {
             var rules = access.Rules;
-            var need = needOf(rules);
-            if (access.WhyDenied(rules, caller, need, method) is { } denial)
+            var permission = permissionOf(rules);
+            if (access.Authorize(rules, caller, permission, method) is { } denial)
                 return denial;
-            _needs.Add(need);
+            _permissions.Add(permission);
             return null;
         }
     }
@@ -41,12 +41,14 @@ internal sealed class StreamPermit(NodeAccess access, Caller caller, string meth
     public ValueTask PaceAsync(object request, CancellationToken cancellation) =>
         access.PaceAsync(caller, request, cancellation);
 
-    /// <summary>Checks all needs again, after a change of the rules.</summary>
+    /// <summary>Checks all permissions again, after a change of the rules.</summary>
     public void Review()
     {
-        lock (_needs)
+        lock (_permissions)
         {
-            var denials = _needs.Select(need => access.WhyDenied(access.Rules, caller, need, method)).OfType<string>();
+            var denials = _permissions
+                .Select(permission => access.Authorize(access.Rules, caller, permission, method))
+                .OfType<string>();
             if (Failure is null && denials.FirstOrDefault() is { } denial)
                 End(CallGuard.Denied(denial));
         }

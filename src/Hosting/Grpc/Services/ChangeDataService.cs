@@ -92,17 +92,17 @@ internal sealed class ChangeDataService(NodeActors actors) : ChangeData.ChangeDa
                     _batchesResolved = version >= _firstWithBatches;
                 await _room.WaitAsync(cancellation);
                 feeds.Tell(
-                    new FeedMessage.Request(this, requests.Current, () => _room.Release(), WhyDenied(requests.Current))
+                    new FeedMessage.Request(this, requests.Current, () => _room.Release(), Authorize(requests.Current))
                 );
             }
         }
 
-        private string? WhyDenied(ChangeDataRequest request) =>
+        private string? Authorize(ChangeDataRequest request) =>
             request is { WindowUpdate: null, Deregister: null, NotifyTxnStatus: null }
                 ? permit?.Require(rules =>
                     KeyspaceFinder.OfRegionKeys(request.StartKey, request.EndKey, rules.HasKeyspaces) is { } keyspace
-                        ? new Need(Level.Read, keyspace)
-                        : new Need(Level.Admin)
+                        ? new Permission(Level.Read, keyspace)
+                        : new Permission(Level.Admin)
                 )
                 : null;
 

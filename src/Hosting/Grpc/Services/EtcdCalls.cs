@@ -15,7 +15,7 @@ internal sealed class EtcdCalls(NodeActors actors)
     /// <summary>
     /// How long a request is repeated. Then the client should try another node: this one may be cut off.
     /// </summary>
-    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(15);
+    private static readonly TimeSpan _retryTimeout = TimeSpan.FromSeconds(15);
 
     /// <summary>How long a request that can't be repeated waits for its answer.</summary>
     private static readonly TimeSpan _writeTimeout = TimeSpan.FromSeconds(7);
@@ -44,7 +44,7 @@ internal sealed class EtcdCalls(NodeActors actors)
             var repeats =
                 response.Error == EtcdError.NotServing
                 || (isRepeatable && response.Error is EtcdError.Undetermined or EtcdError.Busy);
-            if (!repeats || Stopwatch.GetElapsedTime(began) > _patience)
+            if (!repeats || Stopwatch.GetElapsedTime(began) > _retryTimeout)
                 throw ToException(repeats ? EtcdError.NotServing : response.Error);
             await Task.Delay(_retryPause, cancellation);
         }

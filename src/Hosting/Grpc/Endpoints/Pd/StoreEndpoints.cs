@@ -4,59 +4,59 @@ using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
-using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
+using static TiKvActors.Hosting.Grpc.Endpoints.Pd.EndpointErrors;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
 /// <summary>
-/// The pages that show and remove stores. Those for their settings are in <see cref="SettingPages"/>.
+/// The endpoints that show and remove stores. Those for their settings are in <see cref="SettingEndpoints"/>.
 /// </summary>
-internal static class StorePages
+internal static class StoreEndpoints
 {
     private static readonly string[] _sizeUnits = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
 
-    public static void Map(PdPages pages)
+    public static void Map(PdEndpoints endpoints)
     {
-        pages.Get("v1/stores", WithStatesAsync);
-        pages.Get("v1/stores/check", WithConditionsAsync);
-        pages.Get("v1/store/{id}", async page => await DescribeAsync(page, await FindAsync(page)));
-        pages.Get("v1/labels", async page =>
-            (await ListAsync(page)).SelectMany(s => s.Store.Labels).Select(l => new { l.Key, l.Value }).Distinct()
+        endpoints.Get("v1/stores", WithStatesAsync);
+        endpoints.Get("v1/stores/check", WithConditionsAsync);
+        endpoints.Get("v1/store/{id}", async call => await DescribeAsync(call, await FindAsync(call)));
+        endpoints.Get("v1/labels", async call =>
+            (await ListAsync(call)).SelectMany(s => s.Store.Labels).Select(l => new { l.Key, l.Value }).Distinct()
         );
-        pages.Get("v1/labels/stores", WithLabelAsync);
-        pages.Get("v1/hotspot/stores", LoadsAsync);
-        pages.Delete("v1/store/{id}", async page =>
-            await page.ConfirmAsync<RemoveStoreResponse>(
+        endpoints.Get("v1/labels/stores", WithLabelAsync);
+        endpoints.Get("v1/hotspot/stores", LoadsAsync);
+        endpoints.Delete("v1/store/{id}", async call =>
+            await call.ConfirmAsync<RemoveStoreResponse>(
                 new RemoveStoreRequest
                 {
-                    StoreId = (await FindAsync(page)).Store.Id,
-                    PhysicallyDestroyed = page.QueryFlag("force"),
+                    StoreId = (await FindAsync(call)).Store.Id,
+                    PhysicallyDestroyed = call.QueryFlag("force"),
                 }
             )
         );
-        pages.Post("v1/store/{id}/state", CancelRemovalAsync);
+        endpoints.Post("v1/store/{id}/state", CancelRemovalAsync);
     }
 
     /// <summary>Returns the stores without the tombstones.</summary>
-    public static async Task<List<StoreStatus>> ListAsync(PageRequest page) =>
-        [.. (await AllAsync(page)).Where(s => s.Condition != StoreCondition.Tombstone)];
+    public static async Task<List<StoreStatus>> ListAsync(EndpointCall call) =>
+        [.. (await AllAsync(call)).Where(s => s.Condition != StoreCondition.Tombstone)];
 
     /// <summary>Returns the store whose id is in the path.</summary>
-    public static async Task<StoreStatus> FindAsync(PageRequest page) =>
-        page.Id != 0
-        && (await page.AskAsync<GetStoreStatusResponse>(new GetStoreStatusRequest { StoreId = page.Id })).Stores
+    public static async Task<StoreStatus> FindAsync(EndpointCall call) =>
+        call.Id != 0
+        && (await call.AskAsync<GetStoreStatusResponse>(new GetStoreStatusRequest { StoreId = call.Id })).Stores
             is [var store]
             ? store
-            : throw NotFound($"store {page.Id} not found");
+            : throw NotFound($"store {call.Id} not found");
 
-    private static async Task<IEnumerable<StoreStatus>> AllAsync(PageRequest page) =>
-        (await page.AskAsync<GetStoreStatusResponse>(new GetStoreStatusRequest())).Stores;
+    private static async Task<IEnumerable<StoreStatus>> AllAsync(EndpointCall call) =>
+        (await call.AskAsync<GetStoreStatusResponse>(new GetStoreStatusRequest())).Stores;
 
-    private static async Task<object?> CancelRemovalAsync(PageRequest page)
+    private static async Task<object?> CancelRemovalAsync(EndpointCall call)
     {
-        var store = await FindAsync(page);
-        return page.Query("state") == "Up"
-            ? await page.ConfirmAsync<CancelStoreRemovalResponse>(
+        var store = await FindAsync(call);
+        return call.Query("state") == "Up"
+            ? await call.ConfirmAsync<CancelStoreRemovalResponse>(
                 new CancelStoreRemovalRequest { StoreId = store.Store.Id }
             )
             : throw Invalid("the only state that can be set is Up, which cancels a removal");
@@ -64,9 +64,9 @@ internal static class StorePages
 
     // ---- Lists
 
-    private static async Task<object?> WithStatesAsync(PageRequest page)
+    private static async Task<object?> WithStatesAsync(EndpointCall call)
     {
-        var states = page.QueryList("state")
+        var states = call.QueryList("state")
             .ConvertAll(state =>
                 state switch
                 {
@@ -77,42 +77,42 @@ internal static class StorePages
                 }
             );
         return await DescribeAsync(
-            page,
+            call,
             states.Count == 0
-                ? await ListAsync(page)
-                : (await AllAsync(page)).Where(s => states.Contains(s.Store.State))
+                ? await ListAsync(call)
+                : (await AllAsync(call)).Where(s => states.Contains(s.Store.State))
         );
     }
 
-    private static async Task<object?> WithConditionsAsync(PageRequest page)
+    private static async Task<object?> WithConditionsAsync(EndpointCall call)
     {
         var known = Enum.GetValues<StoreCondition>().ToDictionary(NameOf, StringComparer.OrdinalIgnoreCase);
-        var wanted = page.QueryList("state")
+        var wanted = call.QueryList("state")
             .ConvertAll(name =>
                 known.TryGetValue(name, out var state)
                     ? state
                     : throw Invalid($"state must be one of {string.Join(", ", known.Keys)}")
             );
         return await DescribeAsync(
-            page,
-            (await AllAsync(page)).Where(s => wanted.Count == 0 || wanted.Contains(s.Condition))
+            call,
+            (await AllAsync(call)).Where(s => wanted.Count == 0 || wanted.Contains(s.Condition))
         );
     }
 
-    private static async Task<object?> WithLabelAsync(PageRequest page)
+    private static async Task<object?> WithLabelAsync(EndpointCall call)
     {
         var key = Pattern("name");
         var value = Pattern("value");
         return await DescribeAsync(
-            page,
-            (await ListAsync(page)).Where(s => s.Store.Labels.Any(l => key.IsMatch(l.Key) && value.IsMatch(l.Value)))
+            call,
+            (await ListAsync(call)).Where(s => s.Store.Labels.Any(l => key.IsMatch(l.Key) && value.IsMatch(l.Value)))
         );
 
         Regex Pattern(string name)
         {
             try
             {
-                return new Regex(page.Query(name) ?? "", RegexOptions.IgnoreCase | RegexOptions.NonBacktracking);
+                return new Regex(call.Query(name) ?? "", RegexOptions.IgnoreCase | RegexOptions.NonBacktracking);
             }
             catch (Exception e) when (e is ArgumentException or NotSupportedException)
             {
@@ -122,9 +122,9 @@ internal static class StorePages
     }
 
     /// <summary>Returns each store's reads and writes in a second, as of its last heartbeat.</summary>
-    private static async Task<object?> LoadsAsync(PageRequest page)
+    private static async Task<object?> LoadsAsync(EndpointCall call)
     {
-        var stats = (await Task.WhenAll((await ListAsync(page)).Select(s => StatsAsync(page, s.Store.Id))))
+        var stats = (await Task.WhenAll((await ListAsync(call)).Select(s => StatsAsync(call, s.Store.Id))))
             .OfType<StoreStats>()
             .ToList();
         return new Dictionary<string, object>
@@ -147,20 +147,20 @@ internal static class StorePages
     // ---- JSON
 
     /// <returns>Null if the store has sent no heartbeat since PD started.</returns>
-    private static async Task<StoreStats?> StatsAsync(PageRequest page, ulong id) =>
-        (await page.AskAsync<GetStoreResponse>(new GetStoreRequest { StoreId = id })).Stats;
+    private static async Task<StoreStats?> StatsAsync(EndpointCall call, ulong id) =>
+        (await call.AskAsync<GetStoreResponse>(new GetStoreRequest { StoreId = id })).Stats;
 
-    private static async Task<object> DescribeAsync(PageRequest page, IEnumerable<StoreStatus> stores)
+    private static async Task<object> DescribeAsync(EndpointCall call, IEnumerable<StoreStatus> stores)
     {
-        var described = await Task.WhenAll(stores.Select(store => DescribeAsync(page, store)));
+        var described = await Task.WhenAll(stores.Select(store => DescribeAsync(call, store)));
         return new { Count = described.Length, Stores = described };
     }
 
-    private static async Task<object> DescribeAsync(PageRequest page, StoreStatus status)
+    private static async Task<object> DescribeAsync(EndpointCall call, StoreStatus status)
     {
         var store = status.Store.ForClients();
-        var settings = await SettingPages.ReadAsync(page, store.Id);
-        var stats = await StatsAsync(page, store.Id);
+        var settings = await SettingEndpoints.ReadAsync(call, store.Id);
+        var stats = await StatsAsync(call, store.Id);
         var lastHeartbeat = TimeProvider.System.GetUtcNow() - TimeSpan.FromMilliseconds(status.SilentMillis);
         DateTimeOffset? start = stats is { StartTime: > 0 }
             ? DateTimeOffset.FromUnixTimeSeconds(stats.StartTime)

@@ -4,18 +4,18 @@ using TiKvActors.Regions.Access;
 
 namespace TiKvActors.Hosting.Grpc.Guards;
 
-/// <summary>Checks the requests for HTTP pages. Thread-safe.</summary>
-internal sealed class PageGuard(NodeAccess access)
+/// <summary>Checks the requests for HTTP endpoints. Thread-safe.</summary>
+internal sealed class EndpointGuard(NodeAccess access)
 {
     private const int MaxRefusedActionLength = 200;
 
     /// <summary>
-    /// Answers with 403 if the caller lacks the grant for a page, and passes the request on otherwise.
+    /// Answers with 403 if the caller lacks the grant for an endpoint, and passes the request on otherwise.
     /// </summary>
     public async Task CheckAsync(HttpContext http, RequestDelegate next)
     {
         var caller = Callers.Of(http);
-        var level = PageRules.LevelOf(http.Request.Method, http.Request.Path.Value ?? "");
+        var level = EndpointRules.LevelOf(http.Request.Method, http.Request.Path.Value ?? "");
         try
         {
             if (level != Level.Anyone)
@@ -28,7 +28,7 @@ internal sealed class PageGuard(NodeAccess access)
         }
 
         await (
-            access.WhyDenied(access.Rules, caller, new Need(level), Shorten(ActionOf(http))) is { } denial
+            access.Authorize(access.Rules, caller, new Permission(level), Shorten(ActionOf(http))) is { } denial
                 ? RefuseAsync(http, StatusCodes.Status403Forbidden, denial)
                 : next(http)
         ).ConfigureAwait(false);
@@ -39,7 +39,7 @@ internal sealed class PageGuard(NodeAccess access)
     /// </summary>
     internal async Task RecordAsync(HttpContext http, RequestDelegate next)
     {
-        if (!PageRules.IsChange(http.Request.Method))
+        if (!EndpointRules.IsChange(http.Request.Method))
         {
             await next(http).ConfigureAwait(false);
             return;
@@ -54,7 +54,7 @@ internal sealed class PageGuard(NodeAccess access)
         }
         finally
         {
-            // The length of a buffered body is what the page has read, so this doesn't wait for the client.
+            // The length of a buffered body is what the endpoint has read, so this doesn't wait for the client.
             var body = new byte[http.Request.Body.Length];
             http.Request.Body.Position = 0;
             await http.Request.Body.ReadExactlyAsync(body).ConfigureAwait(false);

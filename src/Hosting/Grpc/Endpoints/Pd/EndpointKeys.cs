@@ -4,12 +4,12 @@ using Google.Protobuf;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
-using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
+using static TiKvActors.Hosting.Grpc.Endpoints.Pd.EndpointErrors;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
-/// <summary>Reads the region keys in requests for PD's pages.</summary>
-internal static class PageKeys
+/// <summary>Reads the region keys in requests for PD's endpoints.</summary>
+internal static class EndpointKeys
 {
     /// <summary>Reverses the escaping of a URL's query. pd-ctl also uses it for keys in paths and bodies.</summary>
     public static ByteString Unescape(string text) =>
@@ -24,8 +24,8 @@ internal static class PageKeys
     }
 
     /// <summary>Reads a key as the request's parameter <c>format</c> says. A missing key is empty.</summary>
-    public static ByteString InFormat(PageRequest page, ByteString? key) =>
-        page.Query("format") switch
+    public static ByteString InFormat(EndpointCall call, ByteString? key) =>
+        call.Query("format") switch
         {
             null => key ?? ByteString.Empty,
             "hex" => FromHex(key?.ToStringUtf8() ?? ""),
@@ -36,7 +36,7 @@ internal static class PageKeys
     /// Refuses plain keys in a cluster whose regions begin at encoded keys. PD would keep them, and tools could not
     /// show them.
     /// </summary>
-    public static async Task CheckEncodingAsync(PageRequest page, IEnumerable<ByteString> keys)
+    public static async Task CheckEncodingAsync(EndpointCall call, IEnumerable<ByteString> keys)
     {
         if (
             keys.FirstOrDefault(key =>
@@ -45,7 +45,7 @@ internal static class PageKeys
             is not { } plain
         )
             return;
-        var cluster = await page.AskAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest());
+        var cluster = await call.AskAsync<GetClusterIdentityResponse>(new GetClusterIdentityRequest());
         if (cluster.ApiVersion == APIVersion.V2 || cluster.KeyKind == KeyKind.Transactional)
             throw Invalid(
                 $"key {Convert.ToHexString(plain.Span)} must be encoded (memcomparable), as the keys of this cluster's regions are"

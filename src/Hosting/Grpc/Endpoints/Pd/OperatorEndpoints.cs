@@ -2,31 +2,31 @@ using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Pdpb;
-using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
+using static TiKvActors.Hosting.Grpc.Endpoints.Pd.EndpointErrors;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
-/// <summary>The pages that show, begin and cancel operators.</summary>
-internal static class OperatorPages
+/// <summary>The endpoints that show, begin and cancel operators.</summary>
+internal static class OperatorEndpoints
 {
-    public static void Map(PdPages pages)
+    public static void Map(PdEndpoints endpoints)
     {
-        pages.Get("v1/operators", RunningAsync);
-        pages.Get("v1/operators/records", EndedAsync);
-        pages.Get("v1/operators/{id}", OfRegionAsync);
-        pages.Post("v1/operators", page =>
-            page.Body["name"].Text() == "split-region"
-                ? SplitAsync(page)
-                : page.ConfirmAsync<AddOperatorResponse>(Parse(page.Body))
+        endpoints.Get("v1/operators", RunningAsync);
+        endpoints.Get("v1/operators/records", EndedAsync);
+        endpoints.Get("v1/operators/{id}", OfRegionAsync);
+        endpoints.Post("v1/operators", call =>
+            call.Body["name"].Text() == "split-region"
+                ? SplitAsync(call)
+                : call.ConfirmAsync<AddOperatorResponse>(Parse(call.Body))
         );
-        pages.Delete("v1/operators/{id}", page =>
-            page.ConfirmAsync<CancelOperatorResponse>(new CancelOperatorRequest { RegionId = page.Id })
+        endpoints.Delete("v1/operators/{id}", call =>
+            call.ConfirmAsync<CancelOperatorResponse>(new CancelOperatorRequest { RegionId = call.Id })
         );
     }
 
-    private static async Task<object?> RunningAsync(PageRequest page)
+    private static async Task<object?> RunningAsync(EndpointCall call)
     {
-        var kinds = page.QueryList("kind")
+        var kinds = call.QueryList("kind")
             .ConvertAll<Predicate<Operator>>(kind =>
                 kind switch
                 {
@@ -37,27 +37,27 @@ internal static class OperatorPages
                     _ => throw Invalid("kind must be admin, leader, region or waiting"),
                 }
             );
-        var running = (await page.AskAsync<ListOperatorsResponse>(new ListOperatorsRequest())).Operators;
+        var running = (await call.AskAsync<ListOperatorsResponse>(new ListOperatorsRequest())).Operators;
         return running.Where(o => kinds.Count == 0 || kinds.Exists(isOfKind => isOfKind(o))).Select(Describe);
     }
 
     /// <summary>Returns the operators that have ended since <c>from</c>, in seconds since 1970 UTC.</summary>
-    private static async Task<object?> EndedAsync(PageRequest page)
+    private static async Task<object?> EndedAsync(EndpointCall call)
     {
         var oldestMillis =
-            TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds() - 1000.0 * (page.QueryNumber("from") ?? 0);
-        var all = (await page.AskAsync<ListOperatorsResponse>(new ListOperatorsRequest { WithEnded = true })).Operators;
+            TimeProvider.System.GetUtcNow().ToUnixTimeMilliseconds() - 1000.0 * (call.QueryNumber("from") ?? 0);
+        var all = (await call.AskAsync<ListOperatorsResponse>(new ListOperatorsRequest { WithEnded = true })).Operators;
         return all.Where(o => o.Status != OperatorStatus.Running && o.EndedMillis <= oldestMillis).Select(Describe);
     }
 
-    private static async Task<object?> OfRegionAsync(PageRequest page)
+    private static async Task<object?> OfRegionAsync(EndpointCall call)
     {
-        var response = await page.AskAsync<ListOperatorsResponse>(
-            new ListOperatorsRequest { RegionId = page.Id, WithEnded = true }
+        var response = await call.AskAsync<ListOperatorsResponse>(
+            new ListOperatorsRequest { RegionId = call.Id, WithEnded = true }
         );
-        return page.Id != 0 && response.Operators is [var newest, ..]
+        return call.Id != 0 && response.Operators is [var newest, ..]
             ? Describe(newest)
-            : throw NotFound($"region {page.Id} has no operator");
+            : throw NotFound($"region {call.Id} has no operator");
     }
 
     private static object Describe(Operator one) =>
@@ -98,26 +98,26 @@ internal static class OperatorPages
         };
 
     /// <summary>
-    /// Splits a region at the keys in the body. No operator begins: the split is done when the page answers.
+    /// Splits a region at the keys in the body. No operator begins: the split is done when the endpoint answers.
     /// </summary>
-    private static async Task<object?> SplitAsync(PageRequest page)
+    private static async Task<object?> SplitAsync(EndpointCall call)
     {
-        var id = page.Body["region_id"].Number();
-        var keys = page.Body["keys"].Items().ConvertAll(key => PageKeys.FromHex(key.Text()));
-        if (page.Body["policy"].Text() != "usekey" || keys.Count == 0)
+        var id = call.Body["region_id"].Number();
+        var keys = call.Body["keys"].Items().ConvertAll(key => EndpointKeys.FromHex(key.Text()));
+        if (call.Body["policy"].Text() != "usekey" || keys.Count == 0)
             throw Invalid(
                 "split-region needs the policy usekey, and keys in hexadecimal: it can't find the middle of a region"
             );
-        page.RefuseUnread();
-        var region = await RegionPages.FindAsync(page, id);
+        call.RefuseUnread();
+        var region = await RegionEndpoints.FindAsync(call, id);
         if (keys.Find(key => key == region.StartKey || !KeyRanges.Contains(region, key)) is { } outside)
             throw Invalid($"key {Convert.ToHexString(outside.Span)} is not inside region {id}");
-        var response = await new RegionSplitter(page.Actors).SplitAsync(
-            new SplitRegionsRequest { Header = await page.HeaderAsync(), SplitKeys = { keys } },
-            page.Time
+        var response = await new RegionSplitter(call.Actors).SplitAsync(
+            new SplitRegionsRequest { Header = await call.HeaderAsync(), SplitKeys = { keys } },
+            call.Time
         );
         return response.FinishedPercentage == 100
-            ? PdPages.Done
+            ? PdEndpoints.Done
             : throw RpcErrors.Unavailable(
                 response.Header.Error?.Message ?? $"region {id} was not split at all of the keys"
             );

@@ -2,7 +2,7 @@ using System.Text.Json;
 using Akka.Actor;
 using TiKvActors.Actors.Nodes;
 
-namespace TiKvActors.Hosting.Grpc.Pages;
+namespace TiKvActors.Hosting.Grpc.Endpoints;
 
 /// <summary>Shows the settings in force, key by key, without secrets.</summary>
 internal static class ConfigJson

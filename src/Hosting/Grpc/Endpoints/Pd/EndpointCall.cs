@@ -7,16 +7,16 @@ using Microsoft.AspNetCore.Http.Features;
 using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Protocol.Pdpb;
-using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
+using static TiKvActors.Hosting.Grpc.Endpoints.Pd.EndpointErrors;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
 /// <summary>
-/// A request for one of PD's pages, and the way to PD. It remembers which parameters the page has read, in the query
-/// and in the body. Any other parameter is refused before the first change, and before the answer. So a page must read
-/// all of its parameters before it changes anything, and can't ignore one.
+/// A request for one of PD's endpoints, and the way to PD. It remembers which parameters the endpoint has read, in the
+/// query and in the body. Any other parameter is refused before the first change, and before the answer. So an endpoint
+/// must read all of its parameters before it changes anything, and can't ignore one.
 /// </summary>
-internal sealed class PageRequest
+internal sealed class EndpointCall
 {
     private const int MaxBodyBytes = 4 << 20;
 
@@ -30,7 +30,7 @@ internal sealed class PageRequest
     private readonly HashSet<string> _read = [];
     private Task<GetMembersResponse>? _members;
 
-    private PageRequest(HttpContext http, NodeActors actors, JsonInput body)
+    private EndpointCall(HttpContext http, NodeActors actors, JsonInput body)
     {
         _http = http;
         Actors = actors;
@@ -41,13 +41,13 @@ internal sealed class PageRequest
             .Select(pair => pair.Split('=', 2))
             .ToLookup(
                 pair => HttpUtility.UrlDecode(pair[0]),
-                pair => PageKeys.Unescape(pair.ElementAtOrDefault(1) ?? "")
+                pair => EndpointKeys.Unescape(pair.ElementAtOrDefault(1) ?? "")
             );
     }
 
     public NodeActors Actors { get; }
 
-    /// <summary>How long the page waits for each answer of an actor.</summary>
+    /// <summary>How long the endpoint waits for each answer of an actor.</summary>
     public CallTime Time => new(_timeout, _http.RequestAborted);
 
     public JsonInput Body => _body.Read();
@@ -57,12 +57,12 @@ internal sealed class PageRequest
 
     /// <summary>Reads the body as JSON whatever its content type: pd-ctl doesn't always send one.</summary>
     /// <exception cref="BadHttpRequestException">The body is too large or incomplete.</exception>
-    public static async Task<PageRequest> ReadAsync(HttpContext http, NodeActors actors)
+    public static async Task<EndpointCall> ReadAsync(HttpContext http, NodeActors actors)
     {
         http.Features.GetRequiredFeature<IHttpMaxRequestBodySizeFeature>().MaxRequestBodySize = MaxBodyBytes;
         using var body = new MemoryStream();
         await http.Request.Body.CopyToAsync(body, http.RequestAborted);
-        return new PageRequest(http, actors, JsonInput.Parse(body.ToArray()));
+        return new EndpointCall(http, actors, JsonInput.Parse(body.ToArray()));
     }
 
     // ---- Parameters
@@ -77,7 +77,7 @@ internal sealed class PageRequest
     {
         var path = ZeroEscapes.Unmask(_http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget.Split('?')[0]);
         var start = path.IndexOf(prefix, StringComparison.OrdinalIgnoreCase);
-        return start < 0 ? ByteString.Empty : PageKeys.Unescape(path[(start + prefix.Length)..]);
+        return start < 0 ? ByteString.Empty : EndpointKeys.Unescape(path[(start + prefix.Length)..]);
     }
 
     /// <summary>Returns all values of a parameter of the query.</summary>
@@ -110,11 +110,11 @@ internal sealed class PageRequest
             ? number
             : throw Invalid($"{name} must be a whole number, at least 0, not \"{text}\"");
 
-    /// <exception cref="RpcException">The request has a parameter that the page has not read.</exception>
+    /// <exception cref="RpcException">The request has a parameter that the endpoint has not read.</exception>
     public void RefuseUnread()
     {
         if (_query.Select(p => p.Key).Except(_read).Concat(_body.Unread()).Distinct().ToList() is { Count: > 0 } unread)
-            throw Invalid($"this page does not support {string.Join(", ", unread)}");
+            throw Invalid($"this endpoint does not support {string.Join(", ", unread)}");
     }
 
     private List<ByteString> Values(string name)
@@ -146,7 +146,7 @@ internal sealed class PageRequest
         };
     }
 
-    /// <summary>Sends PD a change, unless the page has left a parameter unread.</summary>
+    /// <summary>Sends PD a change, unless the endpoint has left a parameter unread.</summary>
     /// <inheritdoc cref="AskAsync"/>
     public Task<T> ChangeAsync<T>(IPdRequest request)
         where T : IPdResponse
@@ -156,12 +156,12 @@ internal sealed class PageRequest
     }
 
     /// <summary>
-    /// Like <see cref="ChangeAsync"/>, but returns the answer of a page that has nothing else to say.
+    /// Like <see cref="ChangeAsync"/>, but returns the answer of an endpoint that has nothing else to say.
     /// </summary>
     public async Task<object?> ConfirmAsync<T>(IPdRequest request)
         where T : IPdResponse
     {
         await ChangeAsync<T>(request);
-        return PdPages.Done;
+        return PdEndpoints.Done;
     }
 }

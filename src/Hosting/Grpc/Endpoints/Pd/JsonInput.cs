@@ -1,11 +1,11 @@
 using System.Text.Json;
-using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
+using static TiKvActors.Hosting.Grpc.Endpoints.Pd.EndpointErrors;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
 /// <summary>
-/// The body of a request, or a value in it. Remembers which values the page has read. A value of the wrong type ends
-/// the request with status 400.
+/// The body of a request, or a value in it. Remembers which values the endpoint has read. A value of the wrong type
+/// ends the request with status 400.
 /// </summary>
 internal sealed class JsonInput
 {
@@ -68,7 +68,7 @@ internal sealed class JsonInput
         return this;
     }
 
-    /// <summary>Returns the names of the values that the page has not read.</summary>
+    /// <summary>Returns the names of the values that the endpoint has not read.</summary>
     public IEnumerable<string> Unread()
     {
         if (IsMissing)

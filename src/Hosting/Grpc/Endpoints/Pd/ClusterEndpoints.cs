@@ -4,26 +4,26 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 using Member = TiKvActors.Protocol.Pdpb.Member;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
-/// <summary>The pages about the cluster as a whole, and about PD's members.</summary>
-internal static class ClusterPages
+/// <summary>The endpoints about the cluster as a whole, and about PD's members.</summary>
+internal static class ClusterEndpoints
 {
     private static string Version => $"v{TikvVersion.Text}";
 
-    public static void Map(PdPages pages)
+    public static void Map(PdEndpoints endpoints)
     {
-        pages.Get("v1/ping", _ => Task.FromResult<object?>(null));
-        pages.Get("v1/version", _ => Task.FromResult<object?>(new { Version }));
-        pages.Get("v1/status", _ =>
+        endpoints.Get("v1/ping", _ => Task.FromResult<object?>(null));
+        endpoints.Get("v1/version", _ => Task.FromResult<object?>(new { Version }));
+        endpoints.Get("v1/status", _ =>
             Task.FromResult<object?>(new { Version, StartTimestamp = ProcessStart().ToUnixTimeSeconds() })
         );
-        pages.Get("v1/config/cluster-version", _ => Task.FromResult<object?>(TikvVersion.Text));
-        pages.Get("v1/cluster", ClusterAsync);
-        pages.Get("v1/cluster/status", StatusAsync);
-        pages.Get("v1/members", MembersAsync);
-        pages.Get("v1/leader", async page => Describe((await page.MembersAsync()).Leader));
-        pages.Get("v1/health", HealthAsync);
+        endpoints.Get("v1/config/cluster-version", _ => Task.FromResult<object?>(TikvVersion.Text));
+        endpoints.Get("v1/cluster", ClusterAsync);
+        endpoints.Get("v1/cluster/status", StatusAsync);
+        endpoints.Get("v1/members", MembersAsync);
+        endpoints.Get("v1/leader", async call => Describe((await call.MembersAsync()).Leader));
+        endpoints.Get("v1/health", HealthAsync);
     }
 
     private static DateTimeOffset ProcessStart()
@@ -32,18 +32,18 @@ internal static class ClusterPages
         return process.StartTime;
     }
 
-    private static async Task<object?> ClusterAsync(PageRequest page)
+    private static async Task<object?> ClusterAsync(EndpointCall call)
     {
-        var cluster = (await page.AskAsync<GetClusterConfigResponse>(new GetClusterConfigRequest())).Cluster;
+        var cluster = (await call.AskAsync<GetClusterConfigResponse>(new GetClusterConfigRequest())).Cluster;
         return new { cluster.Id, cluster.MaxPeerCount };
     }
 
-    private static async Task<object?> StatusAsync(PageRequest page) =>
-        new { IsInitialized = (await page.AskAsync<IsBootstrappedResponse>(new IsBootstrappedRequest())).Bootstrapped };
+    private static async Task<object?> StatusAsync(EndpointCall call) =>
+        new { IsInitialized = (await call.AskAsync<IsBootstrappedResponse>(new IsBootstrappedRequest())).Bootstrapped };
 
-    private static async Task<object?> MembersAsync(PageRequest page)
+    private static async Task<object?> MembersAsync(EndpointCall call)
     {
-        var members = await page.MembersAsync();
+        var members = await call.MembersAsync();
         return new
         {
             Header = new { members.Header.ClusterId },
@@ -67,11 +67,11 @@ internal static class ClusterPages
     /// Reports as healthy PD's own node, and the members that answer the leader of the meta group. A member that the
     /// group refuses doesn't answer.
     /// </summary>
-    private static async Task<object?> HealthAsync(PageRequest page)
+    private static async Task<object?> HealthAsync(EndpointCall call)
     {
-        var members = await page.MembersAsync();
+        var members = await call.MembersAsync();
         var list = new MetaMembersRequest { List = new MetaMembersRequest.Types.List() };
-        var group = await NodeActors.AskAsync<MetaMembersResponse>(page.Actors.Local("members"), list, page.Time);
+        var group = await NodeActors.AskAsync<MetaMembersResponse>(call.Actors.Local("members"), list, call.Time);
         var healthy = group.Members.Where(m => m.Answers).Select(m => m.Id).Append(members.Leader.MemberId).ToHashSet();
         return members.Members.Select(m => new
         {

@@ -1,10 +1,10 @@
 using Grpc.Core;
 using TiKvActors.Hosting.Grpc.Services;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
-/// <summary>Creates the exceptions with which a page refuses a request.</summary>
-internal static class PageErrors
+/// <summary>Creates the exceptions with which an endpoint refuses a request.</summary>
+internal static class EndpointErrors
 {
     /// <summary>Returns the exception for status 400.</summary>
     public static RpcException Invalid(string why) => RpcErrors.Of(StatusCode.InvalidArgument, why);

@@ -6,19 +6,20 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Routing;
 using TiKvActors.Hosting.Grpc.Services;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
 /// <summary>
-/// Answers a request for one page, or throws an <see cref="RpcException"/> such as those of <see cref="PageErrors"/>.
+/// Answers a request for one endpoint, or throws an <see cref="RpcException"/> such as those of
+/// <see cref="EndpointErrors"/>.
 /// </summary>
 /// <returns>The value that is sent as JSON.</returns>
-internal delegate Task<object?> Page(PageRequest request);
+internal delegate Task<object?> EndpointHandler(EndpointCall request);
 
 /// <summary>
 /// Serves <c>/pd/api</c> on PD's port, in the format that PD's tools read. Fields that this cluster doesn't know are
-/// left out. A parameter that the page has not read is refused: see <see cref="PageRequest"/>.
+/// left out. A parameter that the endpoint has not read is refused: see <see cref="EndpointCall"/>.
 /// </summary>
-internal sealed class PdPages
+internal sealed class PdEndpoints
 {
     /// <summary>The answer to a change.</summary>
     public const string Done = "done";
@@ -33,7 +34,7 @@ internal sealed class PdPages
     private readonly IEndpointRouteBuilder _routes;
     private readonly NodeActors _actors;
 
-    private PdPages(IEndpointRouteBuilder routes, NodeActors actors)
+    private PdEndpoints(IEndpointRouteBuilder routes, NodeActors actors)
     {
         _routes = routes;
         _actors = actors;
@@ -41,17 +42,17 @@ internal sealed class PdPages
 
     public static void Map(IEndpointRouteBuilder routes, NodeActors actors)
     {
-        var pages = new PdPages(routes, actors);
-        ClusterPages.Map(pages);
-        SettingPages.Map(pages);
-        RulePages.Map(pages);
-        TidbRulePages.Map(pages);
-        StorePages.Map(pages);
-        RegionPages.Map(pages);
-        OperatorPages.Map(pages);
-        SchedulerPages.Map(pages);
-        SafePointPages.Map(pages);
-        KeyspacePages.Map(pages);
+        var endpoints = new PdEndpoints(routes, actors);
+        ClusterEndpoints.Map(endpoints);
+        SettingEndpoints.Map(endpoints);
+        RuleEndpoints.Map(endpoints);
+        TidbRuleEndpoints.Map(endpoints);
+        StoreEndpoints.Map(endpoints);
+        RegionEndpoints.Map(endpoints);
+        OperatorEndpoints.Map(endpoints);
+        SchedulerEndpoints.Map(endpoints);
+        SafePointEndpoints.Map(endpoints);
+        KeyspaceEndpoints.Map(endpoints);
         routes.Map(
             "/pd/{**rest}",
             (RequestDelegate)(
@@ -59,39 +60,39 @@ internal sealed class PdPages
                     WriteAsync(
                         http,
                         StatusCodes.Status404NotFound,
-                        $"{http.Request.Method} {http.Request.Path} is not supported: docs/coding/clients.md lists the pages"
+                        $"{http.Request.Method} {http.Request.Path} is not supported: docs/coding/clients.md lists the endpoints"
                     )
             )
         );
     }
 
     /// <param name="path">The route below <c>/pd/api/</c>.</param>
-    public void Get(string path, Page page) => Add(HttpMethods.Get, path, page);
+    public void Get(string path, EndpointHandler handler) => Add(HttpMethods.Get, path, handler);
 
     /// <inheritdoc cref="Get"/>
-    public void Post(string path, Page page) => Add(HttpMethods.Post, path, page);
+    public void Post(string path, EndpointHandler handler) => Add(HttpMethods.Post, path, handler);
 
     /// <inheritdoc cref="Get"/>
-    public void Put(string path, Page page) => Add(HttpMethods.Put, path, page);
+    public void Put(string path, EndpointHandler handler) => Add(HttpMethods.Put, path, handler);
 
     /// <inheritdoc cref="Get"/>
-    public void Patch(string path, Page page) => Add(HttpMethods.Patch, path, page);
+    public void Patch(string path, EndpointHandler handler) => Add(HttpMethods.Patch, path, handler);
 
     /// <inheritdoc cref="Get"/>
-    public void Delete(string path, Page page) => Add(HttpMethods.Delete, path, page);
+    public void Delete(string path, EndpointHandler handler) => Add(HttpMethods.Delete, path, handler);
 
-    private void Add(string method, string path, Page page) =>
-        _routes.MapMethods($"/pd/api/{path}", [method], (RequestDelegate)(http => AnswerAsync(http, page)));
+    private void Add(string method, string path, EndpointHandler handler) =>
+        _routes.MapMethods($"/pd/api/{path}", [method], (RequestDelegate)(http => AnswerAsync(http, handler)));
 
-    private async Task AnswerAsync(HttpContext http, Page page)
+    private async Task AnswerAsync(HttpContext http, EndpointHandler handler)
     {
         try
         {
             // Any web page can make a browser send such a request to a port on its machine.
             if (!HttpMethods.IsGet(http.Request.Method) && http.Request.Headers.Origin.Count > 0)
-                throw RpcErrors.Of(StatusCode.PermissionDenied, "web pages may not change the cluster");
-            var request = await PageRequest.ReadAsync(http, _actors);
-            var answer = await page(request);
+                throw RpcErrors.Of(StatusCode.PermissionDenied, "web endpoints may not change the cluster");
+            var request = await EndpointCall.ReadAsync(http, _actors);
+            var answer = await handler(request);
             request.RefuseUnread();
             await WriteAsync(http, StatusCodes.Status200OK, answer);
         }

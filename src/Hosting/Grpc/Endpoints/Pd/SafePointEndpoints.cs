@@ -4,37 +4,37 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
-/// <summary>The pages about safe points, barriers, and the stores' safe timestamps.</summary>
-internal static class SafePointPages
+/// <summary>The endpoints about safe points, barriers, and the stores' safe timestamps.</summary>
+internal static class SafePointEndpoints
 {
     /// <summary>How long to wait for one store's part of an answer: clients ask every two seconds.</summary>
     private static readonly TimeSpan _storeTimeout = TimeSpan.FromSeconds(1);
 
-    public static void Map(PdPages pages)
+    public static void Map(PdEndpoints endpoints)
     {
-        pages.Get("v1/gc/safepoint", SafePointsAsync);
-        pages.Delete("v1/gc/safepoint/{name}", page =>
-            page.ConfirmAsync<DeleteGCBarrierResponse>(new DeleteGCBarrierRequest { BarrierId = page.Route("name") })
+        endpoints.Get("v1/gc/safepoint", SafePointsAsync);
+        endpoints.Delete("v1/gc/safepoint/{name}", call =>
+            call.ConfirmAsync<DeleteGCBarrierResponse>(new DeleteGCBarrierRequest { BarrierId = call.Route("name") })
         );
-        pages.Get("v1/min-resolved-ts", page =>
+        endpoints.Get("v1/min-resolved-ts", call =>
         {
-            var scope = page.Query("scope");
+            var scope = call.Query("scope");
             var ids = (scope is null or "cluster" ? [] : scope.Split(',')).Select(id =>
-                PageRequest.ParseNumber("a store in scope", id)
+                EndpointCall.ParseNumber("a store in scope", id)
             );
-            return MinResolvedTsAsync(page, [.. ids], tellsStores: scope is not null);
+            return MinResolvedTsAsync(call, [.. ids], tellsStores: scope is not null);
         });
-        pages.Get("v1/min-resolved-ts/{id}", page => MinResolvedTsAsync(page, [page.Id], tellsStores: false));
+        endpoints.Get("v1/min-resolved-ts/{id}", call => MinResolvedTsAsync(call, [call.Id], tellsStores: false));
     }
 
     /// <summary>
     /// Returns the barriers as service safe points, and the transactions' safe point as that of gc_worker.
     /// </summary>
-    private static async Task<object?> SafePointsAsync(PageRequest page)
+    private static async Task<object?> SafePointsAsync(EndpointCall call)
     {
-        var response = await page.AskAsync<GetGCStateResponse>(new GetGCStateRequest());
+        var response = await call.AskAsync<GetGCStateResponse>(new GetGCStateRequest());
         var state = response.GcState;
         var now = (long)response.NowMillis / 1000;
         var worker = new GCBarrierInfo
@@ -63,11 +63,11 @@ internal static class SafePointPages
     /// doesn't answer; clients then ask that store themselves.
     /// </summary>
     /// <param name="ids">The ids of the stores; empty for all stores.</param>
-    private static async Task<object?> MinResolvedTsAsync(PageRequest page, HashSet<ulong> ids, bool tellsStores)
+    private static async Task<object?> MinResolvedTsAsync(EndpointCall call, HashSet<ulong> ids, bool tellsStores)
     {
-        var all = await page.AskAsync<GetAllStoresResponse>(new GetAllStoresRequest { ExcludeTombstoneStores = true });
+        var all = await call.AskAsync<GetAllStoresResponse>(new GetAllStoresRequest { ExcludeTombstoneStores = true });
         var stores = all.Stores.Where(s => ids.Count == 0 || ids.Contains(s.Id)).ToList();
-        var found = await Task.WhenAll(stores.Select(s => SafeTsAsync(page, s)));
+        var found = await Task.WhenAll(stores.Select(s => SafeTsAsync(call, s)));
         var known = found.Where(ts => ts > 0).ToList();
         return new
         {
@@ -77,14 +77,14 @@ internal static class SafePointPages
         };
     }
 
-    private static async Task<ulong> SafeTsAsync(PageRequest page, Store store)
+    private static async Task<ulong> SafeTsAsync(EndpointCall call, Store store)
     {
         try
         {
             var response = await NodeActors.AskAsync<StoreSafeTSResponse>(
-                page.Actors.At(store.Address, "kv"),
+                call.Actors.At(store.Address, "kv"),
                 new StoreSafeTSRequest(),
-                page.Time.AtMost(_storeTimeout)
+                call.Time.AtMost(_storeTimeout)
             );
             return response.SafeTs;
         }

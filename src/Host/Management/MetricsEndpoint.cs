@@ -6,7 +6,7 @@ using OpenTelemetry.Metrics;
 namespace TiKvActors.Host.Management;
 
 /// <summary>Serves all metrics of this process in Prometheus' text format. Thread-safe.</summary>
-internal static class MetricsPage
+internal static class MetricsEndpoint
 {
     /// <summary>
     /// One provider for the whole process: its nodes share the meters, and each measurement names its node.
@@ -24,7 +24,7 @@ internal static class MetricsPage
             .Build()
     );
 
-    /// <summary>Adds <c>/metrics</c> to a port's pages.</summary>
+    /// <summary>Adds <c>/metrics</c> to a port's endpoints.</summary>
     public static void Map(IEndpointRouteBuilder routes) =>
         routes.MapPrometheusScrapingEndpoint(
             "/metrics",

@@ -1,12 +1,12 @@
 using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Protocol;
-using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
+using static TiKvActors.Hosting.Grpc.Endpoints.Pd.EndpointErrors;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
-/// <summary>The pages that show and change the settings of PD and of its stores.</summary>
-internal static class SettingPages
+/// <summary>The endpoints that show and change the settings of PD and of its stores.</summary>
+internal static class SettingEndpoints
 {
     /// <summary>The only kind of store limit here: the removal of replicas is not limited.</summary>
     private const string AddPeer = "add-peer";
@@ -22,46 +22,46 @@ internal static class SettingPages
         ("B", 1.0 / (1 << 20)),
     ];
 
-    public static void Map(PdPages pages)
+    public static void Map(PdEndpoints endpoints)
     {
-        pages.Get("v1/config", async page =>
+        endpoints.Get("v1/config", async call =>
         {
-            var settings = await ReadAsync(page, 0);
+            var settings = await ReadAsync(call, 0);
             return new
             {
                 Schedule = Section(settings, isReplication: false),
                 Replication = Section(settings, isReplication: true),
             };
         });
-        pages.Get("v1/config/schedule", async page => Section(await ReadAsync(page, 0), isReplication: false));
-        pages.Get("v1/config/replicate", async page => Section(await ReadAsync(page, 0), isReplication: true));
+        endpoints.Get("v1/config/schedule", async call => Section(await ReadAsync(call, 0), isReplication: false));
+        endpoints.Get("v1/config/replicate", async call => Section(await ReadAsync(call, 0), isReplication: true));
         foreach (var path in new[] { "v1/config", "v1/config/schedule", "v1/config/replicate" })
-            pages.Post(path, page => SetAsync(page, 0, page.Body.Fields().SelectMany(FromPd)));
+            endpoints.Post(path, call => SetAsync(call, 0, call.Body.Fields().SelectMany(FromPd)));
 
-        pages.Post("v1/store/{id}/weight", page =>
+        endpoints.Post("v1/store/{id}/weight", call =>
             SetStoreAsync(
-                page,
-                [("leader-weight", page.Body["leader"].Amount()), ("region-weight", page.Body["region"].Amount())]
+                call,
+                [("leader-weight", call.Body["leader"].Amount()), ("region-weight", call.Body["region"].Amount())]
             )
         );
-        pages.Post("v1/store/{id}/label", page =>
-            page.QueryFlag("force")
+        endpoints.Post("v1/store/{id}/label", call =>
+            call.QueryFlag("force")
                 ? throw Invalid("labels can't be replaced all at once: set or delete them one by one")
-                : SetStoreAsync(page, page.Body.Fields().Select(label => ($"label.{label.Name}", label.Setting())))
+                : SetStoreAsync(call, call.Body.Fields().Select(label => ($"label.{label.Name}", label.Setting())))
         );
-        pages.Delete("v1/store/{id}/label", page =>
-            page.Body.Kind == JsonValueKind.String
-                ? SetStoreAsync(page, [($"label.{page.Body.Text()}", "")])
+        endpoints.Delete("v1/store/{id}/label", call =>
+            call.Body.Kind == JsonValueKind.String
+                ? SetStoreAsync(call, [($"label.{call.Body.Text()}", "")])
                 : throw Invalid("the body must be the key of the label, as a JSON string")
         );
-        pages.Post("v1/store/{id}/limit", page => SetStoreAsync(page, [("limit", Rate(page.Body))]));
-        pages.Get("v1/stores/limit", LimitsAsync);
-        pages.Post("v1/stores/limit", SetLimitsAsync);
+        endpoints.Post("v1/store/{id}/limit", call => SetStoreAsync(call, [("limit", Rate(call.Body))]));
+        endpoints.Get("v1/stores/limit", LimitsAsync);
+        endpoints.Post("v1/stores/limit", SetLimitsAsync);
     }
 
     /// <param name="storeId">0: the settings of PD.</param>
-    public static async Task<Dictionary<string, string>> ReadAsync(PageRequest page, ulong storeId) =>
-        (await page.AskAsync<GetSettingsResponse>(new GetSettingsRequest { StoreId = storeId })).Settings.ToDictionary(
+    public static async Task<Dictionary<string, string>> ReadAsync(EndpointCall call, ulong storeId) =>
+        (await call.AskAsync<GetSettingsResponse>(new GetSettingsRequest { StoreId = storeId })).Settings.ToDictionary(
             s => s.Name,
             s => s.Value
         );
@@ -117,36 +117,36 @@ internal static class SettingPages
 
     private static Dictionary<string, double> Limit(string rate) => new() { [AddPeer] = ParseDouble(rate) };
 
-    private static async Task<object?> LimitsAsync(PageRequest page)
+    private static async Task<object?> LimitsAsync(EndpointCall call)
     {
-        CheckLimitType(page.Query("type") ?? "");
-        var common = (await ReadAsync(page, 0))["store-limit"];
+        CheckLimitType(call.Query("type") ?? "");
+        var common = (await ReadAsync(call, 0))["store-limit"];
         var limits = new SortedDictionary<ulong, object>();
-        foreach (var id in (await StorePages.ListAsync(page)).Select(s => s.Store.Id))
-            limits[id] = Limit((await ReadAsync(page, id))["limit"] is { Length: > 0 } own ? own : common);
+        foreach (var id in (await StoreEndpoints.ListAsync(call)).Select(s => s.Store.Id))
+            limits[id] = Limit((await ReadAsync(call, id))["limit"] is { Length: > 0 } own ? own : common);
         return limits;
     }
 
     /// <summary>
     /// Sets the limit of the stores with the labels in the body; without labels, of all present and future stores.
     /// </summary>
-    private static async Task<object?> SetLimitsAsync(PageRequest page)
+    private static async Task<object?> SetLimitsAsync(EndpointCall call)
     {
-        var rate = Rate(page.Body);
-        var labels = page.Body["labels"] is { IsMissing: false } given ? given.Fields() : [];
-        var stores = (await StorePages.ListAsync(page))
+        var rate = Rate(call.Body);
+        var labels = call.Body["labels"] is { IsMissing: false } given ? given.Fields() : [];
+        var stores = (await StoreEndpoints.ListAsync(call))
             .Select(s => s.Store)
             .Where(store =>
                 labels.All(wanted => store.Labels.Any(l => l.Key == wanted.Name && l.Value == wanted.Setting()))
             )
             .ToList();
         if (labels.Count == 0)
-            await SetAsync(page, 0, [("store-limit", rate)]);
+            await SetAsync(call, 0, [("store-limit", rate)]);
         else if (stores.Count == 0)
             throw NotFound("no store has these labels");
         foreach (var store in stores)
-            await SetAsync(page, store.Id, [("limit", labels.Count == 0 ? "" : rate)]);
-        return PdPages.Done;
+            await SetAsync(call, store.Id, [("limit", labels.Count == 0 ? "" : rate)]);
+        return PdEndpoints.Done;
     }
 
     private static string Rate(JsonInput body)
@@ -162,13 +162,13 @@ internal static class SettingPages
     }
 
     /// <summary>Changes settings of the store whose id is in the path.</summary>
-    private static Task<object?> SetStoreAsync(PageRequest page, IEnumerable<(string Name, string Value)> settings) =>
-        page.Id == 0 ? throw NotFound("there is no store 0") : SetAsync(page, page.Id, settings);
+    private static Task<object?> SetStoreAsync(EndpointCall call, IEnumerable<(string Name, string Value)> settings) =>
+        call.Id == 0 ? throw NotFound("there is no store 0") : SetAsync(call, call.Id, settings);
 
     /// <summary>Changes the settings in their order, up to the first that PD refuses.</summary>
     /// <param name="storeId">0: the settings of PD.</param>
     private static async Task<object?> SetAsync(
-        PageRequest page,
+        EndpointCall call,
         ulong storeId,
         IEnumerable<(string Name, string Value)> settings
     )
@@ -183,7 +183,7 @@ internal static class SettingPages
             })
             .ToList();
         foreach (var request in requests)
-            await page.ChangeAsync<ChangeSettingResponse>(request);
-        return PdPages.Done;
+            await call.ChangeAsync<ChangeSettingResponse>(request);
+        return PdEndpoints.Done;
     }
 }

@@ -1,6 +1,6 @@
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
 /// <summary>Reads and writes placement rules and their groups in PD's format.</summary>
 internal static class RuleJson
@@ -75,11 +75,11 @@ internal static class RuleJson
             Id = body["id"].Text(),
             Index = body["index"].Integer(),
             Override = body["override"].Flag(),
-            StartKey = PageKeys.FromHex(body["start_key"].Text()),
-            EndKey = PageKeys.FromHex(body["end_key"].Text()),
+            StartKey = EndpointKeys.FromHex(body["start_key"].Text()),
+            EndKey = EndpointKeys.FromHex(body["end_key"].Text()),
             RoleName = PlacementRule.RoleNames.Contains(role)
                 ? role
-                : throw PageErrors.Invalid($"role must be one of {string.Join(", ", PlacementRule.RoleNames)}"),
+                : throw EndpointErrors.Invalid($"role must be one of {string.Join(", ", PlacementRule.RoleNames)}"),
             Count = (uint)Math.Min(body["count"].Number(), int.MaxValue),
             Constraints = { body["label_constraints"].Items().Select(ParseConstraint) },
             LocationLabels = { body["location_labels"].Items().Select(label => label.Text()) },
@@ -90,11 +90,11 @@ internal static class RuleJson
     private static string GroupId(JsonInput field, string known) =>
         (field.Text(), known) switch
         {
-            ("", "") => throw PageErrors.Invalid($"{field.Name} is missing"),
+            ("", "") => throw EndpointErrors.Invalid($"{field.Name} is missing"),
             (var own, "") => own,
             (var own, _) => own.Length == 0 || own == known
                 ? known
-                : throw PageErrors.Invalid($"{field.Name} must be {known}, not {own}"),
+                : throw EndpointErrors.Invalid($"{field.Name} must be {known}, not {own}"),
         };
 
     private static LabelConstraint ParseConstraint(JsonInput body) =>
@@ -105,7 +105,7 @@ internal static class RuleJson
                 .Where(o => o.Value == body["op"].Text())
                 .Select(o => (LabelOperator?)o.Key)
                 .FirstOrDefault()
-                ?? throw PageErrors.Invalid($"op must be one of {string.Join(", ", _labelOperators.Values)}"),
+                ?? throw EndpointErrors.Invalid($"op must be one of {string.Join(", ", _labelOperators.Values)}"),
             Values = { body["values"].Items().Select(value => value.Setting()) },
         };
 }

@@ -25,4 +25,4 @@ internal enum Level
 
 /// <summary>What a call needs of its caller.</summary>
 /// <param name="Keyspace">The id of the keyspace, for <see cref="Level.Read"/> and <see cref="Level.Write"/>.</param>
-internal readonly record struct Need(Level Level, uint Keyspace = 0);
+internal readonly record struct Permission(Level Level, uint Keyspace = 0);

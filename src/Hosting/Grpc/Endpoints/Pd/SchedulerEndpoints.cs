@@ -1,51 +1,51 @@
 using TiKvActors.Protocol;
-using static TiKvActors.Hosting.Grpc.Pages.Pd.PageErrors;
+using static TiKvActors.Hosting.Grpc.Endpoints.Pd.EndpointErrors;
 
-namespace TiKvActors.Hosting.Grpc.Pages.Pd;
+namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 
-/// <summary>The pages that show and change schedulers.</summary>
-internal static class SchedulerPages
+/// <summary>The endpoints that show and change schedulers.</summary>
+internal static class SchedulerEndpoints
 {
     /// <summary>The end of a scheduler's name in PD's tools; PD itself names it without.</summary>
     private const string Suffix = "-scheduler";
 
-    public static void Map(PdPages pages)
+    public static void Map(PdEndpoints endpoints)
     {
-        pages.Get("v1/schedulers", NamesAsync);
-        pages.Get("v1/schedulers/diagnostic/{name}", DiagnoseAsync);
-        pages.Post("v1/schedulers", page => AddAsync(page, page.Body["name"].Text()));
-        pages.Post("v1/schedulers/{name}", page =>
+        endpoints.Get("v1/schedulers", NamesAsync);
+        endpoints.Get("v1/schedulers/diagnostic/{name}", DiagnoseAsync);
+        endpoints.Post("v1/schedulers", call => AddAsync(call, call.Body["name"].Text()));
+        endpoints.Post("v1/schedulers/{name}", call =>
         {
-            var seconds = Math.Min(page.Body["delay"].Number(), uint.MaxValue);
+            var seconds = Math.Min(call.Body["delay"].Number(), uint.MaxValue);
             return ChangeAsync(
-                page,
-                page.Route("name"),
+                call,
+                call.Route("name"),
                 seconds == 0 ? SchedulerChange.Resume : SchedulerChange.Pause,
                 seconds * 1000
             );
         });
-        pages.Delete("v1/schedulers/{name}", page => ChangeAsync(page, page.Route("name"), SchedulerChange.Remove));
+        endpoints.Delete("v1/schedulers/{name}", call => ChangeAsync(call, call.Route("name"), SchedulerChange.Remove));
 
         // pd-ctl takes evict-leader and grant-leader for one scheduler each, with a list of stores that these paths
         // show and change.
-        pages.Get("v1/scheduler-config/{name}/list", SettingsAsync);
-        pages.Post("v1/scheduler-config/{name}/config", AddStoreAsync);
-        pages.Delete("v1/scheduler-config/{name}/delete/{id}", page =>
-            ChangeAsync(page, $"{page.Route("name")}-{page.Id}", SchedulerChange.Remove)
+        endpoints.Get("v1/scheduler-config/{name}/list", SettingsAsync);
+        endpoints.Post("v1/scheduler-config/{name}/config", AddStoreAsync);
+        endpoints.Delete("v1/scheduler-config/{name}/delete/{id}", call =>
+            ChangeAsync(call, $"{call.Route("name")}-{call.Id}", SchedulerChange.Remove)
         );
     }
 
-    private static async Task<object?> NamesAsync(PageRequest page)
+    private static async Task<object?> NamesAsync(EndpointCall call)
     {
-        var status = page.Query("status");
+        var status = call.Query("status");
         return status is null or "paused"
-            ? (await ListAsync(page)).Where(s => status is null || s.PausedMillis > 0).Select(FullName)
+            ? (await ListAsync(call)).Where(s => status is null || s.PausedMillis > 0).Select(FullName)
             : throw Invalid("the only status of a scheduler is paused");
     }
 
-    private static async Task<object?> DiagnoseAsync(PageRequest page)
+    private static async Task<object?> DiagnoseAsync(EndpointCall call)
     {
-        var scheduler = (await FindAsync(page, page.Route("name")))[0];
+        var scheduler = (await FindAsync(call, call.Route("name")))[0];
         return new
         {
             Name = FullName(scheduler),
@@ -60,9 +60,9 @@ internal static class SchedulerPages
         };
     }
 
-    private static async Task<object?> SettingsAsync(PageRequest page)
+    private static async Task<object?> SettingsAsync(EndpointCall call)
     {
-        var stores = (await FindAsync(page, page.Route("name")))
+        var stores = (await FindAsync(call, call.Route("name")))
             .Select(s => s.Scheduler.StoreId)
             .Where(id => id != 0)
             .ToList();
@@ -76,27 +76,27 @@ internal static class SchedulerPages
         return settings;
     }
 
-    private static Task<object?> AddStoreAsync(PageRequest page)
+    private static Task<object?> AddStoreAsync(EndpointCall call)
     {
-        if (page.Body["store_id"].IsMissing)
+        if (call.Body["store_id"].IsMissing)
             throw Invalid("the only setting of a scheduler is store_id");
-        if (page.Body["name"].Text() is { Length: > 0 } name && name != page.Route("name"))
+        if (call.Body["name"].Text() is { Length: > 0 } name && name != call.Route("name"))
             throw Invalid("the path and the body name different schedulers");
-        return AddAsync(page, page.Route("name"));
+        return AddAsync(call, call.Route("name"));
     }
 
-    private static async Task<object?> AddAsync(PageRequest page, string name)
+    private static async Task<object?> AddAsync(EndpointCall call, string name)
     {
-        var body = page.Body;
+        var body = call.Body;
         var scheduler = new Scheduler
         {
             Name = ShortName(name),
             StoreId = body["store_id"].IsMissing ? 0 : body["store_id"].Number(),
-            StartKey = PageKeys.Unescape(body["start_key"].Text()),
-            EndKey = PageKeys.Unescape(body["end_key"].Text()),
+            StartKey = EndpointKeys.Unescape(body["start_key"].Text()),
+            EndKey = EndpointKeys.Unescape(body["end_key"].Text()),
         };
-        await PageKeys.CheckEncodingAsync(page, [scheduler.StartKey, scheduler.EndKey]);
-        return await page.ConfirmAsync<ChangeSchedulerResponse>(
+        await EndpointKeys.CheckEncodingAsync(call, [scheduler.StartKey, scheduler.EndKey]);
+        return await call.ConfirmAsync<ChangeSchedulerResponse>(
             new ChangeSchedulerRequest
             {
                 Scheduler = scheduler,
@@ -108,7 +108,7 @@ internal static class SchedulerPages
 
     /// <param name="name">A name for <see cref="FindAsync"/>, or "all" to pause or resume every scheduler.</param>
     private static async Task<object?> ChangeAsync(
-        PageRequest page,
+        EndpointCall call,
         string name,
         SchedulerChange change,
         ulong pauseMillis = 0
@@ -116,11 +116,11 @@ internal static class SchedulerPages
     {
         foreach (
             var status in name == "all" && change != SchedulerChange.Remove
-                ? await ListAsync(page)
-                : await FindAsync(page, name)
+                ? await ListAsync(call)
+                : await FindAsync(call, name)
         )
         {
-            await page.ChangeAsync<ChangeSchedulerResponse>(
+            await call.ChangeAsync<ChangeSchedulerResponse>(
                 new ChangeSchedulerRequest
                 {
                     Scheduler = status.Scheduler,
@@ -130,16 +130,16 @@ internal static class SchedulerPages
             );
         }
 
-        return PdPages.Done;
+        return PdEndpoints.Done;
     }
 
-    private static async Task<List<SchedulerStatus>> ListAsync(PageRequest page) =>
-        [.. (await page.AskAsync<ListSchedulersResponse>(new ListSchedulersRequest())).Schedulers];
+    private static async Task<List<SchedulerStatus>> ListAsync(EndpointCall call) =>
+        [.. (await call.AskAsync<ListSchedulersResponse>(new ListSchedulersRequest())).Schedulers];
 
     /// <param name="name">The full name of one scheduler, or the name of all of one kind.</param>
     /// <returns>At least one scheduler.</returns>
-    private static async Task<List<SchedulerStatus>> FindAsync(PageRequest page, string name) =>
-        (await ListAsync(page)).FindAll(s => FullName(s) == name || s.Scheduler.Name == ShortName(name))
+    private static async Task<List<SchedulerStatus>> FindAsync(EndpointCall call, string name) =>
+        (await ListAsync(call)).FindAll(s => FullName(s) == name || s.Scheduler.Name == ShortName(name))
             is { Count: > 0 } found
             ? found
             : throw NotFound($"scheduler {name} not found");

@@ -5,10 +5,10 @@ using Microsoft.AspNetCore.Routing;
 using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Protocol.Kvrpcpb;
 
-namespace TiKvActors.Hosting.Grpc.Pages;
+namespace TiKvActors.Hosting.Grpc.Endpoints;
 
-/// <summary>Serves the pages of a store's status port.</summary>
-internal static class StatusPages
+/// <summary>Serves the endpoints of a store's status port.</summary>
+internal static class StatusEndpoints
 {
     public static void Map(IEndpointRouteBuilder routes, NodeActors actors)
     {
@@ -18,7 +18,7 @@ internal static class StatusPages
                 ? Results.Text(Settings(actors.System, mode) + "\n", ConfigJson.ContentType)
                 : NotServing()
         );
-        actors.System.Settings.Setup.Get<StatusPagesSetup>().Value?.Map(routes);
+        actors.System.Settings.Setup.Get<StatusEndpointsSetup>().Value?.Map(routes);
     }
 
     /// <summary>Returns the settings in force, with some of them repeated under TiKV's names.</summary>
