@@ -22,7 +22,8 @@ using TiKvActors.Persistence;
 namespace TiKvActors.Akka.Tests;
 
 /// <summary>
-/// Runs the examples of the pages in docs/start. CodeBlockTests in Host.Tests compares the marked text with the pages.
+/// Runs the examples of the pages in docs/start. CodeBlockTests in Repository.Tests compares the marked text with the
+/// pages.
 /// </summary>
 [Collection(nameof(SharedCluster))]
 public sealed class ExampleTests(SharedCluster shared)
@@ -30,7 +31,7 @@ public sealed class ExampleTests(SharedCluster shared)
     [Fact]
     public async Task Actor_recovers_its_events_with_Akka_Hosting_and_with_HOCON_alone()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
         var endpoint = shared.Cluster.ConnectionString;
         // begin
         builder.Services.AddAkka("shop", akka => akka.WithTikvPersistence(endpoint));
@@ -146,7 +147,7 @@ public sealed class ExampleTests(SharedCluster shared)
     [Fact]
     public async Task Lock_fences_a_transaction_and_an_election_runs_its_leader()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
         var endpoint = shared.Cluster.ConnectionString;
         // begin
         builder.Services.AddTikvClient(endpoint).AddTikvLocks();
@@ -227,7 +228,7 @@ public sealed class ExampleTests(SharedCluster shared)
     [Fact]
     public async Task OpenTelemetry_listens_to_the_client()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
         // begin
         builder
             .Services.AddOpenTelemetry()

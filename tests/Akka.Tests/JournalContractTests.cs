@@ -1,7 +1,7 @@
 using Akka.Actor;
+using TiKvActors.ClusterSupport.Persistence;
 using TiKvActors.Persistence.Plugins;
 using TiKvActors.Persistence.Rows;
-using TiKvActors.Tests.Shared.Persistence;
 
 namespace TiKvActors.Akka.Tests;
 

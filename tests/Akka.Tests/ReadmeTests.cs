@@ -4,7 +4,6 @@ using Akka.Persistence.Journal;
 using Akka.Persistence.Query;
 using Microsoft.Extensions.Caching.Distributed;
 using Microsoft.Extensions.DependencyInjection;
-using Microsoft.Extensions.Hosting;
 using TiKvActors.Client;
 using TiKvActors.Client.Caching;
 using TiKvActors.Client.Locks;
@@ -12,14 +11,16 @@ using TiKvActors.Persistence;
 
 namespace TiKvActors.Akka.Tests;
 
-/// <summary>Runs the README's examples. CodeBlockTests in Host.Tests compares the marked text with the page.</summary>
+/// <summary>
+/// Runs the README's examples. CodeBlockTests in Repository.Tests compares the marked text with the page.
+/// </summary>
 [Collection(nameof(SharedCluster))]
 public sealed class ReadmeTests(SharedCluster shared)
 {
     [Fact]
     public async Task Examples_of_persistence_locks_and_the_cache_run()
     {
-        var builder = Host.CreateEmptyApplicationBuilder(null);
+        var builder = Microsoft.Extensions.Hosting.Host.CreateEmptyApplicationBuilder(null);
         var endpoint = shared.Cluster.ConnectionString;
         // begin
         builder.Services.AddTikvClient(endpoint); // or AddTiKvActors, for a node in this process

@@ -2,9 +2,7 @@ using Google.Protobuf;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions.Transactions.Commands;
-using TiKvActors.Simulation.Stores;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Tests.Shared;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Client.Tests;

@@ -3,7 +3,6 @@ using System.Net.Sockets;
 using System.Text;
 using Akka.Configuration;
 using Google.Protobuf;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Conformance;
 

@@ -1,5 +1,4 @@
 using System.Text.Json;
-using TiKvActors.Host.Tests;
 
 namespace TiKvActors.Conformance;
 

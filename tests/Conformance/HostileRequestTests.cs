@@ -1,6 +1,5 @@
 using System.IO.Compression;
 using Google.Protobuf;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Conformance;
 

@@ -1,6 +1,4 @@
-using TiKvActors.Host.Tests;
 using TiKvActors.Hosting.Grpc.Web;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Conformance;
 

@@ -1,5 +1,3 @@
-using TiKvActors.Host.Tests;
-
 namespace TiKvActors.Conformance;
 
 /// <summary>

@@ -3,7 +3,6 @@ using System.Text.Json.Nodes;
 using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
-using TiKvActors.Host.Tests;
 using TiKvActors.Protocol.Etcdserverpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.ResourceManagerpb;

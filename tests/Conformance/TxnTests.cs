@@ -1,5 +1,4 @@
 using Google.Protobuf.Reflection;
-using TiKvActors.Host.Tests;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Tikvpb;
 

@@ -1,5 +1,5 @@
 using TiKvActors.Client;
-using TiKvActors.Host.Tests;
+using TiKvActors.Faults.Clocks;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Faults;

@@ -1,6 +1,5 @@
 using System.Globalization;
 using TiKvActors.Client;
-using TiKvActors.Host.Tests;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;

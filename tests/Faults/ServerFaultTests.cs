@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using TiKvActors.Client;
-using TiKvActors.Host.Tests;
+using TiKvActors.Faults.Clocks;
 using TiKvActors.Protocol;
 using Xunit.Abstractions;
 

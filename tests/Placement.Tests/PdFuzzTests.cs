@@ -8,7 +8,6 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Tests.Shared;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement.Tests;

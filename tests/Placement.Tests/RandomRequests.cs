@@ -6,7 +6,6 @@ using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Tests.Shared;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Placement.Tests;

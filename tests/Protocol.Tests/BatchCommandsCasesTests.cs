@@ -1,7 +1,6 @@
 using Google.Protobuf.Reflection;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Protocol.Tests;
 

@@ -2,7 +2,6 @@ using System.Text.RegularExpressions;
 using Google.Protobuf;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Serialization;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Protocol.Tests;
 

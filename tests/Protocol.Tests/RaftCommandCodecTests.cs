@@ -1,6 +1,5 @@
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.RaftCmdpb;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Protocol.Tests;
 

@@ -1,5 +1,3 @@
-using System.Reflection;
-
 namespace TiKvActors.Raft.Tests;
 
 /// <summary>
@@ -8,15 +6,7 @@ namespace TiKvActors.Raft.Tests;
 /// </summary>
 public class PurityTests
 {
-    private static string Sources =>
-        Path.Combine(
-            typeof(PurityTests)
-                .Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
-                .Single(a => a.Key == "RepositoryRoot")
-                .Value!,
-            "src",
-            "Raft"
-        );
+    private static string Sources => Path.Combine(Checkout.Root, "src", "Raft");
 
     [Theory]
     [InlineData("DateTime")]

@@ -1,5 +1,3 @@
-using TiKvActors.Tests.Shared;
-
 namespace TiKvActors.Raft.Tests;
 
 public class ScenarioTests

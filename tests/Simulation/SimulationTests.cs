@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using System.Reflection;
 using System.Runtime.InteropServices;
 
 namespace TiKvActors.Simulation;
@@ -145,10 +144,7 @@ public class SimulationTests
     [Fact]
     public void Every_mutation_matches_the_sources()
     {
-        var root = typeof(SimulationTests)
-            .Assembly.GetCustomAttributes<AssemblyMetadataAttribute>()
-            .Single(a => a.Key == "RepositoryRoot")
-            .Value!;
+        var root = Checkout.Root;
         var blocks = File.ReadAllText(Path.Combine(root, "tests/Simulation/mutations.txt"))
             .Split("\n\n")
             .Where(b => b.StartsWith("name: "))

@@ -2,8 +2,7 @@ using Google.Protobuf;
 using RocksDbSharp;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
-using TiKvActors.Tests.Shared;
-using static TiKvActors.Storage.Tests.TestStore;
+using static TiKvActors.Support.TestStore;
 
 namespace TiKvActors.Storage.Tests;
 

@@ -1,6 +1,5 @@
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Data;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Storage.Tests;
 

@@ -1,7 +1,5 @@
 using System.Runtime.InteropServices;
-using Akka.Configuration;
 using RocksDbSharp;
-using TiKvActors.Actors.Journal;
 using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 
@@ -11,34 +9,6 @@ public sealed class ResourceTests
 {
     private const long MiB = 1 << 20;
 
-    [Theory]
-    [InlineData(1024, 1)]
-    [InlineData(2048, 1)]
-    [InlineData(2048, 3)]
-    [InlineData(65_536, 1)]
-    [InlineData(65_536, 10)]
-    public void Nodes_of_a_process_together_stay_within_its_container(long containerMiB, int nodes)
-    {
-        // These are the limits that .NET derives from a container's.
-        var process = new ProcessLimits(containerMiB * MiB * 9 / 10, containerMiB * MiB * 3 / 4, Descriptors: 1024);
-        var budget = ResourceBudget.Of(process, 1.0 / nodes);
-        var storage = StorageSettings.From(Config.Empty, budget);
-        var writeBuffers =
-            (ColumnFamilies.Physical.Count() * storage.Data.MaxWriteBuffers * storage.Data.WriteBufferBytes)
-            + (storage.Raft.MaxWriteBuffers * storage.Raft.WriteBufferBytes);
-        Assert.InRange(nodes * (storage.BlockCacheBytes + writeBuffers), 1, (containerMiB * MiB) - process.HeapBytes);
-        var queues =
-            budget.ReceivingBytes
-            + budget.RequestBytes
-            + budget.ResponseBytes
-            + budget.CachedLogBytes
-            + budget.LockBytes
-            + budget.SessionBytes;
-        Assert.InRange(nodes * queues, 1, process.HeapBytes / 2);
-        var tables = nodes * (storage.Data.MaxOpenFiles + storage.Raft.MaxOpenFiles);
-        Assert.InRange(tables, 1, Math.Max(nodes * 40, FileDescriptors.ForTableFiles(process.Descriptors)));
-    }
-
     [Fact]
     public void Heap_limit_shrinks_the_queues_and_leaves_the_block_cache_alone()
     {
@@ -47,30 +17,6 @@ public sealed class ResourceTests
         Assert.Equal((2048 * MiB, 2048 * MiB), (free.BlockCacheBytes, limited.BlockCacheBytes));
         Assert.Equal((96 * MiB, 256 * MiB), (limited.RequestBytes, limited.ResponseBytes));
     }
-
-    [Fact]
-    public void Settings_win_over_the_budget()
-    {
-        var config = ConfigurationFactory.ParseString(
-            "tikv.resources.memory = 1 GiB, tikv.storage.data.max-open-files = -1"
-        );
-        Assert.Equal(
-            (128 * MiB, -1),
-            (StorageSettings.From(config).BlockCacheBytes, StorageSettings.From(config).Data.MaxOpenFiles)
-        );
-    }
-
-    [Theory]
-    [InlineData("tikv.resources.share = 0")]
-    [InlineData("tikv.resources.share = 1.5")]
-    [InlineData("tikv.resources.memory = 1 MiB")]
-    public void Invalid_budget_is_refused_by_name(string setting) =>
-        Assert.Contains(
-            setting,
-            Assert
-                .Throws<ArgumentException>(() => ResourceBudget.From(ConfigurationFactory.ParseString(setting)))
-                .Message
-        );
 
     [Fact]
     public void Disposed_account_has_released_everything_and_takes_no_more()

@@ -1,18 +1,14 @@
 using System.Diagnostics;
-using TiKvActors.Actors.Journal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Engines;
-using TiKvActors.Storage.Resources;
 using TiKvActors.Storage.Stores;
 
 namespace TiKvActors.Storage.Tests;
 
 public sealed class StoreEnginesTests : IDisposable
 {
-    private static readonly ResourceBudget _ample = new(MemoryBytes: 8L << 30, HeapBytes: 4L << 30, TableFiles: 8192);
-
     private readonly TestStore _store = new(open: false);
 
     public void Dispose() => _store.Dispose();
@@ -326,34 +322,6 @@ public sealed class StoreEnginesTests : IDisposable
         // If every opening leaked one, there would be 150 more. The limits leave room for other tests in this process.
         Assert.InRange(OpenFiles(), 0, files + 100);
         Assert.InRange(Threads(), 0, threads + 100);
-    }
-
-    [Fact]
-    public void Settings_of_reference_conf_are_the_defaults_of_the_code() =>
-        Assert.Equal(
-            StorageSettings.Default with
-            {
-                BlockCacheBytes = 1 << 30,
-            },
-            StorageSettings.From(StorageHocon.Reference(), _ample)
-        );
-
-    [Fact]
-    public void Settings_out_of_range_are_refused_by_name()
-    {
-        var config = Akka.Configuration.ConfigurationFactory.ParseString("tikv.storage.data.write-buffer-size = 1");
-        Assert.Contains(
-            "write-buffer-size = 1",
-            Assert.Throws<ArgumentException>(() => StorageSettings.From(config)).Message
-        );
-        config = Akka.Configuration.ConfigurationFactory.ParseString("tikv.storage.journal.replay-chunk-events = 0");
-        Assert.Contains(
-            "replay-chunk-events = 0",
-            Assert.Throws<ArgumentException>(() => StorageSettings.From(config)).Message
-        );
-        config = Akka.Configuration.ConfigurationFactory.ParseString("tikv.storage.data.write-buffer-size = 4 MiB");
-        Assert.Equal(4 << 20, StorageSettings.From(config).Data.WriteBufferBytes);
-        Assert.Equal(StorageSettings.Default.Raft, StorageSettings.From(config, _ample).Raft);
     }
 
     private static StoreIdent Ident() =>

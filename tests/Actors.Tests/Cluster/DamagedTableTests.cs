@@ -5,7 +5,6 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Raw;
-using TiKvActors.Tests.Shared;
 using KeyRange = TiKvActors.Protocol.Kvrpcpb.KeyRange;
 
 namespace TiKvActors.Actors.Tests.Cluster;

@@ -11,7 +11,7 @@ namespace TiKvActors.Actors.Tests.Cluster;
 
 /// <summary>
 /// Starts a node on a directory that a released version left behind after a crash. <c>GoldenDirectory</c> in
-/// tests/Storage.Tests describes the contents. The tests there also read the directory record by record.
+/// tests/Actors.Tests describes the contents. The tests there also read the directory record by record.
 /// </summary>
 public sealed class GoldenNodeTests
 {

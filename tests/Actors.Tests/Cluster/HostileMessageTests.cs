@@ -1,7 +1,6 @@
 using System.Runtime.Serialization;
 using Akka.Actor;
 using Akka.Util;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 

@@ -10,7 +10,6 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Serialization;
 using TiKvActors.Protocol.Tikvpb;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 

@@ -4,7 +4,6 @@ using TiKvActors.Client;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 

@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
-using TiKvActors.Tests.Shared;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Actors.Tests.Cluster;

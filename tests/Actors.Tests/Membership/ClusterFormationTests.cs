@@ -11,7 +11,6 @@ using TiKvActors.Protocol;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
-using TiKvActors.Tests.Shared;
 using AkkaCluster = Akka.Cluster.Cluster;
 using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 

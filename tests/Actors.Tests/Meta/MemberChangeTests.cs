@@ -9,7 +9,6 @@ using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
-using TiKvActors.Tests.Shared;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
 using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
 using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;

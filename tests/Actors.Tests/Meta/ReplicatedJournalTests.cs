@@ -2,10 +2,10 @@ using Akka.Actor;
 using Akka.Persistence;
 using Google.Protobuf;
 using TiKvActors.Actors.Meta;
+using TiKvActors.ClusterSupport.Persistence;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
-using TiKvActors.Tests.Shared.Persistence;
 using Entry = TiKvActors.Protocol.Eraftpb.Entry;
 
 namespace TiKvActors.Actors.Tests.Meta;

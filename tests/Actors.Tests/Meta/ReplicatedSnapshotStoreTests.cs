@@ -1,8 +1,8 @@
 using Akka.Actor;
 using Akka.Persistence;
+using TiKvActors.ClusterSupport.Persistence;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
-using TiKvActors.Tests.Shared.Persistence;
 
 namespace TiKvActors.Actors.Tests.Meta;
 

@@ -1,7 +1,6 @@
 using System.Runtime.CompilerServices;
 using Akka.Actor;
 using TiKvActors.Actors.Nodes;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Actors.Tests.Nodes;
 

@@ -7,7 +7,6 @@ using TiKvActors.Actors.Serialization;
 using TiKvActors.Protocol.Commands;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.Serialization;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Actors.Tests.Serialization;
 

@@ -6,7 +6,6 @@ using Google.Protobuf;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Serialization;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Actors.Tests.Serialization;
 

@@ -1,7 +1,5 @@
-using TiKvActors.Host.Tests;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Etcdserverpb;
-using TiKvActors.Tests.Shared;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Conformance.Etcd;

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Text.RegularExpressions;
 using Google.Protobuf;
 using Grpc.Net.Client;
-using TiKvActors.Host.Tests;
 using TiKvActors.Protocol.Etcdserverpb;
 using TiKvActors.Protocol.Pdpb;
 

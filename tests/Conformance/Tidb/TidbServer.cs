@@ -1,5 +1,4 @@
 using MySqlConnector;
-using TiKvActors.Host.Tests;
 
 namespace TiKvActors.Conformance.Tidb;
 

@@ -3,8 +3,6 @@ using MySqlConnector;
 using TiKvActors.Regions.Coprocessor;
 using TiKvActors.Regions.Coprocessor.Expressions;
 using TiKvActors.Regions.Coprocessor.Jobs;
-using TiKvActors.Regions.Tests.Coprocessor;
-using TiKvActors.Tests.Shared;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Conformance.Tidb;

@@ -7,7 +7,6 @@ using Grpc.Net.Client;
 using TiKvActors.Protocol.Coprocessorpb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;
-using TiKvActors.Regions.Tests.Coprocessor;
 
 namespace TiKvActors.Conformance.Tidb;
 

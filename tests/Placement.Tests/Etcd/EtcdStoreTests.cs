@@ -1,7 +1,6 @@
 using TiKvActors.Placement.Etcd;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Etcdserverpb;
-using TiKvActors.Tests.Shared;
 using static TiKvActors.Placement.Tests.Etcd.Requests;
 
 namespace TiKvActors.Placement.Tests.Etcd;

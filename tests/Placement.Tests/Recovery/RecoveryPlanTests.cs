@@ -3,7 +3,6 @@ using System.Text.RegularExpressions;
 using Google.Protobuf;
 using TiKvActors.Placement.Recovery;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Placement.Tests.Recovery;
 

@@ -2,7 +2,6 @@ using Google.Protobuf;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Placement.Tests.Scheduling;
 

@@ -4,7 +4,6 @@ using TiKvActors.Regions.Coprocessor.Expressions;
 using TiKvActors.Regions.Coprocessor.Jobs;
 using TiKvActors.Regions.Coprocessor.Tipb;
 using TiKvActors.Regions.Coprocessor.Types;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Regions.Tests.Coprocessor;
 

@@ -3,7 +3,6 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Regions.Meta;
-using TiKvActors.Tests.Shared;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Tests.Meta;

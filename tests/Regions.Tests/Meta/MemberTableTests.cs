@@ -3,7 +3,6 @@ using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
-using TiKvActors.Tests.Shared;
 using Region = TiKvActors.Protocol.Metapb.Region;
 using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 

@@ -13,7 +13,6 @@ using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Stores;
-using TiKvActors.Tests.Shared;
 using MetaMember = TiKvActors.Protocol.Metapb.Peer;
 using Region = TiKvActors.Protocol.Metapb.Region;
 

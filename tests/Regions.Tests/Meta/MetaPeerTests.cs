@@ -4,7 +4,6 @@ using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Regions.Tests.Peers;
 using TiKvActors.Storage;
-using TiKvActors.Tests.Shared;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
 
 namespace TiKvActors.Regions.Tests.Meta;

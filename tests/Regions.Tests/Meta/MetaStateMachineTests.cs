@@ -6,7 +6,6 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Storage;
-using TiKvActors.Tests.Shared;
 using Command = TiKvActors.Protocol.MetaCommand.Types;
 using Query = TiKvActors.Protocol.MetaQuery.Types;
 

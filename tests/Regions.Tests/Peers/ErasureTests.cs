@@ -1,7 +1,6 @@
 using TiKvActors.Protocol.Errorpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.RaftCmdpb;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Regions.Tests.Peers;
 

@@ -1,5 +1,5 @@
 using TiKvActors.Protocol.Errors;
-using static TiKvActors.Tests.Shared.Requests;
+using static TiKvActors.Support.Requests;
 
 namespace TiKvActors.Regions.Tests.Peers;
 

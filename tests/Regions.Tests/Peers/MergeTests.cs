@@ -5,7 +5,7 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Storage.Mvcc;
-using static TiKvActors.Tests.Shared.Requests;
+using static TiKvActors.Support.Requests;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Tests.Peers;

@@ -12,8 +12,8 @@ using TiKvActors.Regions.Apply;
 using TiKvActors.Regions.Meta;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Scheduler;
+using TiKvActors.Regions.Tests.Meta;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Tests.Shared;
 using PeerMachine = TiKvActors.Regions.Peers.Peer;
 using Region = TiKvActors.Protocol.Metapb.Region;
 

@@ -6,7 +6,7 @@ using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Raft;
 using TiKvActors.Regions.Peers;
-using static TiKvActors.Tests.Shared.Requests;
+using static TiKvActors.Support.Requests;
 using PeerMachine = TiKvActors.Regions.Peers.Peer;
 
 namespace TiKvActors.Regions.Tests.Peers;

@@ -2,7 +2,7 @@ using TiKvActors.Protocol.Eraftpb;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.RaftServerpb;
-using static TiKvActors.Tests.Shared.Requests;
+using static TiKvActors.Support.Requests;
 
 namespace TiKvActors.Regions.Tests.Peers;
 

@@ -6,7 +6,6 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.RaftCmdpb;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Tests.Shared;
 using Region = TiKvActors.Protocol.Metapb.Region;
 using Request = TiKvActors.Protocol.RaftCmdpb.Request;
 

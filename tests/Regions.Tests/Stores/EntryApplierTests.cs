@@ -10,7 +10,6 @@ using TiKvActors.Regions.Tests.Peers;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Mvcc;
 using TiKvActors.Storage.Stores;
-using TiKvActors.Tests.Shared;
 using Region = TiKvActors.Protocol.Metapb.Region;
 using Request = TiKvActors.Protocol.RaftCmdpb.Request;
 

@@ -12,7 +12,6 @@ using TiKvActors.Regions.Stores;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Raw;
 using TiKvActors.Storage.Stores;
-using TiKvActors.Tests.Shared;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Tests.Stores;

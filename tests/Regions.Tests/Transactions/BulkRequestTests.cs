@@ -8,7 +8,6 @@ using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Rows;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Regions.Transactions;
-using TiKvActors.Simulation.Stores;
 
 namespace TiKvActors.Regions.Tests.Transactions;
 

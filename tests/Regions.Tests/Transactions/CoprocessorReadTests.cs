@@ -9,7 +9,6 @@ using TiKvActors.Regions.Peers;
 using TiKvActors.Regions.Scheduler;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Regions.Transactions;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Regions.Tests.Transactions;
 

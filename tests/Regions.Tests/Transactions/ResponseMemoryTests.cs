@@ -2,7 +2,6 @@ using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions.Stores;
 using TiKvActors.Regions.Transactions;
-using TiKvActors.Tests.Shared;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Tests.Transactions;

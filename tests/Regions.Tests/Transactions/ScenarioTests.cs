@@ -1,5 +1,3 @@
-using TiKvActors.Tests.Shared;
-
 namespace TiKvActors.Regions.Tests.Transactions;
 
 public class ScenarioTests

@@ -5,7 +5,6 @@ using TiKvActors.Regions.Stores;
 using TiKvActors.Regions.Transactions;
 using TiKvActors.Regions.Transactions.Reads;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Tests.Shared;
 using Region = TiKvActors.Protocol.Metapb.Region;
 
 namespace TiKvActors.Regions.Tests.Transactions;

@@ -1,6 +1,5 @@
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Storage.Tests.Mvcc;
 

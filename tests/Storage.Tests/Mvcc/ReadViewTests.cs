@@ -1,7 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Storage.Tests.Mvcc;
 

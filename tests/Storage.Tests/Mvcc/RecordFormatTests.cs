@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Storage.Tests.Mvcc;
 

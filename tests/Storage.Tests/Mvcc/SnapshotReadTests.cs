@@ -4,7 +4,6 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Storage.Data;
 using TiKvActors.Storage.Mvcc;
-using TiKvActors.Tests.Shared;
 
 namespace TiKvActors.Storage.Tests.Mvcc;
 

@@ -1,0 +1,154 @@
+using Google.Protobuf;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Keyspacepb;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Backup.Tests.Jobs;
+
+/// <summary>Restores of whole clusters into new ones, in each API mode.</summary>
+[Trait("Tier", "Full")]
+public sealed class ClusterRestoreTests : BackupTestBase
+{
+    [Fact]
+    public async Task New_cluster_gets_the_keyspaces_settings_timestamps_and_the_keys_of_V1_clients()
+    {
+        await using var source = await BackupCluster.StartAsync();
+        var (unused, _) = await source.CreateKeyspaceAsync();
+        var (name, client) = await source.CreateKeyspaceAsync();
+        await FillAsync(client);
+        await client.Admin.SetKeyspaceStateAsync(1, KeyspaceState.Disabled);
+        await client.Admin.ChangeSettingAsync("replica-schedule-limit", "17");
+        var (start, end) = client.Admin.RegionRangeOf("a", "b", KeyKind.Raw);
+        await client.Admin.SetPlacementRuleAsync(
+            new PlacementRule
+            {
+                Id = "few",
+                StartKey = start,
+                EndKey = end,
+                Count = 1,
+            }
+        );
+        await AbandonAsync(client, Bytes("m1"), Bytes("t-committed"));
+        await AbandonAsync(client, Bytes("m2"), Bytes("t-rolled-back"), commitsPrimary: false);
+        var future = (ulong)TimestampLayout.Compose(DateTimeOffset.UtcNow.AddDays(30).ToUnixTimeMilliseconds(), 0);
+        await BulkClient.RunAsync(
+            client,
+            c =>
+                c.AskPdAsync<RaiseTimestampsResponse>(
+                    "raising",
+                    () => new RaiseTimestampsRequest { Timestamp = future },
+                    default
+                ),
+            default
+        );
+        var backup = await client.Backups.CreateAsync(Location);
+        Assert.Equal(
+            "t-committed".Length + "left".Length,
+            backup.Sections!.Where(s => s.Keyspace is null).Sum(s => s.Bytes)
+        );
+
+        await using var target = await BackupCluster.StartAsync();
+        await target.RunAsync(0, "restore", $"{Location}", "--with-settings");
+
+        var admin = target.Client.Admin;
+        await AssertRowsAsync(Rows, await target.OpenAsync(name));
+        Assert.InRange(backup.Timestamp, future, await admin.GetTimestampAsync());
+        Assert.Equal(
+            ["0 DEFAULT Enabled", $"1 {unused} Disabled", $"2 {name} Enabled"],
+            (await admin.ListKeyspacesAsync()).Select(k => $"{k.Id} {k.Name} {k.State}")
+        );
+        Assert.Contains(await admin.GetSettingsAsync(), setting =>
+            setting is { Name: "replica-schedule-limit", Value: "17" }
+        );
+        Assert.Equal(
+            (await client.Admin.ListPlacementRulesAsync())[1].Status.Rule,
+            (await admin.ListPlacementRulesAsync())[1].Status.Rule
+        );
+        Assert.Equal(backup.Sections, (await target.Client.Backups.CreateAsync(Location)).Sections);
+    }
+
+    [Theory]
+    [InlineData("v1", KeyKinds.Raw)]
+    [InlineData("v1", KeyKinds.Transactional)]
+    [InlineData("v1ttl", KeyKinds.Raw)]
+    public async Task Cluster_without_keyspaces_is_restored_with_all_column_families(string mode, KeyKinds kind)
+    {
+        await using var source = await BackupCluster.StartAsync(mode);
+        Assert.Equal(0, (await source.Client.Backups.CreateAsync(Location)).Keys);
+        await FillAsync(source.Client, kind);
+        await source.Client.Admin.SplitRegionAsync("k100", kind == KeyKinds.Raw ? KeyKind.Raw : KeyKind.Transactional);
+        string[] families = kind == KeyKinds.Raw ? ["lock", "write"] : [];
+        foreach (var family in families)
+            await PutAsync(source.Client, family);
+        if (mode == "v1ttl")
+            await source.Client.Raw.PutAsync(Rows[0].Key, Rows[0].Value, TimeSpan.FromHours(1));
+        var backup = await source.Client.Backups.CreateAsync(Location);
+        Assert.Equal(Rows.Count + families.Length, backup.Keys);
+
+        await using var target = await BackupCluster.StartAsync(mode);
+        var golden = Path.Combine(Checkout.Root, "tests/Backup.Tests/golden");
+        var (_, refusal) = await target.RunAsync(1, "restore", golden, "v1-plain");
+        Assert.Contains($"is of API mode v2, but this cluster has API mode {mode}:", refusal);
+        await target.RunAsync(0, "restore", $"{Location}");
+
+        Assert.Equal(
+            Rows,
+            await (kind == KeyKinds.Raw ? ScanAsync(target.Client.Raw) : ScanTransactionalAsync(target.Client))
+        );
+        Assert.Equal(backup.Sections, (await target.Client.Backups.CreateAsync(Location)).Sections);
+        if (mode == "v1ttl")
+            Assert.NotNull((await target.Client.Raw.GetTtlAsync(Rows[0].Key))?.Remaining);
+    }
+
+    [Fact]
+    public async Task Bulk_load_refuses_a_range_with_keys_in_another_column_family_because_an_abort_would_delete_them()
+    {
+        await using var cluster = await BackupCluster.StartAsync("v1");
+        await PutAsync(cluster.Client, "write");
+        await Assert.ThrowsAsync<TargetNotEmptyException>(() => cluster.Client.Imports.LoadAsync(RowsToLoad));
+    }
+
+    [Fact]
+    public async Task Backup_begins_again_if_its_versions_were_released_during_an_interruption()
+    {
+        await using var cluster = await BackupCluster.StartAsync();
+        var client = cluster.Client;
+        await FillAsync(client, KeyKinds.Transactional);
+        await InterruptAsync(
+            (progress, stop) => client.Backups.CreateAsync(Location, new() { Name = "b", Progress = progress }, stop)
+        );
+        var old = (await Location.GetAsync("b")).Timestamp;
+        await CommitAsync(client, ("k000", null));
+        await client.Admin.DeleteGcBarrierAsync($"backup-{old}");
+        var now = await client.Admin.GetTimestampAsync();
+        await Eventually.TrueAsync(
+            async () => (await client.Admin.AdvanceTxnSafePointAsync(now)).NewTxnSafePoint > old,
+            "no hold is left"
+        );
+
+        Assert.Contains(
+            "again: garbage collection",
+            (await cluster.RunAsync(0, "backup", "create", $"{Location}", "b")).Error
+        );
+
+        Assert.Equal(Rows.Count - 1, (await Location.VerifyAsync()).Keys);
+        await Assert.ThrowsAsync<SnapshotTooOldException>(() => client.Backups.FlashbackAsync("", "", old));
+    }
+
+    private static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
+
+    private static Task PutAsync(TikvClient client, string family) =>
+        SendAsync(
+            client,
+            Bytes("k050"),
+            new RawPutRequest
+            {
+                Key = Bytes("k050"),
+                Value = Bytes(family),
+                Cf = family,
+            },
+            KeyKind.Raw
+        );
+}

@@ -1,0 +1,151 @@
+using TiKvActors.Client;
+
+namespace TiKvActors.Backup.Tests.Logs;
+
+[Collection(nameof(BackupCluster))]
+public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
+{
+    [Fact]
+    public async Task Log_restores_the_keys_of_every_moment()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await FillAsync(client, KeyKinds.Transactional);
+        string[] key = ["--encryption-key-file", WriteFile("key", new string('7', 64))];
+        await cluster.RunAsync(0, ["backup", "create", $"{Location}", "with-raw-keys", "--keyspace", name, .. key]);
+        await cluster.RunAsync(0, ["backup", "log", "start", $"{Location}", name, "--keyspace", name, .. key]);
+        var moments = new List<(ulong Timestamp, List<(string, string)> Rows)>();
+
+        await CommitAsync(client, ("a", "new"), ("k001", null), ("k002", "changed"), ("k150", ""), ("z", "new"));
+        await NoteAsync();
+        await EraseAsync(client, name, "k100", "k199");
+        await CommitAsync(client, ("a", null), ("k001", "back"), ("k160", "after the deletion"));
+        await NoteAsync();
+        await CommitAsync(client, moments[^1].Rows.Select(row => (row.Item1, (string?)null)));
+        Assert.Contains((await client.Admin.GetGcStateAsync()).Barriers, barrier =>
+            barrier.BarrierId == $"feed-{name}"
+        );
+        await cluster.RunAsync(0, "backup", "log", "stop", name);
+
+        Assert.DoesNotContain((await client.Admin.GetGcStateAsync()).Barriers, barrier =>
+            barrier.BarrierId == $"feed-{name}"
+        );
+        Assert.Contains("\nrestorable 20", (await cluster.RunAsync(0, "backup", "show", $"{Location}")).Output);
+        // The feed's own full backup is newer, but a restore would not take it.
+        Assert.Contains(
+            "backup with-raw-keys is intact",
+            (await cluster.RunAsync(0, ["backup", "verify", $"{Location}", .. key])).Error
+        );
+        await cluster.RunAsync(0, ["backup", "compare", $"{Location}", "--to", "latest", .. key]);
+        Assert.Contains(
+            "can't be restored",
+            (await cluster.RunAsync(3, ["restore", $"{Location}", "--to", "1h", .. key])).Error
+        );
+        foreach (var ((timestamp, rows), into) in moments.Zip([$"{name}-copy", name]))
+        {
+            await cluster.RunAsync(0, ["restore", $"{Location}", "--to", $"{timestamp}", "--into", into, .. key]);
+            Assert.Equal(rows, await ScanTransactionalAsync(await cluster.OpenAsync(into)));
+        }
+
+        var log = Assert.Single(await Location.ListLogsAsync()).Name;
+        File.Delete(Directory.GetFiles(Path.Combine($"{Location}", log, "rows"))[0]);
+        Assert.Contains("is missing", (await cluster.RunAsync(1, ["backup", "verify", $"{Location}", .. key])).Error);
+        await cluster.RunAsync(0, "backup", "delete", $"{Location}", log);
+        Assert.Empty(await Location.ListLogsAsync());
+
+        async Task NoteAsync() =>
+            moments.Add((await client.Admin.GetTimestampAsync(), await ScanTransactionalAsync(client)));
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Feed_that_has_lost_changes_leaves_a_gap_and_later_deletes_what_has_expired()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await cluster.RunAsync(
+            0,
+            "ctl",
+            "feed",
+            "create",
+            $"{Location}",
+            name,
+            "--keyspace",
+            name,
+            "--keep-for",
+            "20s"
+        );
+
+        await cluster.RunAsync(0, "ctl", "feed", "pause", name);
+        await Eventually.TrueAsync(
+            async () => (await client.Feeds.GetAsync(name))!.Lag.TotalSeconds > 12,
+            "the feed misses a checkpoint"
+        );
+        await CommitAsync(client, ("k", "lost"), ("z", "stays"));
+        var lost = await client.Admin.GetTimestampAsync();
+        await EraseAsync(client, name, "a", "m");
+        await cluster.RunAsync(0, "ctl", "feed", "resume", name);
+        await ReachesPresentAsync(client, name);
+
+        Assert.Contains("has a gap", (await cluster.RunAsync(0, "ctl", "feed", "list")).Error);
+        Assert.Equal(2, (await Location.ListLogsAsync())[0].Windows.Count);
+        Assert.Empty((await Location.ListLogsAsync())[0].Problems);
+        await cluster.RunAsync(3, "restore", $"{Location}", "--to", $"{lost}");
+        await Eventually.TrueAsync(
+            async () => await Location.ListLogsAsync() is [{ Windows: [var only] }] && only.From > lost,
+            "trimming"
+        );
+        await client.Feeds.RemoveAsync(name);
+        await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Lost_files_shorten_the_window_and_the_feed_begins_again()
+    {
+        var (name, client) = await cluster.CreateKeyspaceAsync();
+        await cluster.RunAsync(0, "ctl", "feed", "create", $"{Location}", name, "--keyspace", name);
+        await CommitAsync(client, ("k", "v"));
+        await ReachesPresentAsync(client, name);
+
+        var log = Assert.Single(await Location.ListLogsAsync()).Name;
+        Directory.Delete(Path.Combine($"{Location}", log, "rows"), recursive: true);
+        Assert.Empty((await Location.ListLogsAsync())[0].Windows);
+
+        Directory.Delete($"{Location}", recursive: true);
+        await Eventually.TrueAsync(
+            async () => (await client.Feeds.GetAsync(name))!.GapReason is not null,
+            "the feed reports a gap"
+        );
+        await ReachesPresentAsync(client, name);
+        await client.Feeds.RemoveAsync(name);
+        await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Restore_gives_a_keyspace_the_state_that_it_had_at_that_time()
+    {
+        await using var source = await BackupCluster.StartAsync();
+        var (name, client) = await source.CreateKeyspaceAsync();
+        await source.RunAsync(0, "backup", "log", "start", $"{Location}");
+        await CommitAsync(client, ("k", "v"));
+        var whileEnabled = await client.Admin.GetTimestampAsync();
+        await source.RunAsync(0, "ctl", "keyspace", "disable", name);
+        await ReachesPresentAsync(source.Client, "log");
+        await source.RunAsync(0, "backup", "log", "stop");
+
+        await using var target = await BackupCluster.StartAsync();
+        await target.RunAsync(0, "restore", $"{Location}", "--to", $"{whileEnabled}");
+
+        Assert.Equal([("k", "v")], await ScanTransactionalAsync(await target.OpenAsync(name)));
+    }
+
+    internal static async Task ReachesPresentAsync(TikvClient client, string feed)
+    {
+        var now = await client.Admin.GetTimestampAsync();
+        await Eventually.TrueAsync(
+            async () =>
+                await client.Feeds.GetAsync(feed) is { State: FeedState.Running } info && info.Checkpoint >= now,
+            "the log catches up"
+        );
+    }
+}

@@ -1,0 +1,179 @@
+using Google.Protobuf;
+using TiKvActors.Backup;
+using TiKvActors.Backup.Cluster;
+using TiKvActors.Backup.Format;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.ClusterSupport;
+
+/// <summary>Gives each test a location, some rows, and ways to get between the steps of a job.</summary>
+public abstract class BackupTestBase : IDisposable
+{
+    /// <summary>
+    /// At this rate a page has 4 KiB, so <see cref="Rows"/> take several pages, and yet only a tenth of a second.
+    /// </summary>
+    protected const long SmallPages = 256 << 10;
+
+    private readonly TemporaryDirectory _folder = new();
+
+    protected BackupTestBase() => Location = BackupLocation.Open(_folder.File("backups"));
+
+    /// <summary>
+    /// Rows with short and long values, which transactions store differently. The golden backups have them, too.
+    /// </summary>
+    protected static IReadOnlyList<(string Key, string Value)> Rows { get; } =
+    [.. Enumerable.Range(0, 200).Select(i => ($"k{i:000}", $"value {i}".PadRight(i % 2 * 300, '.')))];
+
+    protected static IAsyncEnumerable<RawKeyValue> RowsToLoad =>
+        Rows.Select(r => new RawKeyValue(r.Key, r.Value)).ToAsyncEnumerable();
+
+    protected BackupLocation Location { get; }
+
+    public void Dispose()
+    {
+        Location.Dispose();
+        _folder.Dispose();
+        GC.SuppressFinalize(this);
+    }
+
+    protected string WriteFile(string name, string text)
+    {
+        File.WriteAllText(_folder.File(name), text);
+        return _folder.File(name);
+    }
+
+    protected static async Task FillAsync(TikvClient client, KeyKinds kinds = KeyKinds.All)
+    {
+        if (kinds.HasFlag(KeyKinds.Raw))
+            await client.Raw.BatchPutAsync(await RowsToLoad.ToListAsync());
+        if (kinds.HasFlag(KeyKinds.Transactional))
+            await CommitAsync(client, Rows.Select(row => (row.Key, (string?)row.Value)));
+    }
+
+    /// <param name="changes">A null value deletes its key.</param>
+    protected static Task CommitAsync(TikvClient client, params IEnumerable<(string Key, string? Value)> changes) =>
+        client.Transactions.RunAsync(async transaction =>
+        {
+            foreach (var (key, value) in changes)
+                await (value is null ? transaction.DeleteAsync(key) : transaction.PutAsync(key, value));
+        });
+
+    protected static async Task<List<(string Key, string Value)>> ScanAsync(IKeyReader reader) =>
+        await reader.ScanAsync("", "").Select(pair => (pair.KeyString, pair.ValueString)).ToListAsync();
+
+    protected static Task<List<(string Key, string Value)>> ScanTransactionalAsync(TikvClient client) =>
+        client.Transactions.RunAsync(transaction => ScanAsync(transaction));
+
+    /// <summary>Checks that both the raw and the transactional keys are exactly these.</summary>
+    protected static async Task AssertRowsAsync(IEnumerable<(string, string)> expected, TikvClient client)
+    {
+        Assert.Equal(expected, await ScanAsync(client.Raw));
+        Assert.Equal(expected, await ScanTransactionalAsync(client));
+    }
+
+    /// <summary>Returns a progress that holds a job after its first pages of rows, for one action each.</summary>
+    protected static IProgress<TransferProgress> Between(params Func<Task>[] actions) => new Interludes(new(actions));
+
+    /// <summary>Cancels a job after its first page of rows.</summary>
+    protected static async Task InterruptAsync(Func<IProgress<TransferProgress>, CancellationToken, Task> job)
+    {
+        using var stop = new CancellationTokenSource();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => job(Between(stop.CancelAsync), stop.Token));
+    }
+
+    /// <summary>Returns the request key of a transactional key.</summary>
+    protected static async Task<ByteString> KeyInAsync(TikvClient client, string keyspace, string key) =>
+        ByteString.CopyFrom([
+            (byte)'x',
+            0,
+            0,
+            (byte)(await client.Admin.GetKeyspaceAsync(keyspace))!.Id,
+            .. ByteString.CopyFromUtf8(key),
+        ]);
+
+    /// <summary>Sends a request that the client has no call for to the region of a request key.</summary>
+    protected static Task SendAsync(
+        TikvClient client,
+        ByteString key,
+        IRegionRequest request,
+        KeyKind kind = KeyKind.Transactional
+    ) =>
+        BulkClient.RunAsync(
+            client,
+            async cluster =>
+            {
+                var range = new RowRange(kind, null, ByteString.Empty, key, ByteString.CopyFrom([.. key, 0]));
+                await cluster.SendToRegionsAsync(
+                    "a test's request",
+                    [range],
+                    _ => (IRegionRequest)request.Descriptor.Parser.ParseFrom(request.ToByteArray()),
+                    isExclusive: false,
+                    default
+                );
+                return true;
+            },
+            default
+        );
+
+    /// <summary>Deletes transactional keys of one region with all their versions.</summary>
+    protected static async Task EraseAsync(TikvClient client, string keyspace, string start, string end)
+    {
+        var first = await KeyInAsync(client, keyspace, start);
+        await SendAsync(
+            client,
+            first,
+            new DeleteRangeRequest { StartKey = first, EndKey = await KeyInAsync(client, keyspace, end) }
+        );
+    }
+
+    /// <summary>
+    /// Acts as a client that deletes its primary key and puts "left" into another key, but dies before it commits that.
+    /// </summary>
+    protected static async Task AbandonAsync(
+        TikvClient client,
+        ByteString primary,
+        ByteString secondary,
+        bool commitsPrimary = true
+    )
+    {
+        var startTs = await client.Admin.GetTimestampAsync();
+        var context = new Context { ApiVersion = primary[0] == 'x' ? APIVersion.V2 : APIVersion.V1 };
+        Mutation[] mutations =
+        [
+            new() { Op = Op.Del, Key = primary },
+            new() { Key = secondary, Value = ByteString.CopyFromUtf8("left") },
+        ];
+        foreach (var mutation in mutations)
+        {
+            var prewrite = new PrewriteRequest
+            {
+                Context = context,
+                PrimaryLock = primary,
+                StartVersion = startTs,
+                LockTtl = 1,
+            };
+            await SendAsync(client, mutation.Key, new PrewriteRequest(prewrite) { Mutations = { mutation } });
+        }
+
+        var commit = new CommitRequest
+        {
+            Context = context,
+            Keys = { primary },
+            StartVersion = startTs,
+        };
+        commit.CommitVersion = await client.Admin.GetTimestampAsync();
+        if (commitsPrimary)
+            await SendAsync(client, primary, commit);
+    }
+
+    private sealed class Interludes(Queue<Func<Task>> actions) : IProgress<TransferProgress>
+    {
+        public void Report(TransferProgress value)
+        {
+            if (value is { Step: "back up" or "write", Keys: > 0 } && actions.TryDequeue(out var action))
+                Task.Run(action).GetAwaiter().GetResult();
+        }
+    }
+}

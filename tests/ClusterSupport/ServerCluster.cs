@@ -1,0 +1,173 @@
+using System.CommandLine;
+using System.Text.Json;
+using TiKvActors.Host.Commands;
+using Xunit.Abstractions;
+
+namespace TiKvActors.ClusterSupport;
+
+/// <summary>A cluster whose nodes are separate <c>tkv server</c> processes.</summary>
+internal sealed class ServerCluster : IAsyncDisposable
+{
+    private readonly TemporaryDirectory _directory = new();
+    private readonly int _portOffset = PlaygroundProcess.FreePortOffset();
+    private readonly TkvProcess?[] _nodes;
+
+    private readonly TapNetwork? _network;
+    private readonly ITestOutputHelper? _print;
+
+    /// <param name="network">
+    /// Node n runs on host n + 1 of this network. Null: all nodes use this machine's loopback address.
+    /// </param>
+    public ServerCluster(int nodes, ITestOutputHelper? print = null, TapNetwork? network = null)
+    {
+        _nodes = new TkvProcess?[nodes];
+        _print = print;
+        _network = network;
+    }
+
+    /// <summary>The number of members of the meta group. They are the first nodes of the cluster.</summary>
+    public int Members { get; init; } = 3;
+
+    /// <summary>Additional arguments for every node.</summary>
+    public string Settings { get; init; } = "";
+
+    /// <summary>Whether the nodes serve their management pages.</summary>
+    public bool HasManagement { get; init; }
+
+    /// <summary>The additional environment variables of each node.</summary>
+    public Func<int, IReadOnlyDictionary<string, string>?> Environment { get; init; } = _ => null;
+
+    /// <summary>
+    /// The directory that contains the nodes' data directories. Null: a temporary directory, which is deleted with the
+    /// cluster.
+    /// </summary>
+    public string? Root { get; init; }
+
+    /// <summary>PD's addresses, separated by commas.</summary>
+    public string Endpoints => string.Join(',', Enumerable.Range(0, Members).Select(PdOf));
+
+    private string Seeds => string.Join(',', Enumerable.Range(0, Members).Select(node => AddressOf(node)));
+
+    public TkvProcess this[int node] =>
+        _nodes[node] ?? throw new InvalidOperationException($"node {node} does not run");
+
+    /// <summary>Returns the address of a node's actor protocol.</summary>
+    public string AddressOf(int node) => AddressOf(node, 2551);
+
+    /// <summary>Returns the gRPC address of PD on a node. Only members of the meta group have one.</summary>
+    public string PdOf(int node) => AddressOf(node, 2379);
+
+    /// <summary>Returns the gRPC address of a node's store.</summary>
+    public string StoreOf(int node) => AddressOf(node, 20160);
+
+    /// <summary>Returns the address of a node's management pages.</summary>
+    public string ManagementOf(int node) => AddressOf(node, 8558);
+
+    /// <summary>Returns the actor protocol's address of the node whose store has this gRPC address.</summary>
+    public string AddressOfStore(string address) =>
+        AddressOf(Enumerable.Range(0, _nodes.Length).Single(n => StoreOf(n) == address));
+
+    public int NodeAt(string address) => Enumerable.Range(0, _nodes.Length).Single(n => AddressOf(n) == address);
+
+    private string AddressOf(int node, int port) =>
+        _network is null ? $"127.0.0.1:{port + _portOffset + node}" : $"{_network.AddressOf(node + 1)}:{port}";
+
+    /// <param name="seeds">
+    /// The nodes that the node contacts to join the cluster. Null: the members of the meta group. Empty: none.
+    /// </param>
+    public TkvProcess Launch(int node, string arguments = "", string? seeds = null)
+    {
+        var seed = (seeds ?? Seeds) is { Length: > 0 } given ? $"--seed {given}" : "";
+        var place = _network is null
+            ? $"--port-offset {_portOffset + node}"
+            : $"--host {_network.AddressOf(node + 1)} --allow-plaintext";
+        return _nodes[node] = new TkvProcess(
+            $"server {place} --data \"{Path.Combine(Root ?? _directory.Path, $"node-{node}")}\" {seed} {Settings} {arguments} "
+                + $"--set tikv.management.enabled={(HasManagement ? "on" : "off")}",
+            Environment(node),
+            _network?.On(node + 1)
+        );
+    }
+
+    /// <summary>Launches a new PD node, and waits until it has asked the meta group to be added.</summary>
+    public async Task<TkvProcess> LaunchMemberAsync(int node, string seeds)
+    {
+        var process = Launch(node, seeds: seeds);
+        await Eventually.TrueAsync(
+            () => process.Output.Contains("TKA421", StringComparison.Ordinal),
+            () => process.Output
+        );
+        return process;
+    }
+
+    /// <returns>A task that completes when all these nodes are ready.</returns>
+    public Task StartAsync(params int[] nodes) => Task.WhenAll(nodes.Select(n => Launch(n).ReadyAsync()));
+
+    /// <summary>Runs a command that must succeed, and returns its output.</summary>
+    public async Task<string> RunAsync(params string[] arguments)
+    {
+        var (exitCode, output, error) = await TryAsync(arguments);
+        Assert.True(exitCode == 0, $"{string.Join(' ', arguments)}: exit status {exitCode}: {error}");
+        return output;
+    }
+
+    public async Task<(int ExitCode, string Output, string Error)> TryAsync(params string[] arguments)
+    {
+        using var output = new StringWriter();
+        using var error = new StringWriter();
+        var exitCode = await Tkv.RunAsync(
+            [.. arguments, "--endpoint", Endpoints],
+            new InvocationConfiguration { Output = output, Error = error }
+        );
+        return (exitCode, output.ToString().TrimEnd(), error.ToString());
+    }
+
+    /// <summary>
+    /// Returns the output of <c>ctl cluster show</c> for one node, or for the last member if the node has no PD:
+    /// members that are Up and reachable, the number of all members, and PD's node.
+    /// </summary>
+    public async Task<(IReadOnlyList<string> Up, int All, string Pd)> ShowAsync(int from)
+    {
+        using var output = new StringWriter();
+        using var error = new StringWriter();
+        await Tkv.RunAsync(
+            ["ctl", "cluster", "show", "--json", "--timeout", "5", "--endpoint", PdOf(Math.Min(from, Members - 1))],
+            new InvocationConfiguration { Output = output, Error = error }
+        );
+        if (output.ToString().Length == 0)
+            return ([], 0, "");
+        using var json = JsonDocument.Parse(output.ToString());
+        var members = json.RootElement.GetProperty("members");
+        var up = members
+            .EnumerateArray()
+            .Where(m => m.GetProperty("status").GetString() == "Up" && !m.GetProperty("unreachable").GetBoolean())
+            .Select(m => m.GetProperty("address").GetString()!)
+            .ToList();
+        return (up, members.GetArrayLength(), json.RootElement.GetProperty("pd").GetString()!);
+    }
+
+    /// <summary>Waits until each of these nodes sees all of them as Up, and no other members.</summary>
+    public Task AreMembersAsync(params int[] nodes) =>
+        Eventually.TrueAsync(
+            async () =>
+            {
+                var views = await Task.WhenAll(nodes.Select(ShowAsync));
+                return views.All(v => v.All == nodes.Length && nodes.All(n => v.Up.Contains(AddressOf(n))));
+            },
+            () =>
+                $"nodes {string.Join(", ", nodes)} are the cluster:\n{string.Join('\n', nodes.Select(n => this[n].Output))}"
+        );
+
+    /// <summary>
+    /// Stops the nodes, and prints the last lines of their output. xUnit shows them if the test fails.
+    /// </summary>
+    public async ValueTask DisposeAsync()
+    {
+        await Task.WhenAll(_nodes.OfType<TkvProcess>().Select(n => n.DisposeAsync().AsTask()));
+        for (var node = 0; node < _nodes.Length; node++)
+            _print?.WriteLine(
+                $"---- {AddressOf(node)}\n{string.Join('\n', (_nodes[node]?.Output ?? "").Split('\n').TakeLast(60))}"
+            );
+        _directory.Dispose();
+    }
+}

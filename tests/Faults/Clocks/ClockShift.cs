@@ -1,0 +1,32 @@
+namespace TiKvActors.Faults.Clocks;
+
+/// <summary>Shifts the wall clock of one process while it runs, see clockshift.c.</summary>
+internal sealed class ClockShift(string file)
+{
+    private static readonly Lazy<string> _library = new(() =>
+        Gcc.Compile("clockshift.c", "clockshift.so", "-shared", "-fPIC")
+    );
+
+    /// <summary>
+    /// Returns the environment variables for the process. Its clock is right until <see cref="Set"/> is called.
+    /// </summary>
+    public IReadOnlyDictionary<string, string> Start()
+    {
+        Set(TimeSpan.Zero);
+        return new Dictionary<string, string> { ["LD_PRELOAD"] = _library.Value, ["CLOCKSHIFT"] = file };
+    }
+
+    /// <param name="ahead">How far the clock is ahead of the machine's, in whole seconds.</param>
+    public void Set(TimeSpan ahead)
+    {
+        // Write in place, because the process has mapped the file into its memory.
+        using var stream = new FileStream(
+            file,
+            FileMode.OpenOrCreate,
+            FileAccess.Write,
+            FileShare.ReadWrite,
+            bufferSize: 0
+        );
+        stream.Write(BitConverter.GetBytes((long)ahead.TotalSeconds));
+    }
+}

@@ -1,0 +1,151 @@
+using System.Diagnostics;
+using System.Net;
+using System.Net.Sockets;
+using System.Text;
+using TiKvActors.Client;
+using Xunit.Abstractions;
+
+namespace TiKvActors.Faults.Resources;
+
+/// <summary>Tests a server whose file descriptors run short.</summary>
+[Trait("Tier", "Full")]
+public sealed class DescriptorTests(ITestOutputHelper print)
+{
+    /// <summary>With these, a few writes make both engines open new files.</summary>
+    private const string SmallBuffers =
+        "--set tikv.storage.data.write-buffer-size=256KiB --set tikv.storage.raft.write-buffer-size=256KiB";
+
+    private const string LowLimit = "prlimit --nofile=1024";
+
+    private static readonly byte[] _value = new byte[100_000];
+
+    [PrlimitFact]
+    public async Task Idle_connections_on_any_port_leave_the_engines_their_descriptors()
+    {
+        await using var server = new SingleServer(print);
+        await server.StartAsync(SmallBuffers, within: LowLimit);
+        await using var client = await server.ConnectAsync();
+        await WriteAsync(client);
+        foreach (
+            var port in new[]
+            {
+                server.StorePort,
+                server.PdPort,
+                server.StatusPort,
+                server.ManagementPort,
+                server.NodePort,
+            }
+        )
+        {
+            using (await Flood.OpenAsync(port))
+                await WriteAsync(client);
+            await Eventually.TrueAsync(
+                async () =>
+                    await server.GetAsync("/ready") is (HttpStatusCode.OK, var text) && !text.Contains("descriptors"),
+                $"the node is ready after the connections to port {port} are closed"
+            );
+        }
+
+        using (await Flood.OpenAsync(server.StorePort))
+        {
+            // Administrators are still served, and a new client takes the place of connections that never made a
+            // request.
+            Assert.Equal(HttpStatusCode.OK, (await server.GetAsync("/ready")).Status);
+            await using var late = await server.ConnectAsync();
+            await WriteAsync(late);
+        }
+
+        await Eventually.TrueAsync(() => server.Process.Output.Contains("TKA175"), "the node logs the refusals");
+        Assert.DoesNotContain("TKA103", server.Process.Output);
+        Assert.Equal(0, await server.Process.TerminateAsync());
+    }
+
+    /// <summary>Lowering the limit has the effect of an application that opens too many files itself.</summary>
+    [PrlimitFact]
+    public async Task Node_without_descriptors_is_not_ready_says_why_and_recovers_or_ends()
+    {
+        await using var server = new SingleServer(print);
+        await server.StartAsync(SmallBuffers, within: LowLimit);
+        await using (
+            var client = await server.ConnectAsync(new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(3) })
+        )
+        {
+            await client.Raw.PutAsync("kept"u8.ToArray(), _value);
+            Assert.Equal(HttpStatusCode.OK, (await server.GetAsync("/ready")).Status);
+            await SetLimitAsync(server.Process, 3);
+            await Assert.ThrowsAnyAsync<TikvException>(() => WriteAsync(client));
+        }
+
+        Assert.NotEqual(HttpStatusCode.OK, (await server.GetAsync("/ready")).Status);
+        await SetLimitAsync(server.Process, 1024);
+        await Eventually.TrueAsync(
+            async () => server.Process.HasExited || (await server.GetAsync("/ready")).Status == HttpStatusCode.OK,
+            "the node recovers or ends"
+        );
+        Assert.Matches("(?i)too many open files|ran out of file descriptors", server.Process.Output);
+        Assert.DoesNotContain("is in use", server.Process.Output);
+        if (server.Process.HasExited)
+        {
+            Assert.NotEqual(0, await server.Process.ExitAsync());
+            await server.StartAsync();
+        }
+
+        await using var later = await server.ConnectAsync();
+        Assert.Equal(_value, await later.Raw.GetAsync("kept"u8.ToArray()));
+        await WriteAsync(later);
+    }
+
+    [PrlimitFact]
+    public async Task Node_refuses_to_start_with_a_limit_that_is_too_low()
+    {
+        await using var server = new SingleServer(print);
+        await Assert.ThrowsAsync<InvalidOperationException>(() => server.StartAsync(within: "prlimit --nofile=512"));
+        Assert.Contains("may open only 512 files, but a node needs 1024", server.Process.Output);
+    }
+
+    private static async Task WriteAsync(TikvClient client)
+    {
+        for (var i = 0; i < 30; i++)
+            await client.Raw.PutAsync(Encoding.UTF8.GetBytes($"key{i}"), _value);
+    }
+
+    /// <summary>Changes the soft limit of a process. Does nothing if the process has ended.</summary>
+    private static async Task SetLimitAsync(TkvProcess process, int limit)
+    {
+        using var prlimit = Process.Start("prlimit", $"--pid {process.Id} --nofile={limit}:");
+        await prlimit.WaitForExitAsync();
+    }
+
+    /// <summary>More idle connections than the server has descriptors.</summary>
+    private sealed class Flood : IDisposable
+    {
+        private readonly List<Socket> _sockets = [];
+
+        public static async Task<Flood> OpenAsync(int port)
+        {
+            var flood = new Flood();
+            for (var i = 0; i < 1100; i++)
+            {
+                flood._sockets.Add(new Socket(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp));
+                try
+                {
+                    await flood._sockets[^1].ConnectAsync(IPAddress.Loopback, port);
+                }
+                catch (SocketException e) when (e.SocketErrorCode == SocketError.ConnectionReset)
+                {
+                    // The server has refused the connection before the call returned.
+                }
+            }
+
+            return flood;
+        }
+
+        public void Dispose() => _sockets.ForEach(socket => socket.Dispose());
+    }
+}
+
+[AttributeUsage(AttributeTargets.Method)]
+internal sealed class PrlimitFactAttribute : FactAttribute
+{
+    public PrlimitFactAttribute() => Skip = File.Exists("/usr/bin/prlimit") ? null : "needs prlimit from util-linux";
+}

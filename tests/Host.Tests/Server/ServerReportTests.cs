@@ -1,0 +1,95 @@
+using System.Text.Json;
+using TiKvActors.Client;
+using TiKvActors.Protocol;
+using Xunit.Abstractions;
+
+namespace TiKvActors.Host.Tests.Server;
+
+/// <summary>Tests the logs and reports of <c>tkv server</c>.</summary>
+[Trait("Tier", "Full")]
+public sealed class ServerReportTests(ITestOutputHelper print)
+{
+    [Fact]
+    public async Task Server_logs_JSON_from_its_start_to_its_end_and_knows_the_origins_of_its_settings()
+    {
+        using var directory = new TemporaryDirectory();
+        await File.WriteAllTextAsync(directory.File("my.conf"), "tikv.store { appliers = 3, scan-readers = 3 }");
+        await using var server = new SingleServer(print);
+        await server.StartAsync(
+            $"--log-format json --set tikv.store.appliers=1 --config \"{directory.File("my.conf")}\""
+        );
+        var node = $"127.0.0.1:{server.NodePort}";
+        await using (var tikv = await server.ConnectAsync())
+        {
+            var report = Assert.Single(
+                (await tikv.Monitoring.GetReportAsync(new NodeReportRequest { WithSettings = true })).Nodes
+            );
+            Assert.Equal("", report.Error);
+            Assert.Equal(
+                [
+                    ("tikv.monitoring.log-format", "command line"),
+                    ("tikv.store.appliers", "command line"),
+                    ("tikv.store.scan-readers", "my.conf"),
+                ],
+                report
+                    .Settings.Where(s =>
+                        s is { IsPerNode: false, Origin: not "default" } or { Name: "tikv.monitoring.log-format" }
+                    )
+                    .Select(s => (s.Name, s.Origin))
+            );
+            await tikv.Monitoring.SetLogLevelAsync(node, "debug");
+            await tikv.Raw.PutAsync("a", "1");
+            await tikv.Admin.SplitRegionAsync("m");
+            await Eventually.TrueAsync(
+                () => server.Process.Output.Contains("TKA202", StringComparison.Ordinal),
+                "a peer logs its start"
+            );
+        }
+
+        Assert.Equal(0, await server.Process.TerminateAsync());
+        var lines = server.Process.Output.Split('\n').ToLookup(line => line.StartsWith('{'));
+        Assert.All(lines[false], line => Assert.Matches("^(ready in|waiting:|warning:|stopping:) ", line));
+        var log = lines[true].Select(line => JsonSerializer.Deserialize<JsonElement>(line)).ToList();
+        Assert.All(log, entry => Assert.Equal(node, entry.GetProperty("node").GetString()));
+        var opened = log.Single(entry =>
+            entry.GetProperty("message").GetString()!.StartsWith("TKA101", StringComparison.Ordinal)
+        );
+        Assert.NotEqual(0ul, opened.GetProperty("properties").GetProperty("StoreId").GetUInt64());
+    }
+
+    [Fact]
+    public async Task Nodes_of_all_roles_agree_in_their_settings_and_record_the_loss_of_a_member()
+    {
+        await using var cluster = new ServerCluster(3, print) { Members = 1 };
+        string[] roles = ["pd", "store", "store"];
+        await Task.WhenAll(roles.Select((role, node) => cluster.Launch(node, $"--role {role}").ReadyAsync()));
+        await cluster.AreMembersAsync(0, 1, 2);
+        await using var tikv = new TikvClient(cluster.Endpoints);
+        var nodes = await Eventually.NotNullAsync(
+            async () =>
+            {
+                var all = (await tikv.Monitoring.GetReportAsync(new NodeReportRequest { WithSettings = true })).Nodes;
+                return all.All(n => n.Error.Length == 0) ? all : null;
+            },
+            "all nodes report"
+        );
+        Assert.All(nodes, node =>
+            Assert.Equal(nodes[0].Settings.Where(s => !s.IsPerNode), node.Settings.Where(s => !s.IsPerNode))
+        );
+
+        await cluster[1].SignalAsync("STOP");
+        await RecordsAsync($"Node {cluster.AddressOf(1)} is unreachable");
+        await RecordsAsync($"Node {cluster.AddressOf(1)} was marked as down and removed from the cluster");
+        await cluster[2].TerminateAsync();
+        await RecordsAsync($"Node {cluster.AddressOf(2)} left the cluster");
+
+        Task RecordsAsync(string text) =>
+            Eventually.TrueAsync(
+                async () =>
+                    (await tikv.Monitoring.GetReportAsync(new NodeReportRequest { WithEvents = true }))
+                        .Nodes.Single(n => n.Address == cluster.AddressOf(0))
+                        .Events.Any(e => e.Text == text),
+                text
+            );
+    }
+}

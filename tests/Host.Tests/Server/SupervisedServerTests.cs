@@ -1,0 +1,55 @@
+using System.CommandLine;
+using System.Net;
+using TiKvActors.Host.Commands;
+using TiKvActors.Host.Server;
+using Xunit.Abstractions;
+
+namespace TiKvActors.Host.Tests.Server;
+
+/// <summary>Tests the options of <c>tkv server</c> that Kubernetes and systemd use.</summary>
+public sealed class SupervisedServerTests(ITestOutputHelper print)
+{
+    [Theory]
+    [InlineData("b", 0, "pd,store")]
+    [InlineData("B", 0, "pd,store")]
+    [InlineData("b", 1, "store")]
+    [InlineData("c", 0, "store")]
+    public void Role_auto_makes_only_the_seeds_PD_nodes(string host, int portOffset, string roles)
+    {
+        using var data = new TemporaryDirectory();
+        var options = new ServerOptions
+        {
+            Roles = "auto",
+            Seeds = ["1@a:2551", "4@b:2551"],
+            Host = host,
+            PortOffset = portOffset,
+            DataDirectory = data.Path,
+        };
+        Assert.Equal(roles, string.Join(',', options.ToNode().Roles));
+    }
+
+    [Theory]
+    [InlineData("--role=auto", "needs --seed")]
+    [InlineData("--probes=8559", "must be host:port")]
+    [InlineData("--stop-wait=10", "must be a time")]
+    [InlineData("--stop-wait=99d", "at most 1d")]
+    public async Task Wrong_option_is_refused(string option, string message)
+    {
+        using var error = new StringWriter();
+        Assert.Equal(2, await Tkv.RunAsync(["server", option], new InvocationConfiguration { Error = error }));
+        Assert.Contains(message, error.ToString());
+    }
+
+    [Fact]
+    [Trait("Tier", "Full")]
+    public async Task Port_for_probes_shows_only_statuses_and_a_single_node_stops_without_waiting()
+    {
+        await using var server = new SingleServer(print);
+        await server.StartAsync("--probes 127.0.0.1:8559 --stop-wait 1h");
+        using var http = new HttpClient { BaseAddress = new Uri($"http://127.0.0.1:{server.ManagementPort + 1}") };
+        Assert.Equal(("", ""), (await http.GetStringAsync("/alive"), await http.GetStringAsync("/ready")));
+        foreach (var page in new[] { "/", "/config", "/metrics", "/safe-to-stop" })
+            Assert.Equal(HttpStatusCode.NotFound, (await http.GetAsync(page)).StatusCode);
+        Assert.Equal(0, await server.Process.TerminateAsync());
+    }
+}

@@ -1,0 +1,197 @@
+using System.Security.Cryptography.X509Certificates;
+using Akka.Actor;
+using Akka.Remote;
+using Akka.Remote.Transport.DotNetty;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using TiKvActors.Client;
+
+namespace TiKvActors.Hosting.Tests.Applications;
+
+/// <summary>Tests certificates that expire or are replaced while nodes and clients run.</summary>
+[Trait("Tier", "Full")]
+public sealed class CertificateRenewalTests : IAsyncLifetime
+{
+    private static readonly TimeSpan _shortLife = TimeSpan.FromSeconds(12);
+
+    private readonly CertificateAuthority _root = CertificateAuthority.Create("Root");
+    private readonly TemporaryDirectory _files = new();
+    private readonly TestApplication _application = new();
+    private readonly Stack<IHost> _hosts = new();
+    private TikvService _first = null!;
+
+    private string Address => $"127.0.0.1:{2551 + _application.PortOffset}";
+
+    public async Task InitializeAsync()
+    {
+        Trust(_root);
+        _first = await StartAsync(Issue(_root.Intermediate("Old"), "first"), _application.Place);
+    }
+
+    public async Task DisposeAsync()
+    {
+        foreach (var host in _hosts)
+        {
+            await host.StopAsync();
+            host.Dispose();
+        }
+
+        _application.Dispose();
+        _files.Dispose();
+    }
+
+    [Fact]
+    public async Task Client_names_its_expired_certificate_and_goes_on_with_a_renewed_one()
+    {
+        await using var client = await ConnectAsync(Issue(_root, "client", _shortLife));
+        await client.Raw.PutAsync("key", "value");
+        await using var watch = await TestWatch.BeginAsync(client);
+
+        var waiting = await watch.UntilAsync(update => update.WaitingFor?.Contains("client.pem expired at") == true);
+        Assert.DoesNotContain("quorum", waiting.WaitingFor);
+        await FailsAsync("client.pem expired at", () => client.Raw.PutAsync("key", "other"));
+        await FailsAsync("client.pem expired at", () => client.Admin.GetTimestampAsync());
+        await _first.Client.Transactions.RunAsync(transaction => transaction.PutAsync("written", "meanwhile"));
+
+        Issue(CertificateAuthority.Create("Elsewhere"), "client");
+        await FailsAsync("does not accept the client's certificate", () => client.Raw.GetAsync("key"));
+
+        Issue(_root, "client");
+        Assert.Equal(["Put written meanwhile"], await watch.CatchUpAsync(client));
+        Assert.Equal("value", await client.Raw.GetStringAsync("key"));
+    }
+
+    [Fact]
+    public async Task Client_leaves_a_node_whose_certificate_has_expired()
+    {
+        Issue(_root, "first", _shortLife);
+        await Eventually.TrueAsync(
+            () => Actors.Nodes.Tikv.Get(_first.System).CertificateWarning is not null,
+            "the node reads its files"
+        );
+        await using var client = await ConnectAsync(Issue(_root, "client"));
+        await client.Raw.PutAsync("key", "value");
+
+        await Eventually.NotNullAsync(
+            () => Record.ExceptionAsync(() => client.Raw.GetAsync("key")),
+            "the connection ends"
+        );
+
+        await FailsAsync("NotTimeValid", () => client.Raw.GetAsync("key"));
+    }
+
+    [Fact]
+    public async Task Connection_of_an_actor_system_ends_when_its_certificate_expires()
+    {
+        var certificate = _root.Certificate("outsider", ["127.0.0.1"], lastDay: _shortLife.TotalDays);
+        using var outsider = await ConnectOutsiderAsync(certificate);
+
+        await DisconnectionOf(outsider);
+
+        Assert.InRange(DateTime.Now, certificate.NotAfter, certificate.NotAfter + _shortLife);
+    }
+
+    [Fact]
+    public async Task Nodes_of_different_intermediates_connect_and_change_their_root_without_a_restart()
+    {
+        var second = await StartAsync(Issue(_root.Intermediate("New"), "second"), node =>
+        {
+            node.Roles = [TikvRoles.Client];
+            node.Port = 0;
+            node.Members = [$"1@{Address}"];
+        });
+        await second.Client.Raw.PutAsync("key", "value");
+        using var thief = await ConnectOutsiderAsync(_root.Certificate("stolen", ["127.0.0.1"]));
+        var disconnections = Task.WhenAll(DisconnectionOf(thief), DisconnectionOf(second.System));
+
+        var next = CertificateAuthority.Create("Next");
+        Trust(_root, next);
+        Issue(next, "first");
+        Issue(next, "second");
+        Trust(next);
+
+        await disconnections;
+        await Eventually.TrueAsync(
+            async () =>
+                await Record.ExceptionAsync(() => IdentifyAsync(second.System, TimeSpan.FromSeconds(1))) is null,
+            "the nodes connect again"
+        );
+        Assert.Equal("value", await second.Client.Raw.GetStringAsync("key"));
+    }
+
+    private static async Task FailsAsync(string cause, Func<Task> call) =>
+        Assert.Contains(cause, (await Assert.ThrowsAsync<ConnectionFailedException>(call)).Message);
+
+    private static Task DisconnectionOf(ActorSystem system)
+    {
+        var inbox = Inbox.Create(system);
+        system.EventStream.Subscribe(inbox.Receiver, typeof(DisassociatedEvent));
+        return Task.Run(async () =>
+            Assert.IsType<DisassociatedEvent>(await inbox.ReceiveAsync(TestApplication.Patience))
+        );
+    }
+
+    private Task<TikvClient> ConnectAsync(TikvTlsOptions tls) =>
+        TikvClient.ConnectAsync(
+            $"127.0.0.1:{2379 + _application.PortOffset}",
+            new TikvClientOptions { Tls = tls, CallTimeout = TimeSpan.FromSeconds(4) }
+        );
+
+    private async Task<ActorSystem> ConnectOutsiderAsync(X509Certificate2 certificate)
+    {
+        var settings = BootstrapSetup
+            .Create()
+            .WithConfig(
+                """
+                akka { loglevel = OFF, stdout-loglevel = OFF, actor.provider = remote }
+                akka.remote.dot-netty.tcp { hostname = "127.0.0.1", port = 0, enable-ssl = on }
+                """
+            );
+        var system = ActorSystem.Create(
+            "outsider",
+            settings.And(new DotNettySslSetup(certificate, suppressValidation: true))
+        );
+        await IdentifyAsync(system, TestApplication.Patience);
+        return system;
+    }
+
+    private Task<IActorRef> IdentifyAsync(ActorSystem from, TimeSpan timeout) =>
+        from.ActorSelection($"akka.ssl.tcp://tikv@{Address}/user/tikv").ResolveOne(timeout);
+
+    private async Task<TikvService> StartAsync(TikvTlsOptions tls, Action<TikvNodeOptions> place)
+    {
+        var host = _application.Build(services =>
+            services.AddTiKvActors(node =>
+            {
+                place(node);
+                node.Settings = $$"""
+                    tikv.tls { certificate-file = "{{tls.CertificateFile}}", key-file = "{{tls.KeyFile}}" }
+                    tikv.tls.authority-file = "{{tls.AuthorityFile}}"
+                    """;
+            })
+        );
+        _hosts.Push(host);
+        await host.StartAsync();
+        var service = host.Services.GetRequiredService<TikvService>();
+        await service.ReadyAsync().WaitAsync(TestApplication.Patience);
+        return service;
+    }
+
+    private void Trust(params CertificateAuthority[] roots) =>
+        File.WriteAllLines(_files.File("ca.pem"), roots.Select(root => root.Pem));
+
+    private TikvTlsOptions Issue(CertificateAuthority signer, string name, TimeSpan? life = null)
+    {
+        using var certificate = signer.Certificate(name, ["127.0.0.1"], lastDay: life?.TotalDays ?? 1);
+        using var key = certificate.GetECDsaPrivateKey()!;
+        var tls = new TikvTlsOptions
+        {
+            AuthorityFile = _files.File("ca.pem"),
+            CertificateFile = _files.File($"{name}.pem"),
+            KeyFile = _files.File($"{name}.key"),
+        };
+        File.WriteAllLines(tls.CertificateFile, [certificate.ExportCertificatePem(), signer.Pem]);
+        File.WriteAllText(tls.KeyFile, key.ExportPkcs8PrivateKeyPem());
+        return tls;
+    }
+}

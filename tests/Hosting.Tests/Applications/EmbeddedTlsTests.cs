@@ -1,0 +1,202 @@
+using System.Security.Cryptography.X509Certificates;
+using Akka.Actor;
+using Akka.Cluster.Sharding;
+using Akka.Hosting;
+using Akka.Remote.Hosting;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using TiKvActors.Actors.Serialization;
+using TiKvActors.Actors.Sharding;
+using TiKvActors.Client;
+using TiKvActors.Protocol.Keys;
+
+namespace TiKvActors.Hosting.Tests.Applications;
+
+/// <summary>Tests nodes in applications whose ports all have mutual TLS.</summary>
+[Trait("Tier", "Full")]
+public sealed class EmbeddedTlsTests : IDisposable
+{
+    private readonly CertificateAuthority _authority = CertificateAuthority.Create("Cluster");
+    private readonly TemporaryDirectory _files = new();
+    private readonly TestApplication _application = new();
+
+    public void Dispose()
+    {
+        _application.Dispose();
+        _files.Dispose();
+    }
+
+    /// <summary>
+    /// The ports for clients listen on 127.0.0.1 in both cases, and the certificate names only the host.
+    /// </summary>
+    [Theory]
+    [InlineData("127.0.0.1")]
+    [InlineData("localhost")]
+    public async Task Node_serves_its_own_client_and_outsiders_with_a_certificate_of_its_authority(string hostName)
+    {
+        using var host = _application.Build(services =>
+            services.AddTiKvActors(node =>
+            {
+                _application.Place(node);
+                node.AdvertisedHost = hostName;
+                node.Settings = TlsOfNode("node", hostName);
+            })
+        );
+        await host.StartAsync();
+        var own = host.Services.GetRequiredService<ITikvClient>();
+        await own.Transactions.RunAsync(transaction => transaction.PutAsync("account", "100"));
+
+        var endpoint = $"{hostName}:{2379 + _application.PortOffset}";
+        var trusted = Issue(_authority, "outsider");
+        await using var outsider = await TikvClient.ConnectAsync(endpoint, new TikvClientOptions { Tls = trusted });
+        await outsider.Transactions.RunAsync(async transaction =>
+            Assert.Equal("100", await transaction.GetStringAsync("account"))
+        );
+
+        var foreign = Issue(CertificateAuthority.Create("Elsewhere"), "stranger");
+        var anonymous = new TikvTlsOptions();
+        anonymous.AuthorityFile = trusted.AuthorityFile;
+        foreach (var tls in new[] { foreign, anonymous, null })
+            await Assert.ThrowsAsync<ConnectionFailedException>(() =>
+                TikvClient.ConnectAsync(endpoint, new() { Tls = tls })
+            );
+        await host.StopAsync();
+    }
+
+    /// <summary>
+    /// The second member has no store, so its messages to the entity and its requests to the store cross the network.
+    /// </summary>
+    [Fact]
+    public async Task Members_exchange_Hyperion_messages_with_an_entity()
+    {
+        var shards = new PlacementShards(prefixBytes: 8);
+        var port = 2551 + _application.PortOffset;
+        IHost Member(string name, Action<TikvNodeOptions> place) =>
+            _application.Build(services =>
+                services.AddAkka("tikv", akka => akka.AddHocon("akka.loglevel = ERROR", HoconAddMode.Append)
+                        .WithTikvMembership(node =>
+                        {
+                            place(node);
+                            node.Settings = TlsOfNode(name, "127.0.0.1");
+                            node.Setups.Add(TikvHyperion.Allow(typeof(AddItem), typeof(Added)));
+                            node.WithActors(
+                                (system, client) =>
+                                    TikvSharding
+                                        .Get(system)
+                                        .StartAsync(
+                                            "cart",
+                                            _ => Props.Create(() => new Cart(client)),
+                                            new PlacementExtractor(shards)
+                                        )
+                            );
+                        }))
+            );
+        using var first = Member("first", _application.Place);
+        using var second = Member("second", node =>
+        {
+            node.Roles = [TikvRoles.Client];
+            node.Port = 0;
+            node.Members = [$"1@127.0.0.1:{port}"];
+        });
+        await first.StartAsync();
+        await second.StartAsync();
+        var system = second.Services.GetRequiredService<ActorSystem>();
+        await system.GetTikv().ReadyAsync().WaitAsync(TestApplication.Patience);
+
+        var id = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8.ToArray(), "ada");
+        var added = await ClusterSharding
+            .Get(system)
+            .ShardRegion("cart")
+            .Ask<Added>(new ShardingEnvelope(id, new AddItem("pear")), TestApplication.Patience);
+        Assert.Equal(("pear", $"akka.ssl.tcp://tikv@127.0.0.1:{port}"), (added.Name, $"{added.Cart.Path.Address}"));
+        Assert.Equal("pear", await system.GetTikv().Client.Raw.GetStringAsync("ada"));
+        await second.StopAsync();
+        await first.StopAsync();
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public Task Later_certificate_for_remoting_is_refused(bool suppressesValidation) =>
+        RefusedAsync("replaces tikv.tls", akka =>
+            akka.WithRemoting(
+                new RemoteOptions
+                {
+                    EnableSsl = true,
+                    Ssl =
+                    {
+                        X509Certificate = _authority.Certificate("other", ["127.0.0.1"]),
+                        SuppressValidation = suppressesValidation,
+                    },
+                }
+            )
+        );
+
+    [Theory]
+    [InlineData("akka.remote.dot-netty.tcp.enable-ssl", "off")]
+    [InlineData("akka.remote.dot-netty.tcp.applied-adapters", "[trttl]")]
+    [InlineData("akka.remote.helios.tcp", "{ enable-ssl = off }")]
+    [InlineData("akka.remote.enabled-transports", "[akka.remote.dot-netty.tcp, other], other.hostname = localhost")]
+    [InlineData("akka.actor.serialization-settings.akka-misc.manifests", "[\"*\"]")]
+    [InlineData("tikv.tls.authority-file", "other.pem")]
+    [InlineData("tikv.grpc.host", "localhost")]
+    public Task Later_setting_that_bypasses_the_checked_ones_is_refused(string name, string value) =>
+        RefusedAsync(name, akka => akka.AddHocon($"{name} = {value}", HoconAddMode.Prepend));
+
+    private async Task RefusedAsync(string named, Action<AkkaConfigurationBuilder> later)
+    {
+        using var host = _application.Build(services => services.AddAkka("tikv", akka => later(
+                    akka.WithTikvMembership(node =>
+                    {
+                        _application.Place(node);
+                        node.Settings = TlsOfNode("node", "127.0.0.1");
+                    })
+                )));
+        var refusal = await Assert.ThrowsAnyAsync<Exception>(() => host.StartAsync());
+        Assert.Contains(named, refusal.GetBaseException().Message, StringComparison.Ordinal);
+    }
+
+    private string TlsOfNode(string name, string host)
+    {
+        var tls = Issue(_authority, name, host);
+        return $$"""
+            tikv.tls { certificate-file = "{{tls.CertificateFile}}", key-file = "{{tls.KeyFile}}" }
+            tikv.tls.authority-file = "{{tls.AuthorityFile}}"
+            """;
+    }
+
+    /// <summary>
+    /// Writes a certificate and its key. Whoever has signed it, its owner trusts the cluster's authority.
+    /// </summary>
+    private TikvTlsOptions Issue(CertificateAuthority signer, string name, params string[] hosts)
+    {
+        using var certificate = signer.Certificate(name, hosts);
+        using var key = certificate.GetECDsaPrivateKey()!;
+        return new TikvTlsOptions
+        {
+            AuthorityFile = Write($"{name}-authority.pem", _authority.Pem),
+            CertificateFile = Write($"{name}.pem", certificate.ExportCertificatePem()),
+            KeyFile = Write($"{name}.key", key.ExportPkcs8PrivateKeyPem()),
+        };
+    }
+
+    private string Write(string name, string text)
+    {
+        File.WriteAllText(_files.File(name), text);
+        return _files.File(name);
+    }
+
+    private sealed record AddItem(string Name);
+
+    private sealed record Added(string Name, IActorRef Cart);
+
+    private sealed class Cart : ReceiveActor
+    {
+        public Cart(ITikvClient client) =>
+            ReceiveAsync<AddItem>(async item =>
+            {
+                await client.Raw.PutAsync("ada", item.Name);
+                Sender.Tell(new Added(item.Name, Self));
+            });
+    }
+}

@@ -1,0 +1,87 @@
+using TiKvActors.Actors.Nodes;
+using TiKvActors.Client;
+using TiKvActors.Storage;
+
+namespace TiKvActors.Hosting.Tests.Applications;
+
+/// <summary>Tests that calls to a node's own store follow the same rules as calls by gRPC.</summary>
+[Trait("Tier", "Full")]
+public class LocalCallTests
+{
+    [Fact]
+    public async Task Write_whose_answer_is_lost_is_undetermined()
+    {
+        await using var cluster = await StartAsync(node =>
+        {
+            // No attempt times out, and no split refuses one. So after the first call, each write reaches its region at
+            // once.
+            node.Client.AttemptTimeout = node.Client.CallTimeout = TimeSpan.FromHours(1);
+            node.Settings = "tikv.pd.split-keyspaces = off";
+        });
+        var raw = cluster.Client.Raw;
+        var system = cluster.Nodes[0].System;
+        var node = Tikv.Get(system);
+        await raw.PutAsync("key", "0");
+        using var disk = new ManualResetEventSlim();
+        node.FailPoints.Set(FailPoints.JournalCommit, () => disk.Wait(TestApplication.Patience));
+
+        using var caller = new CancellationTokenSource();
+        var value = "1"u8.ToArray();
+        var abandoned = raw.CompareAndSwapAsync("key", "0", value, cancellationToken: caller.Token);
+        await caller.CancelAsync();
+        await Assert.ThrowsAsync<UndeterminedException>(() => abandoned);
+        value[0] = (byte)'x';
+        disk.Set();
+        await Eventually.TrueAsync(
+            async () => await raw.GetStringAsync("key") == "1",
+            "the abandoned write has happened"
+        );
+
+        disk.Reset();
+        var unanswered = raw.CompareAndSwapAsync("key", "1", "2");
+        system.Stop(node.Gateway!);
+        await Assert.ThrowsAsync<UndeterminedException>(() => unanswered.WaitAsync(TestApplication.Patience / 2));
+        disk.Set();
+    }
+
+    [Fact]
+    public async Task Closing_the_client_ends_its_running_calls()
+    {
+        await using var cluster = await StartAsync(node =>
+        {
+            node.Client.AttemptTimeout = node.Client.CallTimeout = TimeSpan.FromHours(1);
+            node.Settings = "tikv.pd.split-keyspaces = off";
+        });
+        await cluster.Client.Raw.PutAsync("key", "0");
+        using var disk = new ManualResetEventSlim();
+        Tikv.Get(cluster.Nodes[0].System)
+            .FailPoints.Set(FailPoints.JournalCommit, () => disk.Wait(TestApplication.Patience));
+        var unanswered = cluster.Client.Raw.CompareAndSwapAsync("key", "0", "1");
+        await cluster.Client.DisposeAsync();
+        await Assert.ThrowsAsync<UndeterminedException>(() => unanswered.WaitAsync(TestApplication.Patience / 2));
+        disk.Set();
+    }
+
+    [Fact]
+    public async Task Limits_of_the_store_port_apply()
+    {
+        await using var cluster = await StartAsync(node =>
+        {
+            node.Settings = "tikv.grpc { max-receive-size = 200 KiB, max-response-size = 100 KiB }";
+            node.Client.CallTimeout = TimeSpan.FromSeconds(5);
+        });
+        var raw = cluster.Client.Raw;
+        await raw.PutAsync("a", new byte[150_000]);
+        var request = Assert.ThrowsAnyAsync<TikvException>(() => raw.PutAsync("c", new byte[300_000]));
+        var response = Assert.ThrowsAnyAsync<TikvException>(() => raw.BatchGetAsync(["a"]));
+        Assert.Contains("tikv.grpc.max-receive-size", (await request).Message, StringComparison.Ordinal);
+        Assert.IsNotType<UndeterminedException>(await request);
+        Assert.Contains("tikv.grpc.max-response-size", (await response).Message, StringComparison.Ordinal);
+        Assert.Equal(0, Tikv.Get(cluster.Nodes[0].System).ResponseMemory.Bytes);
+    }
+
+    private static Task<TikvTestCluster> StartAsync(Action<TikvNodeOptions> configure) =>
+        TikvTestCluster
+            .StartAsync(new TikvTestClusterOptions { ConfigureNode = configure })
+            .WaitAsync(TestApplication.Patience);
+}

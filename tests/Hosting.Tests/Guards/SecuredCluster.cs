@@ -1,0 +1,168 @@
+using System.CommandLine;
+using Google.Protobuf;
+using Grpc.Net.Client;
+using TiKvActors.Client;
+using TiKvActors.Host.Certificates;
+using TiKvActors.Host.Commands;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+
+namespace TiKvActors.Hosting.Tests.Guards;
+
+/// <summary>
+/// A playground with access control. The users shop and blog may write to the keyspaces of their names, reader may read
+/// shop, monitor and admin have the grants of their names, and all others have none.
+/// </summary>
+public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
+{
+    public const int PdPort = 2379;
+    public const int StorePort = 20160;
+    public const int StatusPort = 20180;
+    public const int ManagementPort = 8558;
+
+    private readonly TemporaryDirectory _directory = new();
+    private readonly List<TikvClient> _clients = [];
+    private readonly List<IDisposable> _connections = [];
+    private string _arguments = "--stores 1";
+
+    public TikvClient Admin => _clients[0];
+
+    internal PlaygroundProcess Playground { get; private set; } = null!;
+
+    public static async Task<SecuredCluster> StartAsync(string arguments)
+    {
+        var cluster = new SecuredCluster { _arguments = arguments };
+        await cluster.InitializeAsync();
+        return cluster;
+    }
+
+    /// <summary>Returns a request key of the keyspace shop (1) or blog (2).</summary>
+    public static ByteString Key(char mode, byte keyspace, string key = "") =>
+        ByteString.CopyFrom([(byte)mode, 0, 0, keyspace, .. ByteString.CopyFromUtf8(key)]);
+
+    public async Task InitializeAsync()
+    {
+        Playground = await PlaygroundProcess.StartAsync(
+            $"--tls --data \"{_directory.Path}\" --set tikv.management.data=write {_arguments}",
+            PlaygroundProcess.FreePortOffset()
+        );
+        Client("admin");
+        string[] commands =
+        [
+            "keyspace create shop",
+            "keyspace create blog",
+            "user grant admin admin",
+            "user grant shop write shop",
+            "user grant blog write blog",
+            "user grant reader read shop",
+            "user grant monitor monitor",
+            "access enable",
+        ];
+        foreach (var command in commands)
+            await RunAsync("admin", 0, $"ctl {command}");
+        await Eventually.TrueAsync(
+            async () =>
+                (await Admin.Admin.ListRegionsAsync()).Count(r => r is { Keyspace.Id.Value: 1 or 2, Leader: not null })
+                == 4,
+            "the keyspaces have regions of their own"
+        );
+    }
+
+    public string FileOf(params string[] path) => Path.Combine([_directory.Path, .. path]);
+
+    public TikvClient Client(string user, string? keyspace = null)
+    {
+        _clients.Add(
+            new TikvClient(Playground.Endpoints, new TikvClientOptions { Keyspace = keyspace, Tls = TlsOf(user) })
+        );
+        return _clients[^1];
+    }
+
+    public GrpcChannel Channel(string user, int port) =>
+        Keep(
+            GrpcChannel.ForAddress(
+                UrlOf(port),
+                new GrpcChannelOptions { HttpHandler = Handler(user), DisposeHttpClient = true }
+            )
+        );
+
+    public HttpClient Http(string user, int port) => Keep(new HttpClient(Handler(user)) { BaseAddress = UrlOf(port) });
+
+    /// <summary>Returns the context for the region of a request key.</summary>
+    public async Task<Context> ContextAsync(ByteString key)
+    {
+        var found = (await Admin.Admin.ListRegionsAsync()).Single(info =>
+            KeyRanges.Contains(info.Region, RegionKeys.FromTxnKey(key))
+        );
+        return new Context
+        {
+            ApiVersion = APIVersion.V2,
+            RegionId = found.Region.Id,
+            RegionEpoch = found.Region.RegionEpoch,
+            Peer = found.Leader,
+        };
+    }
+
+    /// <summary>Runs a command as a user, checks its exit status, and returns all that it has printed.</summary>
+    public async Task<string> RunAsync(string user, int exitCode, string command)
+    {
+        using var output = new StringWriter();
+        var tls = TlsOf(user);
+        string[] connection =
+        [
+            "--endpoint",
+            Playground.Endpoints,
+            "--cacert",
+            tls.AuthorityFile!,
+            "--cert",
+            tls.CertificateFile!,
+            "--key",
+            tls.KeyFile!,
+        ];
+        var actual = await Tkv.RunAsync(
+            [.. command.Split(' '), .. connection],
+            new InvocationConfiguration { Output = output, Error = output }
+        );
+        Assert.True(actual == exitCode, $"{command}: exit status {actual}: {output}");
+        return output.ToString();
+    }
+
+    public async Task DisposeAsync()
+    {
+        foreach (var client in _clients)
+            await client.DisposeAsync();
+        _connections.ForEach(connection => connection.Dispose());
+        await Playground.DisposeAsync();
+        _directory.Dispose();
+    }
+
+    ValueTask IAsyncDisposable.DisposeAsync() => new(DisposeAsync());
+
+    private Uri UrlOf(int port) => new($"https://127.0.0.1:{port + Playground.PortOffset}");
+
+    private SocketsHttpHandler Handler(string user) =>
+        new() { ConnectCallback = TlsOf(user).ForHttp(), UseProxy = false };
+
+    private T Keep<T>(T connection)
+        where T : IDisposable
+    {
+        _connections.Add(connection);
+        return connection;
+    }
+
+    private TikvTlsOptions TlsOf(string user)
+    {
+        var folder = new CertificateFolder(FileOf("certs"));
+        if (!folder.Has(user))
+            folder.Issue(user, [], TimeSpan.FromDays(365));
+        return new TikvTlsOptions
+        {
+            AuthorityFile = folder.CertificateFile(CertificateFolder.Authority),
+            CertificateFile = folder.CertificateFile(user),
+            KeyFile = folder.KeyFile(user),
+        };
+    }
+}
+
+[CollectionDefinition(nameof(SecuredCluster))]
+public sealed class SecuredClusterCollection : ICollectionFixture<SecuredCluster>;

@@ -1,0 +1,144 @@
+using System.Text.Json.Nodes;
+using System.Xml.Linq;
+
+namespace TiKvActors.Repository.Tests.Deployment;
+
+/// <summary>
+/// Checks what <see cref="KubernetesTests"/> can't run: the rest of the chart, the unit for systemd, and the workflows.
+/// </summary>
+[Trait("Tier", "Full")]
+public sealed class DeploymentFileTests
+{
+    [ProgramFact("helm")]
+    public async Task Chart_passes_the_linter_with_every_value_set()
+    {
+        string[] values =
+        [
+            "image.repository=example.com/tkv",
+            "image.tag=v9",
+            "image.pullSecrets={registry}",
+            "replicas=7",
+            "pdMembers={1,2,3,4,5}",
+            "tls.allowPlaintext=true",
+            "storage.className=fast",
+            "env[0].name=AWS_REGION",
+            "env[0].value=eu",
+            "onePodPerMachine=false",
+            "nodeSelector.disk=ssd",
+            "tolerations[0].operator=Exists",
+            "podAnnotations.team=data",
+            "clusterDomain=example.org",
+        ];
+        await Programs.RunAsync([
+            "helm",
+            "lint",
+            "--strict",
+            HelmRelease.Chart,
+            .. values.Select(value => $"--set={value}"),
+        ]);
+        var objects = await HelmRelease.RenderAsync(values);
+        var container = objects["StatefulSet"].At("spec/template/spec/containers/0");
+        Assert.Equal(
+            ("example.com/tkv:v9", "eu"),
+            (container.Text("image"), container.Named("env", "AWS_REGION").Text("value"))
+        );
+        Assert.EndsWith(",5@tkv-4.tkv.shop.svc.example.org:2551", objects["ConfigMap"].Text("data/seeds"));
+        Assert.Contains(
+            "tikv.allow-plaintext = on",
+            objects["StatefulSet"].Text("spec/template/metadata/annotations/chart.conf")
+        );
+    }
+
+    [ProgramFact("helm")]
+    public async Task Chart_refuses_values_that_cannot_work()
+    {
+        (string Values, string Error)[] cases =
+        [
+            ("replicas=3", "set tls.secretName"),
+            ("tls.secretName=s,replicas=2", "each member needs a pod"),
+            ("tls.secretName=s,pdMembers={1,2,2}", "pdMembers"),
+            ("tls.secretName=s,pdMembers={1}", "three pdMembers"),
+            ("tls.secretName=s,replica=5", "replica"),
+        ];
+        foreach (var (values, error) in cases)
+        {
+            var result = await Programs.TryAsync("helm", "template", "tkv", HelmRelease.Chart, "--set", values);
+            Assert.NotEqual(0, result.ExitCode);
+            Assert.Contains(error, result.Error);
+        }
+    }
+
+    [ProgramFact("helm")]
+    public async Task Chart_selects_its_own_pods_and_gives_them_no_privileges()
+    {
+        var objects = await HelmRelease.RenderAsync("tls.secretName=s");
+        var set = objects["StatefulSet"];
+        var service = objects["Service"];
+        var budget = objects["PodDisruptionBudget"];
+        var pod = set.At("spec/template/spec");
+        Assert.All(
+            [set.At("spec/selector/matchLabels"), service.At("spec/selector"), budget.At("spec/selector/matchLabels")],
+            selector => Assert.True(JsonNode.DeepEquals(set.At("spec/template/metadata/labels"), selector))
+        );
+        Assert.Equal("1", budget.Text("spec/maxUnavailable"));
+        Assert.Equal(Image.User, $"{pod.Text("securityContext/runAsUser")}:{pod.Text("securityContext/runAsGroup")}");
+        Assert.Equal("true", pod.Text("containers/0/securityContext/readOnlyRootFilesystem"));
+
+        // HelmRelease takes these for granted.
+        Assert.Equal(service.Text("metadata/name"), set.Text("spec/serviceName"));
+        Assert.Equal(("None", "true"), (service.Text("spec/clusterIP"), service.Text("spec/publishNotReadyAddresses")));
+        Assert.Equal(("Parallel", "false"), (set.Text("spec/podManagementPolicy"), pod.Text("enableServiceLinks")));
+    }
+
+    [ProgramFact("systemd-analyze")]
+    public async Task Unit_for_systemd_passes_the_linter()
+    {
+        using var directory = new TemporaryDirectory();
+        var unit = await File.ReadAllTextAsync(Path.Combine(Checkout.Root, "deploy", "systemd", "tkv.service"));
+        await File.WriteAllTextAsync(
+            directory.File("tkv.service"),
+            unit.Replace("/opt/tkv/", AppContext.BaseDirectory)
+        );
+        var (exitCode, _, error) = await Programs.TryAsync("systemd-analyze", "verify", directory.File("tkv.service"));
+        // An unknown setting is only a warning.
+        Assert.DoesNotContain("tkv.service", error);
+        Assert.Equal(0, exitCode);
+    }
+
+    [ProgramFact("actionlint")]
+    public Task Workflows_pass_the_linter() =>
+        Programs.RunAsync(["actionlint", .. Directory.GetFiles(Path.Combine(Checkout.Root, ".github", "workflows"))]);
+
+    [Fact]
+    public async Task Release_is_refused_for_a_tag_that_differs_from_the_version()
+    {
+        using var directory = new TemporaryDirectory();
+        var jobs = Yaml.Parse(
+                await File.ReadAllTextAsync(Path.Combine(Checkout.Root, ".github/workflows/release.yml"))
+            )[0]
+            .At("jobs");
+        var script = jobs.Items("test/steps").Single(step => $"{step["id"]}" == "version").Text("run");
+        var version = XDocument
+            .Load(Path.Combine(Checkout.Root, "Directory.Build.props"))
+            .Descendants("Version")
+            .Single()
+            .Value;
+        Assert.Equal("test", jobs.Text("publish/needs"));
+
+        Assert.Equal(1, await CheckAsync($"v{version}-rc1"));
+        Assert.Equal(0, await CheckAsync($"v{version}"));
+        Assert.Equal($"version={version}\n", await File.ReadAllTextAsync(directory.File("output")));
+
+        async Task<int> CheckAsync(string tag) =>
+            (
+                await Programs.TryAsync(
+                    "env",
+                    $"GITHUB_REF_NAME={tag}",
+                    $"GITHUB_OUTPUT={directory.File("output")}",
+                    "bash",
+                    "-ec",
+                    script
+                )
+            ).ExitCode;
+    }
+}

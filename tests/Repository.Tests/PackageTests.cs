@@ -1,0 +1,283 @@
+using System.Diagnostics;
+using System.IO.Compression;
+using System.Net.Http.Json;
+using System.Runtime.InteropServices;
+using System.Text.RegularExpressions;
+
+namespace TiKvActors.Repository.Tests;
+
+/// <summary>
+/// Writes the packages, and uses them as a newcomer would: from a local folder, in projects outside of the repository.
+/// </summary>
+[Trait("Tier", "Full")]
+[Collection(nameof(PackageTests))]
+public sealed class PackageTests(PackageTests.Feed feed) : IClassFixture<PackageTests.Feed>
+{
+    [Fact]
+    public void Every_package_has_a_licence_a_readme_an_icon_symbols_and_its_commit()
+    {
+        string[] named =
+        [
+            "Client",
+            "Client.Admin",
+            "Backup",
+            "ActorProtocol",
+            "Hosting",
+            "Tool",
+            "Persistence",
+            "Locks",
+            "Coordination",
+            "Caching",
+        ];
+        var packages = Directory.GetFiles(feed.Packages, "*.nupkg");
+        Assert.Empty(
+            named.Select(name => $"TiKvActors.{name}.{Feed.Version}.nupkg").Except(packages.Select(Path.GetFileName))
+        );
+        Assert.All(packages, package =>
+        {
+            using var zip = ZipFile.OpenRead(package);
+            using var manifest = new StreamReader(
+                zip.Entries.Single(e => e.Name.EndsWith(".nuspec", StringComparison.Ordinal)).Open()
+            );
+            Assert.Matches("(?s)Apache-2.0.*<icon>.*<readme>.*commit=\"[0-9a-f]{40}\"", manifest.ReadToEnd());
+            Assert.True(File.Exists(Path.ChangeExtension(package, "snupkg")), "the symbols are missing");
+        });
+    }
+
+    [Fact]
+    public async Task README_leads_from_a_new_web_project_to_a_stored_value_in_ten_lines()
+    {
+        var program = File.ReadAllText(Path.Combine(Checkout.Root, "README.md")).Split("```csharp\n")[1].Split("```")[
+            0
+        ];
+        Assert.InRange(2 + program.Split('\n', StringSplitOptions.RemoveEmptyEntries).Length, 3, 10);
+        await feed.RunAsync(
+            "dotnet new web -o hello --no-restore && cd hello && dotnet add package TiKvActors.Client --prerelease"
+        );
+        File.WriteAllText(feed.File("hello/Program.cs"), program.Replace("127.0.0.1:2379", feed.Endpoint));
+        await using var web = await feed.StartAsync("hello", "--urls http://127.0.0.1:0");
+        using var http = new HttpClient { BaseAddress = await web.UrlAsync() };
+        Assert.Equal("not found", await http.GetStringAsync("/hello"));
+        (await http.PutAsync("/hello/world", null)).EnsureSuccessStatusCode();
+        Assert.Equal("world", await http.GetStringAsync("/hello"));
+        Assert.Equal("world\n", await feed.RunAsync($"tools/tkv raw get hello --endpoint {feed.Endpoint}"));
+        Assert.DoesNotMatch("(?i)\"(Akka|RocksDB)", File.ReadAllText(feed.File("hello/obj/project.assets.json")));
+    }
+
+    [Fact]
+    public async Task Actor_client_needs_neither_RocksDB_nor_a_cluster()
+    {
+        await feed.RunAsync(
+            "dotnet new console -o actors && cd actors && dotnet add package TiKvActors.ActorProtocol --prerelease"
+        );
+        Assert.DoesNotMatch(
+            "(?i)\"(Akka.Cluster|RocksDB)",
+            File.ReadAllText(feed.File("actors/obj/project.assets.json"))
+        );
+    }
+
+    [Fact]
+    public async Task Web_sample_stores_notes_and_prints_traces()
+    {
+        await using var web = await feed.StartAsync(
+            feed.CopySample("WebApi"),
+            $"--urls http://127.0.0.1:0 --ConnectionStrings:Tikv={feed.Endpoint}"
+        );
+        using var http = new HttpClient { BaseAddress = await web.UrlAsync() };
+        (await http.PutAsJsonAsync("/notes/1", new { Text = "Buy pears" })).EnsureSuccessStatusCode();
+        Assert.Equal("""[{"text":"Buy pears"}]""", await http.GetStringAsync("/notes"));
+        Assert.Equal("Healthy", await http.GetStringAsync("/health"));
+        await web.PrintsAsync("tikv.region.id");
+    }
+
+    [Fact]
+    public async Task Bank_sample_loses_no_money()
+    {
+        await using var bank = await feed.StartAsync(feed.CopySample("Bank"), feed.Endpoint);
+        await bank.PrintsAsync("total: 400");
+    }
+
+    [Fact]
+    public async Task Embedded_sample_runs_a_node_and_its_entities()
+    {
+        var offset = PlaygroundProcess.FreePortOffset();
+        await using var sample = await feed.StartAsync(
+            feed.CopySample("EmbeddedNode"),
+            $"--Tikv:Port={2551 + offset} --Tikv:ClientPortOffset={offset}"
+        );
+        Assert.Contains("ada greets grace, greeting number 1", await sample.SucceedsAsync());
+    }
+
+    [Fact]
+    public async Task Installed_tool_is_called_tkv_in_its_help() =>
+        Assert.Contains("Example: tkv playground", await feed.RunAsync("tools/tkv --help"));
+
+    [Fact]
+    public async Task Program_in_the_archive_stores_a_key_with_its_own_copy_of_dotnet()
+    {
+        var name = $"tkv-{Feed.Version}-{Feed.Runtime}";
+        var offset = PlaygroundProcess.FreePortOffset();
+        await feed.RunAsync($"tar -xzf packages/{name}.tar.gz && test -f {name}/LICENSE");
+        var tkv = $"env -i DOTNET_ROOT=/nowhere {name}/tkv";
+        Assert.StartsWith(Feed.Version, await feed.RunAsync($"{tkv} --version"));
+        await using var server = feed.Start($"exec {tkv} server --data archive-data --port-offset {offset}");
+        await server.PrintsAsync("ready in");
+        var endpoint = $"--endpoint 127.0.0.1:{2379 + offset}";
+        Assert.Equal(
+            "world\n",
+            await feed.RunAsync($"{tkv} raw put hello world {endpoint} && {tkv} raw get hello {endpoint}")
+        );
+        Assert.Contains("includedFrameworks", File.ReadAllText(feed.File($"{name}/tkv.runtimeconfig.json")));
+    }
+
+    /// <summary>A folder with the packages, the installed tool, and a playground that the tool runs.</summary>
+    public sealed class Feed : IAsyncLifetime
+    {
+        public const string Version = "0.0.0-test";
+
+        private readonly TemporaryDirectory _directory = new();
+        private readonly int _portOffset = PlaygroundProcess.FreePortOffset();
+        private Shell? _playground;
+
+        public static string Runtime => RuntimeInformation.RuntimeIdentifier;
+
+        public string Packages => File("packages");
+
+        public string Endpoint => $"127.0.0.1:{2379 + _portOffset}";
+
+        public string File(string name) => _directory.File(name);
+
+        public async Task InitializeAsync()
+        {
+            // The archives for other systems can't be run here, and each takes a minute.
+            var command = $"./tkv pack --output {Packages} --version {Version} --runtimes {Runtime}";
+            await using (var pack = new Shell(command, Checkout.Root))
+                await pack.SucceedsAsync();
+            // This adds to the machine's sources. The packages are unpacked here, so that no later run finds them in
+            // the machine's cache.
+            var cache = Environment.GetEnvironmentVariable("NUGET_PACKAGES")
+                ?? Path.Combine(Environment.GetFolderPath(Environment.SpecialFolder.UserProfile), ".nuget", "packages");
+            System.IO.File.WriteAllText(
+                File("nuget.config"),
+                $"""
+                <configuration>
+                  <packageSources><add key="local" value="packages" /></packageSources>
+                  <config><add key="globalPackagesFolder" value="cache" /></config>
+                  <fallbackPackageFolders><add key="machine" value="{cache}" /></fallbackPackageFolders>
+                </configuration>
+                """
+            );
+            await RunAsync($"dotnet tool install TiKvActors.Tool --version {Version} --tool-path tools");
+            _playground = Start($"exec tools/tkv playground --ephemeral --port-offset {_portOffset}");
+            await _playground.PrintsAsync("ready in");
+        }
+
+        public async Task DisposeAsync()
+        {
+            if (_playground is not null)
+                await _playground.DisposeAsync();
+            _directory.Dispose();
+        }
+
+        /// <returns>The output of the command.</returns>
+        public async Task<string> RunAsync(string command)
+        {
+            await using var shell = Start(command);
+            return await shell.SucceedsAsync();
+        }
+
+        /// <summary>Builds a project, and starts it.</summary>
+        public async Task<Shell> StartAsync(string project, string arguments)
+        {
+            await RunAsync($"dotnet build {project} -o {project}/out --disable-build-servers");
+            return Start($"cd {project} && exec out/{project} {arguments}");
+        }
+
+        /// <summary>Copies a sample into a project that references packages in place of projects.</summary>
+        public string CopySample(string name)
+        {
+            var from = Path.Combine(Checkout.Root, "samples", name);
+            var to = Directory.CreateDirectory(File(name)).FullName;
+            foreach (var source in Directory.GetFiles(from, "*.cs"))
+                System.IO.File.Copy(source, Path.Combine(to, Path.GetFileName(source)));
+            var project = Regex.Replace(
+                System.IO.File.ReadAllText(Path.Combine(from, $"{name}.csproj")),
+                @"<ProjectReference Include=""[^""]*/([^/]+)\.csproj""",
+                $"<PackageReference Include=\"TiKvActors.$1\" VersionOverride=\"{Version}\""
+            );
+            System.IO.File.WriteAllText(
+                Path.Combine(to, $"{name}.csproj"),
+                project.Replace(
+                    "</Project>",
+                    """
+                    <PropertyGroup>
+                      <TargetFramework>net10.0</TargetFramework><ImplicitUsings>enable</ImplicitUsings><Nullable>enable</Nullable>
+                    </PropertyGroup></Project>
+                    """
+                )
+            );
+            System.IO.File.Copy(
+                Path.Combine(Checkout.Root, "Directory.Packages.props"),
+                Path.Combine(to, "Directory.Packages.props")
+            );
+            return name;
+        }
+
+        public Shell Start(string command) => new(command, _directory.Path);
+    }
+
+    /// <summary>A command that bash runs. Disposal ends it.</summary>
+    public sealed class Shell : IAsyncDisposable
+    {
+        private readonly Process _process;
+        private string _output = "";
+
+        public Shell(string command, string directory)
+        {
+            var start = new ProcessStartInfo("bash", ["-c", $"exec 2>&1; {command}"])
+            {
+                WorkingDirectory = directory,
+                RedirectStandardInput = true,
+                RedirectStandardOutput = true,
+                // A build server that outlives the command would keep its output open.
+                Environment = { ["MSBUILDDISABLENODEREUSE"] = "1", ["UseSharedCompilation"] = "false" },
+            };
+            _process = Process.Start(start)!;
+            _process.OutputDataReceived += (_, line) =>
+                Volatile.Write(ref _output, line.Data is null ? _output : $"{_output}{line.Data}\n");
+            _process.BeginOutputReadLine();
+        }
+
+        private string Output => Volatile.Read(ref _output);
+
+        /// <returns>The output.</returns>
+        public async Task<string> SucceedsAsync()
+        {
+            await _process.WaitForExitAsync().WaitAsync(TimeSpan.FromMinutes(9));
+            Assert.True(_process.ExitCode == 0, Output);
+            return Output;
+        }
+
+        public Task PrintsAsync(string text) =>
+            Eventually.TrueAsync(() => Output.Contains(text), () => $"\"{text}\" in:\n{Output}");
+
+        public async Task<Uri> UrlAsync()
+        {
+            await PrintsAsync("Now listening on");
+            return new Uri(Regex.Match(Output, @"Now listening on: (\S+)").Groups[1].Value);
+        }
+
+        public async ValueTask DisposeAsync()
+        {
+            // A playground deletes its data if it is asked to end.
+            if (!_process.HasExited)
+                Process.Start("kill", $"-TERM {_process.Id}").Dispose();
+            await _process.WaitForExitAsync().WaitAsync(TimeSpan.FromMinutes(1));
+            _process.Dispose();
+        }
+    }
+}
+
+/// <summary>Builds take all cores, so no test with deadlines runs beside them.</summary>
+[CollectionDefinition(nameof(PackageTests), DisableParallelization = true)]
+public sealed class PackageCollection;

@@ -1,0 +1,41 @@
+#nullable enable
+using System.Diagnostics;
+
+namespace TiKvActors.Support;
+
+/// <summary>Waits until a condition is true. Fails after a minute, with a description of what was awaited.</summary>
+internal static class Eventually
+{
+    private static readonly TimeSpan _patience = TimeSpan.FromSeconds(60);
+
+    public static Task TrueAsync(Func<bool> condition, string what) => TrueAsync(condition, () => what);
+
+    /// <param name="condition">Called repeatedly, so it must have no side effects.</param>
+    /// <param name="what">
+    /// Returns the error message. Called only on failure, so it can describe the actual state.
+    /// </param>
+    public static Task TrueAsync(Func<bool> condition, Func<string> what) =>
+        TrueAsync(() => Task.FromResult(condition()), what);
+
+    public static Task TrueAsync(Func<Task<bool>> condition, string what) => TrueAsync(condition, () => what);
+
+    public static Task<T> NotNullAsync<T>(Func<Task<T?>> find, string what)
+        where T : class => NotNullAsync(find, () => what);
+
+    public static Task TrueAsync(Func<Task<bool>> condition, Func<string> what) =>
+        NotNullAsync(async () => await condition() ? condition : null, what);
+
+    public static async Task<T> NotNullAsync<T>(Func<Task<T?>> find, Func<string> what)
+        where T : class
+    {
+        var watch = Stopwatch.StartNew();
+        while (true)
+        {
+            if (await find() is { } found)
+                return found;
+            if (watch.Elapsed > _patience)
+                throw new TimeoutException($"timed out after {_patience.TotalSeconds} s: {what()}");
+            await Task.Delay(10);
+        }
+    }
+}

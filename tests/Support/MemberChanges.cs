@@ -1,0 +1,27 @@
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Support;
+
+/// <summary>Requests to change the members of the meta group.</summary>
+internal static class MemberChanges
+{
+    public static MetaMembersRequest Add(ulong id, string address) =>
+        new()
+        {
+            Add = new MetaMembersRequest.Types.Add { Id = id, Address = address },
+        };
+
+    public static MetaMembersRequest Remove(ulong id) =>
+        new() { Remove = new MetaMembersRequest.Types.Remove { Id = id } };
+
+    public static MetaMembersRequest Replace(ulong oldId, ulong newId, string address) =>
+        new()
+        {
+            Replace = new MetaMembersRequest.Types.Replace
+            {
+                OldId = oldId,
+                NewId = newId,
+                Address = address,
+            },
+        };
+}

@@ -1,0 +1,80 @@
+using System.IO.Compression;
+using System.Text.Json;
+using Google.Protobuf;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Coprocessor.Jobs;
+using TiKvActors.Regions.Coprocessor.Tipb;
+using TiKvActors.Regions.Coprocessor.Types;
+
+namespace TiKvActors.Support;
+
+/// <summary>A plan that TiDB has sent for a statement, the pairs it read, and its result.</summary>
+/// <param name="Result">
+/// TiDB's own evaluation agreed with it, except where that deviates from both MySQL and TiKV.
+/// </param>
+internal sealed record RecordedRequest(string Sql, byte[] Plan, byte[][] Pairs, byte[] Result)
+{
+    private static readonly string _file = Path.Combine(
+        Checkout.Root,
+        "tests/Regions.Tests/Coprocessor/recorded.json.br"
+    );
+
+    public static List<RecordedRequest> Load()
+    {
+        using var stream = new BrotliStream(File.OpenRead(_file), CompressionMode.Decompress);
+        return JsonSerializer.Deserialize<List<RecordedRequest>>(stream)!;
+    }
+
+    public static void Save(List<RecordedRequest> requests)
+    {
+        using var stream = new BrotliStream(File.Create(_file), new BrotliCompressionOptions { Quality = 9 });
+        JsonSerializer.Serialize(stream, requests);
+    }
+
+    /// <summary>Removes the timings and the wording of messages from a result.</summary>
+    public static byte[] Normalize(ByteString result)
+    {
+        var response = SelectResponse.Parser.ParseFrom(result);
+        response.ExecutionSummaries.Clear();
+        foreach (var error in response.Warnings.Append(response.Error))
+            error?.ClearMsg();
+        return response.ToByteArray();
+    }
+
+    /// <summary>Returns the names of the executors, column types, aggregates and signatures in a plan.</summary>
+    public static IEnumerable<string> FeaturesOf(byte[] plan) =>
+        DAGRequest
+            .Parser.ParseFrom(plan)
+            .Executors.SelectMany(e =>
+                ((IEnumerable<Expr>)[.. e.Selection?.Conditions ?? [], .. e.Aggregation?.AggFunc ?? []])
+                    .SelectMany(FeaturesOf)
+                    .Concat(
+                        ((e.TblScan?.Columns ?? e.IdxScan?.Columns) ?? []).Select(column =>
+                            $"{e.Tp} {column.Tp} {column.Collation}"
+                        )
+                    )
+                    .Append($"{e.Tp}")
+            )
+            .Distinct();
+
+    public ByteString Run(long type = Job.DagType)
+    {
+        try
+        {
+            var job = Job.Create(type, ByteString.CopyFrom(Plan), seed: 1);
+            _ = (job.IsDescending ? Enumerable.Reverse(Pairs) : Pairs)
+                .Select(pair => KvPair.Parser.ParseFrom(pair))
+                .All(pair => job.Add(pair.Key.Memory, pair.Value.Memory));
+            while (job.Drain()) { }
+
+            return job.Finish(TimeSpan.Zero);
+        }
+        catch (SqlException e)
+        {
+            return Job.ResultOf(e);
+        }
+    }
+
+    private static IEnumerable<string> FeaturesOf(Expr expr) =>
+        expr.Children.SelectMany(FeaturesOf).Append(expr.Tp == ExprType.ScalarFunc ? $"{expr.Sig}" : $"{expr.Tp}");
+}

@@ -1,0 +1,122 @@
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Regions.Coprocessor.Codecs;
+using TiKvActors.Regions.Coprocessor.Expressions;
+using TiKvActors.Regions.Coprocessor.Tipb;
+using TiKvActors.Regions.Coprocessor.Types;
+
+namespace TiKvActors.Support;
+
+/// <summary>
+/// Recognizes the requests for which TiDB is no oracle, because it deviates from both MySQL and TiKV. It looks at the
+/// values of the arguments, so that the same functions are still compared for all other values. It knows what
+/// <c>RandomSql</c> can reach.
+/// </summary>
+internal static class TidbDeviations
+{
+    public static bool Affect(RecordedRequest request)
+    {
+        var plan = DAGRequest.Parser.ParseFrom(request.Plan);
+        var session = new Session(plan);
+        var scan = plan.Executors[0];
+        RowDecoder decoder = scan.TblScan is { } table
+            ? new TableDecoder(table.Columns, table.PrimaryColumnIds)
+            : new IndexDecoder(scan.IdxScan.Columns);
+        return request
+            .Pairs.Select(pair => KvPair.Parser.ParseFrom(pair))
+            .Any(pair => AffectRow(plan, decoder.Decode(pair.Key.Memory, pair.Value.Memory), session));
+    }
+
+    private static bool AffectRow(DAGRequest plan, Datum[] row, Session session)
+    {
+        foreach (var executor in plan.Executors)
+        {
+            var conditions = executor.Selection?.Conditions ?? [];
+            Expr[] expressions =
+            [
+                .. conditions,
+                .. executor.Projection?.Exprs ?? [],
+                .. executor.TopN?.OrderBy.Select(item => item.Expr) ?? [],
+                .. executor.Aggregation?.AggFunc ?? [],
+                .. executor.Aggregation?.GroupBy ?? [],
+            ];
+            if (expressions.Any(IsAffected) || conditions.Select(ValueOf).Any(DeviatesAsCondition))
+                return true;
+            if (executor.Aggregation is not null)
+                break;
+            if (executor.Projection is { } projection)
+                row = [.. projection.Exprs.Select(ValueOf)];
+        }
+
+        return false;
+
+        bool IsAffected(Expr expr) =>
+            expr.Children.Any(IsAffected) || Deviates(expr, [.. expr.Children.Select(ValueOf)]);
+
+        Datum ValueOf(Expr expr)
+        {
+            try
+            {
+                session.BeginRow();
+                return Expression.Compile(expr, row.Length, session).Evaluate(row);
+            }
+            catch (SqlException)
+            {
+                // An argument that fails has no value. Its own call is examined separately.
+                return Datum.Null;
+            }
+        }
+    }
+
+    private static bool DeviatesAsCondition(Datum value) =>
+        value.Kind == Kind.String ? value.Bytes.IsEmpty || HasNul(value) : IsAlmostInteger(value);
+
+    private static bool Deviates(Expr call, Datum[] arguments) =>
+        (call.Sig, arguments) switch
+        {
+            (ScalarFuncSig.MinusInt, [{ Kind: Kind.Int } a, { Kind: Kind.Int } b]) => a.Bits == 0
+                && b.Integer == long.MinValue,
+            (ScalarFuncSig.Substring3Args or ScalarFuncSig.Substring3ArgsUtf8, [_, _, { Kind: Kind.Int } length]) =>
+                length.Bits > long.MaxValue - int.MaxValue,
+            (ScalarFuncSig.MultiplyDecimal, [{ Kind: Kind.Decimal } a, { Kind: Kind.Decimal } b]) => Math.Abs(
+                a.Decimal.ToDouble() * b.Decimal.ToDouble()
+            )
+                is > 0
+                    and < 1e-36,
+            (ScalarFuncSig.CastDecimalAsReal or ScalarFuncSig.CastDecimalAsJson, [{ Kind: Kind.Decimal } a]) =>
+                a.Decimal.Round(a.Decimal.DisplayScale).CompareTo(a.Decimal) != 0,
+            (ScalarFuncSig.CastStringAsReal or ScalarFuncSig.CastJsonAsReal, [var a]) => HasNul(a),
+            (ScalarFuncSig.CastDurationAsDuration, [{ Kind: Kind.Duration } a]) => a.Duration.Nanoseconds < 0
+                && $"{a.Duration.Microsecond}".TrimEnd('0').EndsWith('5'),
+            (ScalarFuncSig.DateDiff, _) => arguments.Any(a => a.Kind == Kind.Time && a.Time.LacksMonthOrDay),
+            (ScalarFuncSig.CastJsonAsString, [{ Kind: Kind.Json } a]) => HasOtherText(a.Json),
+            (ScalarFuncSig.JsonLengthSig, [_, var path]) => $"{path}".Contains('*') || $"{path}".Contains(" to "),
+            (ScalarFuncSig.JsonValidStringSig, [var text]) => double.TryParse($"{text}", out var number)
+                && double.IsInfinity(number),
+            _ => arguments.Any(IsAlmostInteger)
+                || (
+                    Collation.Find(call.FieldType.Collate) is { IsGeneral: true }
+                    && arguments.Any(HasReplacementCharacter)
+                ),
+        };
+
+    private static bool HasReplacementCharacter(Datum value) =>
+        value.Kind == Kind.String && System.Text.Encoding.UTF8.GetString(value.Bytes).Contains('\uFFFD');
+
+    private static bool HasNul(Datum value) =>
+        value.Kind == Kind.Json
+            ? value.Json.Type == JsonType.String && HasNul(value.Json.Bytes)
+            : value.Kind == Kind.String && value.Bytes.Contains((byte)0);
+
+    private static bool IsAlmostInteger(Datum value) =>
+        value.Kind == Kind.Json
+        && value.Json.Type == JsonType.Double
+        && Math.Abs(value.Json.Real - Math.Round(value.Json.Real)) is > 0 and < 1e-8;
+
+    private static bool HasOtherText(Json json) =>
+        json.Type switch
+        {
+            JsonType.Double => double.IsInteger(json.Real),
+            JsonType.String => $"{(Datum)json.Bytes}".AsSpan().ContainsAny("\b\f\u2028\u2029"),
+            _ => json.Members.Any(member => HasOtherText(member.Value)),
+        };
+}

@@ -1,0 +1,4 @@
+namespace TiKvActors.WebConsole.Tests;
+
+[CollectionDefinition(nameof(SharedPlayground))]
+public sealed class SharedPlaygroundCollection : ICollectionFixture<SharedPlayground>;
