@@ -14,7 +14,7 @@ internal sealed class AccessCommand(CommonOptions common)
     private readonly Argument<string> _user = new("USER") { Description = "Common name of the user's certificate" };
 
     public Command CreateUser() =>
-        new("user", "Grants of users: list, grant, revoke, remove\n\nExample: ./tkv ctl user list")
+        new("user", "Manage the grants of users\n\nExample: ./tkv ctl user list")
         {
             WithAction(
                 new Command("list", "List the grants of all users\n\nExample: ./tkv ctl user list"),
@@ -40,7 +40,7 @@ internal sealed class AccessCommand(CommonOptions common)
         };
 
     public Command CreateAccess() =>
-        new("access", "Access control: show, enable, disable\n\nExample: ./tkv ctl access show")
+        new("access", "Turn access control on or off\n\nExample: ./tkv ctl access show")
         {
             WithAction(
                 new Command("show", "Say whether access control is on\n\nExample: ./tkv ctl access show"),
@@ -49,7 +49,7 @@ internal sealed class AccessCommand(CommonOptions common)
             ),
             SwitchCommand(
                 "enable",
-                "Let users do only what their grants allow; needs TLS, and the grant admin for yourself",
+                "Let users do only what their grants allow\n\nThis needs TLS, and the grant admin for yourself.",
                 isEnabled: true
             ),
             SwitchCommand(

@@ -231,7 +231,9 @@ internal sealed class BackupCommand
         WithAction(
             new Command(
                 "compare",
-                "Compare the checksums of a backup and of the cluster; exit status 1 if they differ\n\nExample: ./tkv backup compare ./backups"
+                "Compare the checksums of a backup and of the cluster\n\n"
+                    + "The exit status is 1 if they differ.\n\n"
+                    + "Example: ./tkv backup compare ./backups"
             )
             {
                 _flags.Location,

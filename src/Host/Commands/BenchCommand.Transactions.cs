@@ -110,7 +110,8 @@ internal static partial class BenchCommand
     {
         var command = new Command(
             "scan",
-            "Scan all transactional keys in order, each scan at a new timestamp; the keys are stored first if any is missing\n\n"
+            "Scan all transactional keys, each time at a new timestamp\n\n"
+                + "The keys are stored first if any is missing.\n\n"
                 + "Example: ./tkv bench scan --clients 1 --keys 1000000"
         );
         command.SetAction(

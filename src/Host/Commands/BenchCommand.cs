@@ -151,19 +151,12 @@ internal static partial class BenchCommand
             load.Add(option);
         foreach (var load in new[] { put, get, txn })
             load.Add(_zipf);
-        return new Command("bench", "Measure a cluster under load\n\nExample: ./tkv bench put --clients 256")
-        {
-            put,
-            get,
-            tso,
-            txn,
-            scan,
-            ycsb,
+        var command = new Command("bench", "Measure a cluster under load\n\nExample: ./tkv bench put --clients 256");
+        command.AddGroup("Load a running cluster", put, get, tso, txn, scan, ycsb);
+        command.AddGroup(
+            "Start a cluster, and check or measure it",
             ScriptCommand.Create("bench check", "Check that a cluster stays consistent and loses no data under faults"),
-            ScriptCommand.Create(
-                "bench campaign",
-                "Check a cluster under faults for hours, with backups, and watch its use of resources"
-            ),
+            ScriptCommand.Create("bench campaign", "Check a cluster and its use of resources under faults for hours"),
             ScriptCommand.Create(
                 "bench stops",
                 "Measure how long clients wait when a node stops, or when a region changes"
@@ -171,8 +164,9 @@ internal static partial class BenchCommand
             ScriptCommand.Create("bench regions", "Measure how a cluster copes with many regions"),
             ScriptCommand.Create("bench sites", "Measure latencies and failovers of a cluster over three sites"),
             ScriptCommand.Create("bench etcd", "Compare the speed with that of etcd"),
-            ScriptCommand.Create("bench watch", "Measure watches, beside those of etcd"),
-        };
+            ScriptCommand.Create("bench watch", "Measure watches, beside those of etcd")
+        );
+        return command;
     }
 
     private static Command Ycsb()

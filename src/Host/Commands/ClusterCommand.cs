@@ -15,8 +15,7 @@ internal static class ClusterCommand
     public static Command Create(CommonOptions common) =>
         new(
             "cluster",
-            "Members and their versions: show, join, safe-to-stop, leave, down, hold-version, release-version"
-                + "\n\nExample: ./tkv ctl cluster show"
+            "Show, stop and remove nodes, and control the cluster version\n\nExample: ./tkv ctl cluster show"
         )
         {
             Show(common),
@@ -47,8 +46,9 @@ internal static class ClusterCommand
     {
         var command = new Command(
             "join",
-            "Wait until the node at --endpoint has joined the cluster (status Up); nodes join without this command, too"
-                + "\n\nExample: ./tkv ctl cluster join --endpoint 127.0.0.1:2381 --timeout 60"
+            "Wait until the node at --endpoint has joined the cluster\n\n"
+                + "Nodes join without this command, too.\n\n"
+                + "Example: ./tkv ctl cluster join --endpoint 127.0.0.1:2381 --timeout 60"
         );
         command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
                 {
@@ -97,8 +97,9 @@ internal static class ClusterCommand
         var node = Node();
         var command = new Command(
             "safe-to-stop",
-            "Check that all regions and PD keep a majority if a node stops now; the exit status is 1 if they don't"
-                + "\n\nExample: ./tkv ctl cluster safe-to-stop 127.0.0.1:2553"
+            "Check that all regions and PD keep a majority if a node stops now\n\n"
+                + "The exit status is 1 if they don't.\n\n"
+                + "Example: ./tkv ctl cluster safe-to-stop 127.0.0.1:2553"
         )
         {
             node,
@@ -122,7 +123,7 @@ internal static class ClusterCommand
         Change(
             common,
             "leave",
-            "Stop a node remotely: it hands its leaders to other nodes, leaves the cluster and exits",
+            "Stop a node remotely\n\nIt hands its leaders to other nodes, leaves the cluster and exits.",
             "is leaving the cluster: its process exits after other nodes have taken over its leaders",
             (client, node, cancellation) => client.LeaveNodeAsync(node, cancellation)
         );
@@ -131,7 +132,7 @@ internal static class ClusterCommand
         Change(
             common,
             "down",
-            "Remove a node that no longer answers; if it is still running, it restarts and joins again",
+            "Remove a node that no longer answers\n\nIf it is still running, it restarts and joins again.",
             "is marked as down",
             (client, node, cancellation) => client.DownNodeAsync(node, cancellation)
         );
@@ -160,7 +161,7 @@ internal static class ClusterCommand
         ChangeHold(
             common,
             "hold-version",
-            "Keep new features off after an upgrade, so that nodes can go back to their former release",
+            "Keep new features off after an upgrade\n\nNodes can then go back to their former release.",
             (client, cancellation) => client.HoldClusterVersionAsync(cancellation)
         );
 
@@ -168,7 +169,7 @@ internal static class ClusterCommand
         ChangeHold(
             common,
             "release-version",
-            "Let PD turn new features on once all nodes have them; after that, no node can go back",
+            "Let PD turn new features on once all nodes have them\n\nAfter that, no node can go back.",
             (client, cancellation) => client.ReleaseClusterVersionAsync(cancellation)
         );
 

@@ -24,9 +24,12 @@ internal static class CompactCommand
         };
         var command = new Command(
             "compact",
-            "Rewrite all files of stores without deleted, overwritten and expired data, one store after the other\n\n"
-                + "Stores return most of that space by themselves within a minute or two. This command returns all of it now.\n"
-                + "A store serves meanwhile, but more slowly. If the command is interrupted, the current store goes on.\n\n"
+            "Return the disk space of deleted, overwritten and expired data\n\n"
+                + "It rewrites all files of one store after the other.\n\n"
+                + "Stores return most of that space by themselves within a minute or two. This command returns all "
+                + "of it now.\n"
+                + "A store serves meanwhile, but more slowly. If the command is interrupted, the current store goes "
+                + "on.\n\n"
                 + "Example: ./tkv ctl compact 4"
         )
         {

@@ -44,7 +44,7 @@ internal static class ConfigCommand
                     Print(output, await admin.GetSettingsAsync(0, cancellation))
                 )
         );
-        return new("config", "PD's settings: show, set\n\nExample: ./tkv ctl config show") { show, set };
+        return new("config", "Show and change PD's settings\n\nExample: ./tkv ctl config show") { show, set };
     }
 
     public static void Print(Output output, IReadOnlyList<PdSetting> settings)

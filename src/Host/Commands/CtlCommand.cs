@@ -10,33 +10,49 @@ internal static class CtlCommand
 
     public static Command Create()
     {
-        var command = new Command("ctl", "Administer a cluster\n\nExample: ./tkv ctl region list")
-        {
+        var command = new Command("ctl", "Administer a cluster\n\nExample: ./tkv ctl region list");
+        command.AddGroup(
+            "Monitor",
             TopCommand.Create(_common, _keys),
             DiagnoseCommand.Create(_common),
-            new RegionCommand(_common, _keys).Create(),
+            LogLevelCommand.Create(_common)
+        );
+        command.AddGroup(
+            "Nodes",
             ClusterCommand.Create(_common),
-            MemberCommand.Create(_common),
             StoreCommand.Create(_common),
-            OperatorCommand.Create(_common),
-            SchedulerCommand.Create(_common, _keys),
-            ConfigCommand.Create(_common),
-            LogLevelCommand.Create(_common),
+            MemberCommand.Create(_common),
             new SiteCommand(_common).Create(),
+            CompactCommand.Create(_common)
+        );
+        command.AddGroup(
+            "Regions and scheduling",
+            new RegionCommand(_common, _keys).Create(),
             new PlacementCommand(_common, _keys).Create(),
-            TimestampCommand.Create(_common),
-            GcCommand.Create(_common),
-            CompactCommand.Create(_common),
-            LockCommand.Create(_common, _keys),
+            SchedulerCommand.Create(_common, _keys),
+            OperatorCommand.Create(_common),
+            ConfigCommand.Create(_common)
+        );
+        command.AddGroup(
+            "Tenants",
             KeyspaceCommand.Create(_common),
             new AccessCommand(_common).CreateUser(),
-            new AccessCommand(_common).CreateAccess(),
+            new AccessCommand(_common).CreateAccess()
+        );
+        command.AddGroup(
+            "Transactions",
+            TimestampCommand.Create(_common),
+            LockCommand.Create(_common, _keys),
             MvccCommand.Create(_common, _keys),
+            GcCommand.Create(_common)
+        );
+        command.AddGroup(
+            "Recovery",
             FlashbackCommand.Create(_common, _keys),
-            ImportCommand.Create(_common),
             new FeedCommand(_common).CreateFeed(),
-            UnsafeCommand.Create(_common, _keys),
-        };
+            ImportCommand.Create(_common),
+            UnsafeCommand.Create(_common, _keys)
+        );
         _common.AddTo(command);
         _keys.AddTo(command);
         return command;

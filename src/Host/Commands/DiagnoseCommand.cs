@@ -21,8 +21,9 @@ internal static class DiagnoseCommand
         };
         var command = new Command(
             "diagnose",
-            "Check nodes, PD, regions, redundancy, disks, clocks, descriptors, memory, versions, settings and backups, and say what to do; "
-                + "the exit status is 1 if there is a warning or worse\n\nExample: ./tkv ctl diagnose --bundle report.zip"
+            "Check the cluster, and say what to do about each problem\n\n"
+                + "The exit status is 1 if there is a warning or worse.\n\n"
+                + "Example: ./tkv ctl diagnose --bundle report.zip"
         )
         {
             bundle,

@@ -14,9 +14,11 @@ internal static class GcCommand
     {
         var command = new Command(
             "gc",
-            "Show the safe points of garbage collection, and the barriers that hold them back\n\n"
-                + "Old versions below the GC safe point are removed. Clients cannot read below the transactions' safe point. "
-                + "PD does not move a safe point past a barrier until the barrier expires or is deleted.\n\nExample: ./tkv ctl gc"
+            "Show the safe points of garbage collection, and their barriers\n\n"
+                + "Old versions below the GC safe point are removed. Clients cannot read below the transactions' "
+                + "safe point. PD does not move a safe point past a barrier until the barrier expires or is "
+                + "deleted.\n\n"
+                + "Example: ./tkv ctl gc"
         );
         command.SetAction(
             async (parsed, cancellation) =>

@@ -11,7 +11,9 @@ internal static class ImportCommand
     public static Command Create(CommonOptions common) =>
         new(
             "import",
-            "Restores and bulk loads that have not ended, and whose keys are closed to clients\n\nExample: ./tkv ctl import list"
+            "Manage unfinished restores and bulk loads\n\n"
+                + "Their keys are closed to clients.\n\n"
+                + "Example: ./tkv ctl import list"
         )
         {
             List(common),

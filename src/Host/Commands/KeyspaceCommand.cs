@@ -15,27 +15,28 @@ namespace TiKvActors.Host.Commands;
 internal static class KeyspaceCommand
 {
     public static Command Create(CommonOptions common) =>
-        new(
-            "keyspace",
-            "Keyspaces (API mode v2): create, list, show, disable, enable, limit\n\nExample: ./tkv ctl keyspace list"
-        )
+        new("keyspace", "Create, disable and limit keyspaces (API mode v2)\n\nExample: ./tkv ctl keyspace list")
         {
             New(common),
             List(common),
-            KeyspaceSubcommand(common, "show", "Show one keyspace; exit status 3 if it does not exist", (_, found, _) =>
-                Task.FromResult(found)
+            KeyspaceSubcommand(
+                common,
+                "show",
+                "Show one keyspace\n\nThe exit status is 3 if it does not exist.",
+                (_, found, _) => Task.FromResult(found)
             ),
             KeyspaceSubcommand(
                 common,
                 "disable",
-                "Stop clients from opening a keyspace, and keep its data; exit status 3 if it does not exist",
+                "Stop clients from opening a keyspace, and keep its data\n\n"
+                    + "The exit status is 3 if it does not exist.",
                 (admin, found, cancellation) =>
                     admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Disabled, cancellation)
             ),
             KeyspaceSubcommand(
                 common,
                 "enable",
-                "Let clients open a disabled keyspace again; exit status 3 if it does not exist",
+                "Let clients open a disabled keyspace again\n\nThe exit status is 3 if it does not exist.",
                 (admin, found, cancellation) =>
                     admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Enabled, cancellation)
             ),

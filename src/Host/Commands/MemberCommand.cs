@@ -21,10 +21,7 @@ internal static class MemberCommand
     };
 
     public static Command Create(CommonOptions common) =>
-        new(
-            "member",
-            "Members of the meta group, the Raft group that stores PD's state: list, add, remove, replace\n\nExample: ./tkv ctl member list"
-        )
+        new("member", "Manage the members of the meta group, which stores PD's state\n\nExample: ./tkv ctl member list")
         {
             List(common),
             Add(common),
@@ -89,7 +86,8 @@ internal static class MemberCommand
         var id = Id("ID");
         var command = new Command(
             "remove",
-            "Remove a member; exit status 3 if it does not exist\n\n"
+            "Remove a member\n\n"
+                + "The exit status is 3 if it does not exist.\n\n"
                 + "Its id cannot be used again. Its node keeps running as a store.\n\n"
                 + "Example: ./tkv ctl member remove 3"
         )

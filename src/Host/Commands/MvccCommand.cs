@@ -15,7 +15,9 @@ internal static class MvccCommand
         var key = new Argument<string>("KEY");
         var get = new Command(
             "get",
-            "Show the lock and all versions of a key; exit status 3 if it has none\n\nExample: ./tkv ctl mvcc get user:1"
+            "Show the lock and all versions of a key\n\n"
+                + "The exit status is 3 if it has none.\n\n"
+                + "Example: ./tkv ctl mvcc get user:1"
         )
         {
             key,
@@ -34,7 +36,8 @@ internal static class MvccCommand
         var start = new Argument<ulong>("START") { Description = "Start timestamp of the transaction" };
         var find = new Command(
             "find",
-            "Find keys that a transaction has locked or changed, one per region, by reading all records; exit status 3 if there is none\n\n"
+            "Find keys that a transaction has locked or changed\n\n"
+                + "It reads all records, and finds one key per region. The exit status is 3 if there is none.\n\n"
                 + "Example: ./tkv ctl mvcc find 461234567890123456"
         )
         {
@@ -62,7 +65,7 @@ internal static class MvccCommand
                 }));
         return new Command(
             "mvcc",
-            "Locks and versions of transactional keys: get, find\n\nExample: ./tkv ctl mvcc get user:1"
+            "Show the locks and versions of transactional keys\n\nExample: ./tkv ctl mvcc get user:1"
         )
         {
             get,

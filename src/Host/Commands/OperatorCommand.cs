@@ -36,7 +36,7 @@ internal static class OperatorCommand
         };
         return new(
             "operator",
-            "Operators, PD's changes of regions: list, add, cancel\n\nExample: ./tkv ctl operator list"
+            "Manage operators, which are PD's changes of regions\n\nExample: ./tkv ctl operator list"
         )
         {
             List(common),

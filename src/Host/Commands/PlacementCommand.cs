@@ -13,8 +13,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
     public Command Create() =>
         new(
             "placement",
-            "Placement rules, which say how many replicas a key range has, and on which stores: show, set, remove\n\n"
-                + "Example: ./tkv ctl placement show"
+            "Set how many replicas a key range has, and on which stores\n\nExample: ./tkv ctl placement show"
         )
         {
             Show(),

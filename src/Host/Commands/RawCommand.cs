@@ -16,8 +16,7 @@ internal static class RawCommand
     {
         var command = new Command(
             "raw",
-            "Raw keys: get, put, delete, scan, delete-range, cas, ttl, checksum, import, export\n\n"
-                + "Example: ./tkv raw put hello world && ./tkv raw get hello"
+            "Read and write raw keys\n\nExample: ./tkv raw put hello world && ./tkv raw get hello"
         )
         {
             Get(),
@@ -41,7 +40,9 @@ internal static class RawCommand
         var key = KeyArgument("KEY");
         var command = new Command(
             "get",
-            "Print the value of a key; exit status 3 if the key is absent\n\nExample: ./tkv raw get hello"
+            "Print the value of a key\n\n"
+                + "The exit status is 3 if the key is absent.\n\n"
+                + "Example: ./tkv raw get hello"
         )
         {
             key,
@@ -108,7 +109,8 @@ internal static class RawCommand
         var (start, end) = RangeArguments();
         var command = new Command(
             "scan",
-            "Print the keys from START (inclusive) to END (exclusive) in order; to copy keys with their times to live, use 'export'\n\n"
+            "Print the keys from START (inclusive) to END (exclusive)\n\n"
+                + "To copy keys with their times to live, use 'export'.\n\n"
                 + "Example: ./tkv raw scan user: user:\\xFF --limit 10"
         )
         {
@@ -180,7 +182,8 @@ internal static class RawCommand
         var ttl = TtlOption();
         var command = new Command(
             "cas",
-            "Store a value only if the key has the expected value; otherwise report its current value, with exit status 3\n\n"
+            "Store a value only if the key has the expected value\n\n"
+                + "Otherwise the command reports the current value, with exit status 3.\n\n"
                 + "Example: ./tkv raw cas lock --absent --value me"
         )
         {
@@ -231,7 +234,8 @@ internal static class RawCommand
         var key = KeyArgument("KEY");
         var command = new Command(
             "ttl",
-            "Print the seconds until a key expires, or 'none' if it never does; exit status 3 if the key is absent\n\n"
+            "Print the seconds until a key expires, or 'none' if it never does\n\n"
+                + "The exit status is 3 if the key is absent.\n\n"
                 + "Example: ./tkv raw ttl session:7"
         )
         {
@@ -267,8 +271,7 @@ internal static class RawCommand
         var (start, end) = RangeArguments();
         var command = new Command(
             "checksum",
-            "Print a checksum of the keys and values in a range, the number of keys, and their size in bytes\n\n"
-                + "Example: ./tkv raw checksum"
+            "Print the checksum, number and size of the pairs in a range\n\nExample: ./tkv raw checksum"
         )
         {
             start,

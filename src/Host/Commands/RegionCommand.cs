@@ -12,11 +12,7 @@ namespace TiKvActors.Host.Commands;
 internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
 {
     public Command Create() =>
-        new(
-            "region",
-            "Regions: list, show, check, why, split, merge, transfer-leader, scatter, replicate, verify, replace-replica\n\n"
-                + "Example: ./tkv ctl region list"
-        )
+        new("region", "Inspect, split, merge, move and verify regions\n\nExample: ./tkv ctl region list")
         {
             List(),
             Show(),
@@ -87,7 +83,9 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var id = Id();
         var command = new Command(
             "show",
-            "Show one region; exit status 3 if it does not exist\n\nExample: ./tkv ctl region show 4"
+            "Show one region\n\n"
+                + "The exit status is 3 if it does not exist.\n\n"
+                + "Example: ./tkv ctl region show 4"
         )
         {
             id,
@@ -107,7 +105,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
     {
         var command = new Command(
             "check",
-            "Count the regions that have a problem; exit status 1 if there are any\n\n"
+            "Count the regions that have a problem\n\n"
+                + "The exit status is 1 if there are any.\n\n"
                 + "PD repairs most problems by itself. './tkv ctl region why ID' says what it waits for.\n"
                 + "Replicas that differ (inconsistent-peer) wait for your choice: see './tkv ctl region verify'.\n\n"
                 + "Example: ./tkv ctl region check"
@@ -177,8 +176,8 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         var id = Id();
         var command = new Command(
             "why",
-            "Explain why a region is where it is: what PD considers, and what prevents a move or a merge; "
-                + "exit status 3 if it does not exist\n\n"
+            "Explain a region's place, and what prevents a move or a merge\n\n"
+                + "The exit status is 3 if it does not exist.\n\n"
                 + "Example: ./tkv ctl region why 4"
         )
         {

@@ -23,8 +23,7 @@ internal static class SchedulerCommand
         });
         return new(
             "scheduler",
-            "Schedulers, which spread regions and leaders over the stores: list, add, remove, pause, resume\n\n"
-                + "Example: ./tkv ctl scheduler list"
+            "Manage the schedulers, which balance regions and leaders\n\nExample: ./tkv ctl scheduler list"
         )
         {
             List(common, keys),

@@ -14,7 +14,10 @@ namespace TiKvActors.Host.Commands;
 internal static class StoreCommand
 {
     public static Command Create(CommonOptions common) =>
-        new("store", "Stores: list, show, remove, cancel-remove, weight, limit, label\n\nExample: ./tkv ctl store list")
+        new(
+            "store",
+            "Inspect and remove stores; set their weights, limits and labels\n\n" + "Example: ./tkv ctl store list"
+        )
         {
             List(common),
             Show(common),
@@ -50,7 +53,8 @@ internal static class StoreCommand
         var id = new Argument<ulong>("ID") { Description = "Id of the store, as 'list' shows it" };
         var command = new Command(
             "show",
-            "Show one store, its weights and limit, and what its removal waits for; exit status 3 if it does not exist\n\n"
+            "Show one store, its weights and limit, and what its removal waits for\n\n"
+                + "The exit status is 3 if it does not exist.\n\n"
                 + "Example: ./tkv ctl store show 4"
         )
         {
@@ -78,7 +82,8 @@ internal static class StoreCommand
         };
         var command = new Command(
             "remove",
-            "Move all data off a store, dead or alive, and remove it from the cluster; exit status 3 if it does not exist\n\n"
+            "Move all data off a store, dead or alive, and remove it from the cluster\n\n"
+                + "The exit status is 3 if it does not exist.\n\n"
                 + "'show' reports the progress. The store's data directory cannot be used again.\n\n"
                 + "Example: ./tkv ctl store remove 4"
         )
@@ -102,7 +107,8 @@ internal static class StoreCommand
         var id = new Argument<ulong>("ID") { Description = "Id of the store, as 'list' shows it" };
         var command = new Command(
             "cancel-remove",
-            "Cancel the removal of a store; exit status 3 if it does not exist\n\n"
+            "Cancel the removal of a store\n\n"
+                + "The exit status is 3 if it does not exist.\n\n"
                 + "PD then balances the stores again, so the store gets its share of the data.\n\n"
                 + "Example: ./tkv ctl store cancel-remove 4"
         )
@@ -124,7 +130,8 @@ internal static class StoreCommand
         return Change(
             common,
             "weight",
-            "Set how many leaders and regions a store gets, compared with other stores; 1 is normal, 0 means none",
+            "Set how many leaders and regions a store gets\n\n"
+                + "Weights are relative to other stores: 1 is normal, 0 means none.",
             "4 1 0.5",
             [leaders, regions],
             parsed =>

@@ -28,12 +28,6 @@ internal static class TidbCommand
             parsed.InvocationConfiguration.Output.Write(TidbSetup.Script(parsed.GetValue(scansOnly)));
             return ExitCode.Done;
         });
-        return new Command(
-            "tidb",
-            $"Prepare TiDB, which serves MySQL's protocol and keeps its data in the cluster{Example}"
-        )
-        {
-            initSql,
-        };
+        return new Command("tidb", $"Prepare TiDB, which serves SQL from the cluster{Example}") { initSql };
     }
 }

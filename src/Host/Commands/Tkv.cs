@@ -62,7 +62,7 @@ internal static class Tkv
         {
             foreach (var error in parsed.Errors)
                 io.Error.Write($"tkv: {Numbers.DescribeError(error) ?? error.Message}\n");
-            io.Error.Write($"tkv: '{CommandPath(parsed)} --help' shows the usage\n");
+            io.Error.Write($"tkv: '{CommandHelp.Path(parsed.CommandResult.Command)} --help' shows the usage\n");
             return ExitCode.BadUsage;
         }
 
@@ -79,47 +79,37 @@ internal static class Tkv
         }
     }
 
-    internal static RootCommand Root() =>
-        new(
+    internal static RootCommand Root()
+    {
+        var root = new RootCommand(
             "TiKvActors: a distributed key-value store with TiKV's data model\n\n"
                 + "Example: ./tkv playground, then in a second terminal: ./tkv raw put hello world"
-        )
-        {
+        );
+        root.AddGroup(
+            "Run a cluster",
             PlaygroundCommand.Create(),
             PlaygroundCommand.CreateNode(),
             ServerCommand.Create(),
             CertCommand.Create(),
-            RawCommand.Create(),
-            TxnCommand.Create(),
-            new WatchCommand().Create(),
-            TidbCommand.Create(),
-            new BackupCommand().CreateBackup(),
-            new BackupCommand().CreateRestore(),
+            TidbCommand.Create()
+        );
+        root.AddGroup("Read and write", RawCommand.Create(), TxnCommand.Create(), new WatchCommand().Create());
+        root.AddGroup(
+            "Operate",
             CtlCommand.Create(),
             ConsoleCommand.Create(),
-            BenchCommand.Create(),
-            CompletionCommand.Create(),
-            ScriptCommand.Create(
-                "pack",
-                "Write the NuGet packages and the archives of the program: ./tkv pack [--output DIR]"
-            ),
-            ScriptCommand.Create(
-                "sim",
-                "Run the deterministic simulation: ./tkv sim --seeds N [--from S] [--profile NAME]"
-            ),
-            ScriptCommand.Create("test", "Run the tests of the repository: ./tkv test [--full] [AREA]"),
-        };
-
-    private static string CommandPath(ParseResult parsed)
-    {
-        var names = new List<string>();
-        for (
-            var symbol = parsed.CommandResult;
-            symbol != null;
-            symbol = symbol.Parent as System.CommandLine.Parsing.CommandResult
-        )
-            names.Add(symbol.Command is RootCommand ? "tkv" : symbol.Command.Name);
-        names.Reverse();
-        return string.Join(' ', names);
+            new BackupCommand().CreateBackup(),
+            new BackupCommand().CreateRestore()
+        );
+        root.AddGroup("Tools", BenchCommand.Create(), CompletionCommand.Create());
+        root.AddGroup(
+            "Work on the repository",
+            ScriptCommand.Create("test", "Run the tests"),
+            ScriptCommand.Create("sim", "Run the deterministic simulation"),
+            ScriptCommand.Create("docs", "Build the documentation as a web site"),
+            ScriptCommand.Create("pack", "Write the NuGet packages and the archives of the program")
+        );
+        CommandHelp.AddTo(root);
+        return root;
     }
 }

@@ -30,9 +30,9 @@ internal static class TopCommand
         );
         var command = new Command(
             "top",
-            "Show the health of the cluster, the load of each node, and the busiest regions, until q or Ctrl-C. "
-                + "With --json, or if the output is no terminal, print one snapshot after the other"
-                + "\n\nExample: ./tkv ctl top --json --count 1"
+            "Show the health, the load of each node, and the busiest regions\n\n"
+                + "It runs until q or Ctrl-C. With --json, or without a terminal, it prints successive snapshots.\n\n"
+                + "Example: ./tkv ctl top --json --count 1"
         )
         {
             interval,

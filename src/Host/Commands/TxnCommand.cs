@@ -17,7 +17,7 @@ internal static class TxnCommand
     {
         var command = new Command(
             "txn",
-            "Transactional keys: get, put, delete, scan, run (a script), shell (interactive), import, export\n\n"
+            "Read and write transactional keys, and run transactions\n\n"
                 + "Example: ./tkv txn put hello world && ./tkv txn get hello"
         )
         {
@@ -40,7 +40,9 @@ internal static class TxnCommand
         var key = new Argument<string>("KEY");
         var command = new Command(
             "get",
-            "Print the value of a key; exit status 3 if the key is absent\n\nExample: ./tkv txn get hello"
+            "Print the value of a key\n\n"
+                + "The exit status is 3 if the key is absent.\n\n"
+                + "Example: ./tkv txn get hello"
         )
         {
             key,

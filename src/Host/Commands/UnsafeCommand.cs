@@ -14,7 +14,10 @@ internal static class UnsafeCommand
     private static readonly Option<bool> _yes = new("--yes") { Description = "Don't ask before each step" };
 
     public static Command Create(CommonOptions common, KeyNotation keys) =>
-        new("unsafe", "Last resorts that can lose data: recover, reset-pd\n\nExample: ./tkv ctl unsafe recover 4 5")
+        new(
+            "unsafe",
+            "Recover from the loss of a majority, which can lose data\n\n" + "Example: ./tkv ctl unsafe recover 4 5"
+        )
         {
             Recover(common, keys),
             ResetPdCommand.Create(common, _yes, ConfirmAsync),

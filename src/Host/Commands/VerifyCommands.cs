@@ -24,8 +24,10 @@ internal static class VerifyCommands
         };
         var command = new Command(
             "verify",
-            "Compare the replicas of regions; exit status 1 unless all are equal, 3 if a region does not exist\n\n"
-                + "All replicas of a region hash their rows at the same entry of its log. The region keeps serving.\n\n"
+            "Compare the replicas of regions\n\n"
+                + "The exit status is 1 unless all are equal, 3 if a region does not exist.\n\n"
+                + "All replicas of a region hash their rows at the same entry of its log. The region keeps "
+                + "serving.\n\n"
                 + "Example: ./tkv ctl region verify 4"
         )
         {
@@ -79,8 +81,10 @@ internal static class VerifyCommands
         };
         var command = new Command(
             "replace-replica",
-            "Replace replicas of a region by copies of one that stays; exit status 3 if the region does not exist\n\n"
-                + "What only these replicas have is lost. Name all wrong ones at once, so that none of them is copied.\n\n"
+            "Replace replicas of a region by copies of one that stays\n\n"
+                + "The exit status is 3 if the region does not exist.\n\n"
+                + "What only these replicas have is lost. Name all wrong ones at once, so that none of them is "
+                + "copied.\n\n"
                 + "Example: ./tkv ctl region replace-replica 4 2"
         )
         {
