@@ -6,7 +6,8 @@ namespace TiKvActors.Actors;
 
 /// <summary>
 /// Every log event of this project, with a stable id: TKA1xx nodes, TKA2xx regions, TKA3xx traffic between stores,
-/// TKA4xx PD, TKA5xx requests, TKA6xx the Akka cluster.
+/// TKA4xx PD, TKA5xx requests, TKA6xx the Akka cluster. The remarks are for operators, who find them in
+/// docs/reference/log-events.md.
 /// </summary>
 internal static class LogMessages
 {
@@ -36,6 +37,7 @@ internal static class LogMessages
             version
         );
 
+    /// <remarks>The program is too old or too new. See docs/operating/upgrades.md#a-node-refuses-to-start.</remarks>
     public static void VersionRefused(this ILoggingAdapter log, string reason) =>
         log.Error("TKA131 This node cannot take part in the cluster: {Reason}", reason);
 
@@ -50,6 +52,9 @@ internal static class LogMessages
             settings.Gateway.MaxResponsesBytes >> 20
         );
 
+    /// <remarks>
+    /// See docs/operating/troubleshooting.md#relieve-a-node-that-is-short-of-memory-or-file-descriptors.
+    /// </remarks>
     public static void ConnectionsRefused(this ILoggingAdapter log, long limit) =>
         log.Warning(
             "TKA175 Refusing new connections, to keep file descriptors free for the storage engines (limit {Limit}). {Remedy}",
@@ -57,6 +62,9 @@ internal static class LogMessages
             FileDescriptors.Remedy
         );
 
+    /// <remarks>
+    /// See docs/operating/troubleshooting.md#relieve-a-node-that-is-short-of-memory-or-file-descriptors.
+    /// </remarks>
     public static void HeapNearlyFull(this ILoggingAdapter log, string reason) =>
         log.Warning("TKA176 Refusing requests until memory is free: {Reason}", reason);
 
@@ -95,6 +103,9 @@ internal static class LogMessages
             address
         );
 
+    /// <remarks>
+    /// If a store whose directory is lost has the same address, run <c>tkv ctl store remove ID --force</c>.
+    /// </remarks>
     public static void StoreRefused(this ILoggingAdapter log, ulong storeId, string reason) =>
         log.Error("TKA105 PD refuses store {StoreId}: {Reason}", storeId, reason);
 
@@ -133,6 +144,7 @@ internal static class LogMessages
     public static void LogEndDamaged(this ILoggingAdapter log, string damage) =>
         log.Warning("TKA111 A write-ahead log has a damaged end, but no acknowledged write is lost: {Damage}", damage);
 
+    /// <remarks>See docs/operating/troubleshooting.md#free-a-full-disk.</remarks>
     public static void DiskFull(this ILoggingAdapter log, string reason) =>
         log.Error("TKA112 The store refuses writes that add data until disk space is freed: {Reason}", reason);
 
@@ -157,6 +169,7 @@ internal static class LogMessages
             directory
         );
 
+    /// <remarks>See docs/operating/recovery.md#a-node-has-lost-writes.</remarks>
     public static void NodeDamaged(this ILoggingAdapter log, string directory, Exception cause) =>
         log.Error(
             "TKA116 The data directory {Directory} is damaged, so this node no longer opens it: {Reason}",
@@ -164,6 +177,10 @@ internal static class LogMessages
             cause.Message
         );
 
+    /// <remarks>
+    /// The store was removed, or is a copy. Start the node with an empty directory. A PD node also needs a new member
+    /// id: see docs/operating/nodes.md#replace-a-dead-node.
+    /// </remarks>
     public static void StoreRemoved(this ILoggingAdapter log, ulong storeId, string reason) =>
         log.Error("TKA117 Store {StoreId} stops for good: {Reason}", storeId, reason);
 
@@ -214,6 +231,7 @@ internal static class LogMessages
             bytesAfter >> 20
         );
 
+    /// <remarks>Check the disk, or see docs/operating/troubleshooting.md#free-a-full-disk.</remarks>
     public static void SpaceNotReturned(this ILoggingAdapter log, string directory, string reason) =>
         log.Warning("TKA159 Cannot return the disk space of deleted data in {Directory}: {Reason}", directory, reason);
 
@@ -225,6 +243,9 @@ internal static class LogMessages
             damage
         );
 
+    /// <remarks>
+    /// PD replaces the replica. Then replace the store: see docs/operating/recovery.md#replace-a-damaged-store.
+    /// </remarks>
     public static void ReplicaDamaged(this ILoggingAdapter log, ulong regionId, ulong peerId, string damage) =>
         log.RegionError(
             "TKA250 Region {RegionId}: peer {PeerId} is damaged and must be replaced: {Damage}",
@@ -273,9 +294,13 @@ internal static class LogMessages
     public static void NodeReached(this ILoggingAdapter log, string address) =>
         log.Info("TKA307 Connected to {Address} again", address);
 
+    /// <remarks>Give that node a certificate that fits: see docs/operating/tls.md.</remarks>
     public static void CertificateRefused(this ILoggingAdapter log, string address, string reason) =>
         log.Warning("TKA308 Refusing the TLS connection with {Address}: {Reason}", address, reason);
 
+    /// <remarks>
+    /// This is expected if a site has failed, or you have moved the primary one. See docs/operating/sites.md.
+    /// </remarks>
     public static void PdSiteChosen(this ILoggingAdapter log, string site) =>
         log.Info("TKA480 PD is to serve in {Place}", site.Length == 0 ? "any site" : $"site {site}");
 
@@ -297,6 +322,9 @@ internal static class LogMessages
             storeIds
         );
 
+    /// <remarks>
+    /// If its directory was lost, it needs a new id: see docs/operating/nodes.md#replace-a-dead-node.
+    /// </remarks>
     public static void MetaMemberRefused(this ILoggingAdapter log, ulong memberId, string reason) =>
         log.Error("TKA404 Member {MemberId} of the meta group is refused: {Reason}", memberId, reason);
 
@@ -304,12 +332,15 @@ internal static class LogMessages
     public static void PdSuperseded(this ILoggingAdapter log, string address, string reason) =>
         log.Warning("TKA405 PD at {Address} stops because another PD has taken over: {Reason}", address, reason);
 
+    /// <remarks>The meta group didn't answer, or PD has moved. This needs no action unless it repeats.</remarks>
     public static void EtcdRestarts(this ILoggingAdapter log, string reason) =>
         log.Warning("TKA470 PD's etcd service has stopped and will restart: {Reason}", reason);
 
+    /// <remarks>See docs/concepts/transactions.md#with-tidb.</remarks>
     public static void GcLeftToTidb(this ILoggingAdapter log) =>
         log.Info("TKA471 TiDB uses this cluster, so PD leaves it to TiDB to advance the safe points");
 
+    /// <remarks>The node's directory belongs to another cluster. Check <c>--seed</c>.</remarks>
     public static void PdCannotStart(this ILoggingAdapter log, string reason) =>
         log.Error("TKA406 PD cannot start: {Reason}", reason);
 
@@ -341,6 +372,7 @@ internal static class LogMessages
     public static void ReplicasChanged(this ILoggingAdapter log, uint replicaCount) =>
         log.Info("TKA415 Each region will get {ReplicaCount} replicas", replicaCount);
 
+    /// <remarks>Add replicas or PD nodes: see docs/operating/nodes.md#add-a-node.</remarks>
     public static void TooFewReplicas(this ILoggingAdapter log, string reason) =>
         log.Warning("TKA416 Too few replicas: {Reason}", reason);
 
@@ -370,6 +402,7 @@ internal static class LogMessages
             cause.Message
         );
 
+    /// <remarks>Check the disk, or see docs/operating/recovery.md#repair-replicas-that-differ.</remarks>
     public static void ReplicasNotEqual(this ILoggingAdapter log, ulong regionId, string finding, string remedy) =>
         log.Error(
             "TKA450 Region {RegionId} has failed a verification, because {Finding}. {Remedy}",
@@ -389,9 +422,11 @@ internal static class LogMessages
             bytes
         );
 
+    /// <remarks>See docs/operating/backup-schedules.md#when-something-goes-wrong.</remarks>
     public static void BackupFailed(this ILoggingAdapter log, string name, string reason) =>
         log.Warning("TKA462 An attempt at the scheduled backup {Backup} failed: {Reason}", name, reason);
 
+    /// <remarks>See docs/operating/backup-schedules.md#when-something-goes-wrong.</remarks>
     public static void OldBackupsRemain(this ILoggingAdapter log, string name, string reason) =>
         log.Warning("TKA463 The scheduled backup {Backup} is complete, but {Reason}", name, reason);
 
@@ -404,9 +439,11 @@ internal static class LogMessages
     public static void FeedStarted(this ILoggingAdapter log, string name, string location) =>
         log.Info("TKA466 Writing the log of feed {Feed} to {Location}", name, location);
 
+    /// <remarks>See docs/operating/log-backup.md#when-something-goes-wrong.</remarks>
     public static void FeedFailed(this ILoggingAdapter log, string name, string reason) =>
         log.Warning("TKA467 Feed {Feed} fails, and keeps trying: {Reason}", name, reason);
 
+    /// <remarks>See docs/operating/log-backup.md#when-something-goes-wrong.</remarks>
     public static void FeedHasGap(this ILoggingAdapter log, string name, string reason) =>
         log.Warning(
             "TKA468 The log of feed {Feed} has a gap, and begins again with a full backup: {Reason}",
@@ -420,6 +457,7 @@ internal static class LogMessages
     public static void ReplicasEqualAgain(this ILoggingAdapter log, ulong regionId) =>
         log.Warning("TKA451 Region {RegionId} has passed a verification: its replicas are equal again", regionId);
 
+    /// <remarks>Run <c>tkv ctl member add</c>, or <c>member replace</c> if it replaces a dead node.</remarks>
     public static void MetaMemberWaits(this ILoggingAdapter log, ulong memberId, string reason) =>
         log.Warning("TKA421 Member {MemberId} is waiting to be added to the meta group: {Reason}", memberId, reason);
 
@@ -462,9 +500,11 @@ internal static class LogMessages
     public static void FormingCluster(this ILoggingAdapter log) =>
         log.Info("TKA603 Forming the new Akka cluster, with this node as its first member");
 
+    /// <remarks>The node does that by itself.</remarks>
     public static void RestartNeeded(this ILoggingAdapter log, string reason) =>
         log.Warning("TKA604 The actor system has to restart to join the cluster again: {Reason}", reason);
 
+    /// <remarks>Start a majority of the PD nodes.</remarks>
     public static void MetaGroupSilent(this ILoggingAdapter log, string action, Exception cause) =>
         log.Warning("TKA605 Cannot {Action} without an answer from the meta group: {Reason}", action, cause.Message);
 
@@ -474,9 +514,11 @@ internal static class LogMessages
             address
         );
 
+    /// <remarks>Its directory belongs to another cluster. Give it an empty one, or its own cluster's seeds.</remarks>
     public static void NodeRefused(this ILoggingAdapter log, string reason) =>
         log.Error("TKA607 This node cannot join the cluster: {Reason}", reason);
 
+    /// <remarks>Look into that node's log, then start it again.</remarks>
     public static void MemberCrashed(this ILoggingAdapter log, string address) =>
         log.Warning(
             "TKA608 Removing {Address} from the cluster: its port refuses connections, so its process has ended",

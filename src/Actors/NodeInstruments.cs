@@ -46,7 +46,7 @@ internal sealed class NodeInstruments(string address) : IDisposable
     /// Publishes a counter whose name in TiKV or PD doesn't end in <c>_total</c>. Only a gauge keeps such a name.
     /// </summary>
     public void CounterWithoutSuffix(string name, string description, Func<IEnumerable<Sample>> read) =>
-        Gauge(name, description, read);
+        Gauge(name, $"{description}. Use it as a counter", read);
 
     public void Dispose()
     {

@@ -102,6 +102,10 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
             peerId
         );
 
+    /// <remarks>
+    /// The replica's log and data contradict each other, and PD replaces it. Replace the node, too: see
+    /// docs/operating/recovery.md#a-node-has-lost-writes.
+    /// </remarks>
     public void PeerDamaged(ulong regionId, ulong peerId, string reason) =>
         log.RegionError(
             "TKA208 Region {RegionId}: peer {PeerId} is damaged and neither votes nor serves until it is replaced: {Reason}",
@@ -240,6 +244,9 @@ internal sealed class RegionLog(ILoggingAdapter log, EventLog? events = null, ul
             reason
         );
 
+    /// <remarks>
+    /// If this repeats, the usual reasons are a full disk, a flashback, or PD being away. The region serves meanwhile.
+    /// </remarks>
     public void SplitFailed(ulong regionId, string reason) =>
         log.Info(
             "TKA221 Region {RegionId}: the region was not split and may be split later: {Reason}",

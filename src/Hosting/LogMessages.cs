@@ -9,6 +9,7 @@ namespace TiKvActors.Hosting;
 /// </summary>
 internal static partial class LogMessages
 {
+    /// <remarks>The node's name does not resolve to its machine. Wait, or correct the name or its DNS record.</remarks>
     private const string NameAwaitedText = "TKA166 Waiting to start the actor system: {Reason}";
 
     public static void NameAwaited(this ILoggingAdapter log, string reason) => log.Warning(NameAwaitedText, reason);
@@ -17,6 +18,7 @@ internal static partial class LogMessages
     [LoggerMessage(166, LogLevel.Warning, NameAwaitedText)]
     public static partial void NameAwaited(this ILogger log, string reason);
 
+    /// <remarks>Remove the cause, then start the application again.</remarks>
     [LoggerMessage(190, LogLevel.Critical, "TKA190 Stopping the application, because its node has failed: {Reason}")]
     public static partial void NodeFailed(this ILogger log, Exception cause, string reason);
 

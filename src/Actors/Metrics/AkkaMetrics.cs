@@ -20,8 +20,10 @@ internal static class AkkaMetrics
     {
         var deadLetters = new Tally();
         system.SystemActorOf(Props.Create(() => new DeadLetterCounter(deadLetters)), "tikv-dead-letters");
-        metrics.Counter("akka.dead_letters", "Messages to actors that have stopped or can't be reached", () =>
-            deadLetters.Value
+        metrics.Counter(
+            "akka.dead_letters",
+            "Messages to actors that have stopped or can't be reached; normal while a node is away",
+            () => deadLetters.Value
         );
         metrics.Gauge("akka.mailbox.messages", "Messages that wait in the mailboxes of the node's actors", () =>
             Mailboxes(root)

@@ -18,14 +18,14 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
 
     public void Publish(NodeInstruments metrics)
     {
-        metrics.Gauge("tikv.engine.size_bytes", "Table files and write buffers of a column family", () =>
+        metrics.Gauge("tikv.engine.size_bytes", "Table files and write buffers; type is the column family", () =>
             from engine in Open
             from family in engine.Counters.ReadSizes()
             select new Sample(family.Value, ("db", engine.Db), ("type", family.Name))
         );
         metrics.Gauge(
             "tikv.engine.memory_bytes",
-            "Memory of write buffers, and of the indexes and filters of table files",
+            "Memory of write buffers (mem-tables), and of indexes and filters (readers-mem)",
             () =>
                 Property("rocksdb.cur-size-all-mem-tables", ("type", "mem-tables"))
                     .Concat(Property("rocksdb.estimate-table-readers-mem", ("type", "readers-mem")))
@@ -36,11 +36,14 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
         metrics.Gauge("tikv.engine.pending_compaction_bytes", "Bytes that compactions have yet to rewrite", () =>
             Property("rocksdb.estimate-pending-compaction-bytes")
         );
-        metrics.Gauge("tikv.engine.num_files_at_level", "Table files at each level", () =>
-            Enumerable
-                .Range(0, Levels)
-                .Select(level => level.ToString(CultureInfo.InvariantCulture))
-                .SelectMany(level => Property($"rocksdb.num-files-at-level{level}", ("level", level)))
+        metrics.Gauge(
+            "tikv.engine.num_files_at_level",
+            "Table files. RocksDB slows writes down at 20 files in level 0",
+            () =>
+                Enumerable
+                    .Range(0, Levels)
+                    .Select(level => level.ToString(CultureInfo.InvariantCulture))
+                    .SelectMany(level => Property($"rocksdb.num-files-at-level{level}", ("level", level)))
         );
         metrics.Gauge(
             "tikv.engine.block_cache_size_bytes",
@@ -49,17 +52,23 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
                 from family in engines()?.Data.Counters.ReadProperty("rocksdb.block-cache-usage").Take(1) ?? []
                 select new Sample(family.Value, ("db", "kv"), ("cf", "all"))
         );
-        metrics.CounterWithoutSuffix("tikv.engine.cache_efficiency", "Hits and misses of the block cache", () =>
-            Tickers(("block_cache_hit", "rocksdb.block.cache.hit"), ("block_cache_miss", "rocksdb.block.cache.miss"))
+        metrics.CounterWithoutSuffix(
+            "tikv.engine.cache_efficiency",
+            "Reads of the block cache: block_cache_hit and block_cache_miss",
+            () =>
+                Tickers(
+                    ("block_cache_hit", "rocksdb.block.cache.hit"),
+                    ("block_cache_miss", "rocksdb.block.cache.miss")
+                )
         );
         metrics.CounterWithoutSuffix(
             "tikv.engine.flow_bytes",
-            "Bytes written to the write-ahead log, and by flushes",
+            "Bytes written to the write-ahead log (wal_file_bytes), and by flushes (flush_write_bytes)",
             () => Tickers(("wal_file_bytes", "rocksdb.wal.bytes"), ("flush_write_bytes", "rocksdb.flush.write.bytes"))
         );
         metrics.CounterWithoutSuffix(
             "tikv.engine.compaction_flow_bytes",
-            "Bytes that compactions have read and written",
+            "The bytes_read and bytes_written by compactions",
             () =>
                 Tickers(("bytes_read", "rocksdb.compact.read.bytes"), ("bytes_written", "rocksdb.compact.write.bytes"))
         );
@@ -74,7 +83,7 @@ internal sealed class EngineMetrics(Func<StoreEngines?> engines)
         metrics.Counter("tikv.journal.events", "Events written to the journal", () =>
             engines()?.Journal.Statistics.Events ?? 0
         );
-        metrics.Counter("tikv.journal.batches", "Batches of events written to the journal", () =>
+        metrics.Counter("tikv.journal.batches", "Synced writes of events to the journal", () =>
             engines()?.Journal.Statistics.Batches ?? 0
         );
     }

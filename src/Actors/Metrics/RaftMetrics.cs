@@ -12,10 +12,10 @@ internal static class RaftMetrics
         var raft = counters.Raft;
         metrics.Gauge(
             "tikv.raftstore.region_count",
-            "Regions with a replica on this store, and those that it leads",
+            "The store's replicas (region), and the leaders among them (leader)",
             () => [new Sample(Peers(), ("type", "region")), new Sample(counters.Leaders, ("type", "leader"))]
         );
-        metrics.Gauge("tikv.raftstore.hibernated_peer_state", "Replicas that hibernate, and those that are awake", () =>
+        metrics.Gauge("tikv.raftstore.hibernated_peer_state", "Replicas by state: hibernated or awaken", () =>
         {
             var peers = Peers();
             var hibernated = Math.Min(peers, counters.Hibernated);
@@ -31,7 +31,7 @@ internal static class RaftMetrics
         );
         metrics.Gauge(
             "tikv.raftstore.max_log_lag",
-            "The most entries that a follower lacks, in the regions that this store leads",
+            "The most entries that a follower of this store's leaders lacks; those of 0.4 s are normal",
             () => counters.Leaderships.Current.Select(leadership => leadership.LogLag).DefaultIfEmpty().Max()
         );
         metrics.Gauge("tikv.raftstore.unapplied_entries", "Committed entries that wait for an applier", () =>
@@ -42,7 +42,7 @@ internal static class RaftMetrics
             "How slow the store's disk or network is, from 1 (good) to 100",
             () => services()?.SlowScore ?? 1
         );
-        metrics.Counter("tikv.raftstore.admin_cmd", "Splits and merges that replicas on this store have applied", () =>
+        metrics.Counter("tikv.raftstore.admin_cmd", "Applied splits (batch_split) and merges (commit_merge)", () =>
             [
                 new Sample(raft.Splits.Value, ("type", "batch_split"), ("status", "success")),
                 new Sample(raft.Merges.Value, ("type", "commit_merge"), ("status", "success")),
@@ -50,7 +50,7 @@ internal static class RaftMetrics
         );
         metrics.Counter(
             "tikv.raftstore.snapshot",
-            "Snapshots that this store has made, failed to receive, or installed",
+            "Snapshots that this store has made (generate), failed to receive, or installed (apply)",
             () =>
                 [
                     new Sample(raft.SnapshotsMade.Value, ("type", "generate"), ("status", "success")),

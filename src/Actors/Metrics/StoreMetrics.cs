@@ -13,7 +13,7 @@ internal static class StoreMetrics
         metrics.Gauge("tikv.store.open", "1 if the store's engines are open, else 0", () => node() is null ? 0 : 1);
         metrics.Gauge(
             "tikv.store.size_bytes",
-            "The disk's capacity, what the store may still fill, and what it uses",
+            "The disk's capacity, what is available above tikv.disk.reserve, and what the store has used",
             () => Sizes()
         );
         metrics.Gauge(

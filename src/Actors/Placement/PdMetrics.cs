@@ -66,18 +66,31 @@ internal sealed class PdMetrics : IDisposable
             _timestampRequests.Value
         );
         _metrics.Counter("pd.tso.timestamps", "Timestamps that PD has issued", () => _timestamps.Value);
-        _metrics.Gauge("pd.cluster.status", "Stores in each state, regions, and leaders", () => ClusterStatus());
-        _metrics.Gauge("pd.scheduler.store_status", "Replicas, leaders and scores of each store", () => StoreStatus());
-        _metrics.Gauge("pd.regions.status", "Regions with each kind of problem", () => RegionStatus());
+        _metrics.Gauge(
+            "pd.cluster.status",
+            "Stores in each state, such as store_up_count; region_count; leader_count",
+            () => ClusterStatus()
+        );
+        _metrics.Gauge(
+            "pd.scheduler.store_status",
+            "Each store's region_count, leader_count, region_score and leader_score",
+            () => StoreStatus()
+        );
+        _metrics.Gauge("pd.regions.status", "Regions with each kind of problem, such as miss-peer-region-count", () =>
+            RegionStatus()
+        );
         _metrics.Gauge("pd.schedule.running_operators", "Changes of regions that are under way", () =>
             state.RunningOperators
         );
-        _metrics.CounterWithoutSuffix("pd.schedule.operators_count", "Changes of regions that have ended", () =>
-            from kind in _ended.Keys.Select(key => key.Kind).Distinct()
-            from end in _events
-            select new Sample(_ended.GetValueOrDefault((kind, end.Status)), ("type", kind), ("event", end.Event))
+        _metrics.CounterWithoutSuffix(
+            "pd.schedule.operators_count",
+            "Operators that have ended by finish, timeout, cancel or replace",
+            () =>
+                from kind in _ended.Keys.Select(key => key.Kind).Distinct()
+                from end in _events
+                select new Sample(_ended.GetValueOrDefault((kind, end.Status)), ("type", kind), ("event", end.Event))
         );
-        _metrics.Gauge("pd.gc.gc_safepoint", "The safe points, as timestamps", () =>
+        _metrics.Gauge("pd.gc.gc_safepoint", "The gc_safepoint and the txn_safepoint, as timestamps", () =>
             FromGc(gc =>
                 [
                     new(gc.GcState.GcSafePoint, ("type", "gc_safepoint")),
