@@ -65,7 +65,7 @@ public sealed class ExampleTests(SharedCluster shared)
     public async Task Query_follows_the_events_that_an_adapter_has_tagged()
     {
         // The other tests use the tag "order" in the default keyspace.
-        await shared.Cluster.Client.Admin.CreateKeyspaceAsync("orders");
+        await shared.Cluster.Client.Admin.Keyspaces.CreateAsync("orders");
         var host = new HostBuilder()
             .ConfigureServices(services =>
                 services

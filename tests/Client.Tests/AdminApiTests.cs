@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Client.Admin;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Errors;
@@ -19,12 +20,12 @@ public class AdminApiTests
         _cluster.Split("m");
         _cluster.Lead(1, 2);
         var admin = await ConnectAsync();
-        var regions = await admin.ListRegionsAsync();
+        var regions = await admin.Regions.ListAsync();
         Assert.Equal(
             [("", "m", 1ul), ("m", "", 2ul)],
             regions.Select(r => (r.StartKey.S()!, r.EndKey.S()!, r.Leader!.StoreId))
         );
-        Assert.Equal(3, (await admin.ListStoresAsync()).Count);
+        Assert.Equal(3, (await admin.Stores.ListAsync()).Count);
     }
 
     [Theory]
@@ -32,7 +33,7 @@ public class AdminApiTests
     [InlineData(1_900, 2)]
     public async Task TTL_of_a_barrier_is_rounded_up(int milliseconds, long seconds)
     {
-        await (await ConnectAsync()).SetGcBarrierAsync("backup", 5, TimeSpan.FromMilliseconds(milliseconds));
+        await (await ConnectAsync()).Gc.SetBarrierAsync("backup", 5, TimeSpan.FromMilliseconds(milliseconds));
         Assert.Equal(
             seconds,
             _cluster.PdRequests.Select(r => r.Request).OfType<SetGCBarrierRequest>().Single().TtlSeconds
@@ -48,7 +49,7 @@ public class AdminApiTests
         var admin = await ConnectAsync();
         Assert.Equal(
             [("", "t_1"), ("t_1", "x\0\0\0"), ("x\0\0\0", "")],
-            (await admin.ListRegionsAsync()).Select(r => (r.StartKey.S()!, r.EndKey.S()!))
+            (await admin.Regions.ListAsync()).Select(r => (r.StartKey.S()!, r.EndKey.S()!))
         );
     }
 
@@ -57,19 +58,19 @@ public class AdminApiTests
     {
         _cluster.Split("m");
         var admin = await ConnectAsync();
-        Assert.Equal(1ul, (await admin.GetRegionAsync(1))!.Region.Id);
-        Assert.Equal("m", (await admin.GetRegionOfKeyAsync("x".B()))!.StartKey.S());
-        Assert.Null(await admin.GetRegionAsync(999));
+        Assert.Equal(1ul, (await admin.Regions.GetAsync(1))!.Region.Id);
+        Assert.Equal("m", (await admin.Regions.GetByKeyAsync("x".B()))!.StartKey.S());
+        Assert.Null(await admin.Regions.GetAsync(999));
     }
 
     [Fact]
     public async Task Splits_at_a_user_key()
     {
         var admin = await ConnectAsync();
-        await admin.SplitRegionAsync("m".B());
+        await admin.Regions.SplitAsync(["m".B()], KeyKind.Raw);
         var split = Assert.IsType<Protocol.Kvrpcpb.SplitRegionRequest>(Assert.Single(_cluster.KvRequests).Request);
         Assert.Equal("720000006D", Convert.ToHexString(Assert.Single(split.SplitKeys).Span));
-        await Assert.ThrowsAsync<InvalidRequestException>(() => admin.SplitRegionAsync(default));
+        await Assert.ThrowsAsync<InvalidRequestException>(() => admin.Regions.SplitAsync([default], KeyKind.Raw));
     }
 
     [Fact]
@@ -77,7 +78,7 @@ public class AdminApiTests
     {
         _cluster.Split("m");
         var admin = await ConnectAsync();
-        Assert.Equal("m", Assert.Single(await admin.SplitRegionAsync("m".B())).StartKey.S());
+        Assert.Equal("m", Assert.Single(await admin.Regions.SplitAsync(["m".B()], KeyKind.Raw)).StartKey.S());
         Assert.Empty(_cluster.KvRequests);
     }
 
@@ -99,10 +100,10 @@ public class AdminApiTests
                         Keyspaces = { all.Where(k => k.Id >= r.StartId).Take((int)r.Limit) },
                     }
             );
-        Assert.Equal(all, await admin.ListKeyspacesAsync());
+        Assert.Equal(all.Select(k => (k.Id, k.Name)), (await admin.Keyspaces.ListAsync()).Select(k => (k.Id, k.Name)));
         Assert.Equal([0u, 29_998, 59_998], Asked<GetAllKeyspacesRequest>().Select(r => r.StartId));
-        Assert.Equal(21u, (await admin.GetKeyspaceAsync("k7"))!.Id);
-        Assert.Null(await admin.GetKeyspaceAsync("absent"));
+        Assert.Equal(21u, (await admin.Keyspaces.GetAsync("k7"))!.Id);
+        Assert.Null(await admin.Keyspaces.GetAsync("absent"));
     }
 
     /// <summary>The first attempt may have created the keyspace.</summary>
@@ -111,7 +112,7 @@ public class AdminApiTests
     {
         var admin = await ConnectAsync();
         Exists(after: () => throw new NodeUnreachableException("n1:1", "gone"));
-        var unknown = await Assert.ThrowsAsync<UndeterminedException>(() => admin.CreateKeyspaceAsync("k"));
+        var unknown = await Assert.ThrowsAsync<UndeterminedException>(() => admin.Keyspaces.CreateAsync("k"));
         Assert.Contains("k is there", unknown.Message, StringComparison.Ordinal);
         Assert.Equal(2, Asked<CreateKeyspaceRequest>().Count());
     }
@@ -121,7 +122,7 @@ public class AdminApiTests
     {
         var admin = await ConnectAsync();
         Exists(after: () => new CreateKeyspaceResponse { Header = Header(ErrorType.NotBootstrapped, "wait") });
-        await Assert.ThrowsAsync<ServerErrorException>(() => admin.CreateKeyspaceAsync("k"));
+        await Assert.ThrowsAsync<ServerErrorException>(() => admin.Keyspaces.CreateAsync("k"));
         Assert.Equal(2, Asked<CreateKeyspaceRequest>().Count());
     }
 
@@ -132,9 +133,11 @@ public class AdminApiTests
         var admin = await ConnectAsync(new TikvClientOptions { CallTimeout = TimeSpan.FromMilliseconds(300) });
         _cluster.OnKv = (address, _, _, _) => throw new NodeUnreachableException(address, "connection refused");
         var patience = TimeSpan.FromSeconds(30);
-        await Assert.ThrowsAsync<RegionUnavailableException>(() => admin.ListOldestLocksAsync(1).WaitAsync(patience));
         await Assert.ThrowsAsync<RegionUnavailableException>(() =>
-            admin.FindMvccAsync(1).ToListAsync().AsTask().WaitAsync(patience)
+            admin.Mvcc.ListOldestLocksAsync(1).WaitAsync(patience)
+        );
+        await Assert.ThrowsAsync<RegionUnavailableException>(() =>
+            admin.Mvcc.FindAsync(1).ToListAsync().AsTask().WaitAsync(patience)
         );
     }
 
@@ -156,7 +159,7 @@ public class AdminApiTests
                     ? FakeCluster.Failed(request, RegionErrors.NotLeader(1, null))
                     : new MvccGetByStartTsResponse { Key = key, Info = new MvccInfo() }
             );
-        Assert.Equal("k", Assert.Single(await admin.FindMvccAsync(1).ToListAsync()).Key.S());
+        Assert.Equal("k", Assert.Single(await admin.Mvcc.FindAsync(1).ToListAsync()).Key.S());
     }
 
     private void Exists(Func<CreateKeyspaceResponse> after) =>

@@ -29,8 +29,8 @@ public sealed class LazyConnectionTests
         ["snapshot batch get"] = c => c.Transactions.ReadCommitted().BatchGetAsync(["k"]),
         ["snapshot scan"] = c => c.Transactions.ReadCommitted().ScanPrefixAsync("k").CountAsync().AsTask(),
         ["region start"] = c => c.Transactions.FindRegionStartAsync("k"),
-        ["stores"] = c => c.Admin.ListStoresAsync(),
-        ["regions"] = c => c.Admin.ListRegionsAsync(),
+        ["stores"] = c => c.Admin.Stores.ListAsync(),
+        ["regions"] = c => c.Admin.Regions.ListAsync(),
         ["timestamp"] = c => c.Admin.GetTimestampAsync(),
     };
 

@@ -1,3 +1,4 @@
+using TiKvActors.Client.Admin;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol;
 using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
@@ -26,7 +27,7 @@ public class MemberTests
             };
         };
         await using var client = Connect();
-        Assert.Equal(7UL, Assert.Single(await client.Admin.ListMembersAsync()).Id);
+        Assert.Equal(7UL, Assert.Single(await client.Admin.Members.ListAsync()).Id);
         Assert.Equal(["n1:1", "n2:2", "n3:3"], _asked);
     }
 
@@ -46,11 +47,11 @@ public class MemberTests
         await using var client = Connect();
         Assert.Contains(
             "no majority",
-            (await Assert.ThrowsAsync<ServerErrorException>(() => client.Admin.RemoveMemberAsync(2))).Message
+            (await Assert.ThrowsAsync<ServerErrorException>(() => client.Admin.Members.RemoveAsync(2))).Message
         );
         _cluster.OnMembers = (_, _, _) =>
             Task.FromResult(new MetaMembersResponse { Verdict = Verdict.NotFound, Why = "member 9" });
-        await Assert.ThrowsAsync<NoSuchMemberException>(() => client.Admin.RemoveMemberAsync(9));
+        await Assert.ThrowsAsync<NoSuchMemberException>(() => client.Admin.Members.RemoveAsync(9));
     }
 
     [Fact]
@@ -61,9 +62,9 @@ public class MemberTests
         await using var client = Connect(TimeSpan.FromMilliseconds(300));
         Assert.Contains(
             "no majority answers",
-            (await Assert.ThrowsAsync<UndeterminedException>(() => client.Admin.AddMemberAsync(4, "n4:4"))).Message
+            (await Assert.ThrowsAsync<UndeterminedException>(() => client.Admin.Members.AddAsync(4, "n4:4"))).Message
         );
-        await Assert.ThrowsAsync<DeadlineExceededException>(() => client.Admin.ListMembersAsync());
+        await Assert.ThrowsAsync<DeadlineExceededException>(() => client.Admin.Members.ListAsync());
     }
 
     [Fact]
@@ -72,8 +73,8 @@ public class MemberTests
         _cluster.OnMembers = (address, _, _) => throw new NodeUnreachableException(address, "the client was closed");
         var members = Connect(TimeSpan.FromMilliseconds(300));
         await members.DisposeAsync();
-        await Assert.ThrowsAsync<ObjectDisposedException>(() => members.Admin.ListMembersAsync());
-        await Assert.ThrowsAsync<ObjectDisposedException>(() => members.Admin.GetNodesAsync());
+        await Assert.ThrowsAsync<ObjectDisposedException>(() => members.Admin.Members.ListAsync());
+        await Assert.ThrowsAsync<ObjectDisposedException>(() => members.Admin.Nodes.ListAsync());
     }
 
     [Fact]
@@ -87,7 +88,9 @@ public class MemberTests
         await using var client = Connect();
         Assert.Contains(
             "refused",
-            (await Assert.ThrowsAsync<ConnectionFailedException>(() => client.Admin.AddMemberAsync(4, "n4:4"))).Message
+            (
+                await Assert.ThrowsAsync<ConnectionFailedException>(() => client.Admin.Members.AddAsync(4, "n4:4"))
+            ).Message
         );
     }
 
@@ -95,8 +98,8 @@ public class MemberTests
     public async Task A_malformed_address_is_not_sent()
     {
         await using var client = Connect();
-        await Assert.ThrowsAsync<InvalidRequestException>(() => client.Admin.AddMemberAsync(4, "n4:x"));
-        await Assert.ThrowsAsync<InvalidRequestException>(() => client.Admin.ReplaceMemberAsync(3, 4, ""));
+        await Assert.ThrowsAsync<InvalidRequestException>(() => client.Admin.Members.AddAsync(4, "n4:x"));
+        await Assert.ThrowsAsync<InvalidRequestException>(() => client.Admin.Members.ReplaceAsync(3, 4, ""));
     }
 
     private TikvClient Connect(TimeSpan? callTimeout = null) =>

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Client.Admin;
 
 namespace TiKvActors.Client.Tests;
 

@@ -1,3 +1,4 @@
+using TiKvActors.Client.Admin;
 using TiKvActors.Client.Transport;
 using TiKvActors.Protocol.Pdpb;
 

@@ -52,7 +52,7 @@ public sealed class BackupCluster : IAsyncLifetime, IAsyncDisposable
 
     public async Task<(string Name, TikvClient Client)> CreateKeyspaceAsync()
     {
-        var name = (await Client.Admin.CreateKeyspaceAsync($"space{_clients.Count}")).Name;
+        var name = (await Client.Admin.Keyspaces.CreateAsync($"space{_clients.Count}")).Name;
         return (name, await OpenAsync(name));
     }
 

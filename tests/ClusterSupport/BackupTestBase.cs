@@ -89,7 +89,7 @@ public abstract class BackupTestBase : IDisposable
             (byte)'x',
             0,
             0,
-            (byte)(await client.Admin.GetKeyspaceAsync(keyspace))!.Id,
+            (byte)(await client.Admin.Keyspaces.GetAsync(keyspace))!.Id,
             .. ByteString.CopyFromUtf8(key),
         ]);
 

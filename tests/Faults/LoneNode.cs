@@ -1,4 +1,5 @@
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Faults.Clocks;
 using Xunit.Abstractions;
 
@@ -74,7 +75,7 @@ internal sealed class LoneNode : IAsyncDisposable
         var now = await client.Admin.GetTimestampAsync();
         await Eventually.TrueAsync(
             async () =>
-                await client.Feeds.GetAsync("log") is { State: FeedState.Running } feed && feed.Checkpoint >= now,
+                await client.Admin.Feeds.GetAsync("log") is { State: FeedState.Running } feed && feed.Checkpoint >= now,
             "the log catches up"
         );
     }

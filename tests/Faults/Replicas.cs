@@ -39,7 +39,7 @@ internal static class Replicas
     private static async Task AllHibernateAsync(PlaygroundProcess playground)
     {
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoints);
-        var peers = (await tikv.Admin.ListRegionsAsync()).Sum(region => region.Region.Peers.Count);
+        var peers = (await tikv.Admin.Regions.ListAsync()).Sum(region => region.Region.Peers.Count);
         using var http = new HttpClient();
         var hibernating = 0;
         await Eventually.TrueAsync(

@@ -34,7 +34,7 @@ public class LargeTransactionTests
             var admin = tikv.Admin;
             await Eventually.TrueAsync(
                 async () =>
-                    (await admin.ListOldestLocksAsync(2)).Any(held => held.Transaction != obstacle.StartTimestamp),
+                    (await admin.Mvcc.ListOldestLocksAsync(2)).Any(held => held.Transaction != obstacle.StartTimestamp),
                 () => $"the writer locks its keys, but said: {writer.Output}"
             );
             await writer.KillAsync();
@@ -47,7 +47,7 @@ public class LargeTransactionTests
             Assert.Equal(["old"], seen);
             // Reads skip the locks, and resolve them once they have expired.
             await Eventually.TrueAsync(
-                async () => await CountAsync(client) == 1 && (await admin.ListOldestLocksAsync(1)).Count == 0,
+                async () => await CountAsync(client) == 1 && (await admin.Mvcc.ListOldestLocksAsync(1)).Count == 0,
                 "all locks are taken away"
             );
         }

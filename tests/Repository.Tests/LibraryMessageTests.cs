@@ -1,5 +1,5 @@
 using System.Text.RegularExpressions;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Repository.Tests;

@@ -35,7 +35,7 @@ public sealed class ConsoleBrowserTests
         await browser.Link("Zoom").First.ClickAsync();
         await Expect(browser.Link("Show all keys and times")).ToBeVisibleAsync();
         await browser.Page.Locator(".heat canvas").First.ClickAsync();
-        var region = await client.Admin.GetRegionOfKeyAsync("key:07:hot");
+        var region = await client.Admin.Regions.GetByKeyAsync("key:07:hot");
         await Expect(browser.Page.Locator("h1")).ToHaveTextAsync($"Region {region!.Region.Id}");
         await Expect(browser.Rows("Why it is here").First).ToBeVisibleAsync();
         await browser.Link("Browse its keys").ClickAsync();
@@ -89,7 +89,7 @@ public sealed class ConsoleBrowserTests
         await using var client = await TikvClient.ConnectAsync(playground.Endpoints);
         await SplitAsync(client);
         // The worst case: the node that runs PD dies. The console is another node's.
-        var report = await client.Monitoring.GetReportAsync();
+        var report = await client.Admin.Monitoring.GetReportAsync();
         var index = report.Nodes.ToList().FindIndex(node => node.Address == report.Cluster.Pd);
         var victim = report.Nodes[index];
         var console = new UriBuilder(playground.Management);
@@ -99,7 +99,7 @@ public sealed class ConsoleBrowserTests
         var store = browser.Rows("Stores").Filter(new() { HasText = victim.Address });
         await Expect(verdict).ToHaveTextAsync("The cluster is healthy");
         await Eventually.TrueAsync(
-            async () => (await client.Admin.GetStoreStatusAsync(victim.StoreId))!.Leaders > 0,
+            async () => (await client.Admin.Stores.GetStatusAsync(victim.StoreId))!.Leaders > 0,
             "it leads regions"
         );
 
@@ -139,7 +139,7 @@ public sealed class ConsoleBrowserTests
         await using var playground = await StartAsync("--stores 4 --set tikv.pd.low-space-ratio=0.99");
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
         await SplitAsync(client);
-        var last = (await client.Monitoring.GetReportAsync()).Nodes[^1];
+        var last = (await client.Admin.Monitoring.GetReportAsync()).Nodes[^1];
         var id = last.StoreId;
         await using var browser = await Browser.OpenAsync(playground.Management);
         await browser.GoToAsync("Stores");
@@ -149,7 +149,7 @@ public sealed class ConsoleBrowserTests
         await browser.Link($"Drain store {id}").PressAsync("Enter");
         await browser.ConfirmAsync("gives it no new ones");
         await Expect(store).ToContainTextAsync("Drained");
-        Assert.Equal(0u, (await client.Admin.GetStoreStatusAsync(id))!.Leaders);
+        Assert.Equal(0u, (await client.Admin.Stores.GetStatusAsync(id))!.Leaders);
 
         await browser.Link($"Remove store {id}").PressAsync("Enter");
         await browser.ConfirmAsync("can never return");
@@ -260,12 +260,13 @@ public sealed class ConsoleBrowserTests
         await using var playground = await StartAsync("--stores 1");
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
         await client.Raw.PutAsync("k099", "first-after-the-stop");
-        await client.Admin.SplitRegionsAsync(
+        await client.Admin.Regions.SplitAsync(
             [.. Enumerable.Range(0, 120).Select(i => (TikvBytes)$"k{i:000}")],
             Protocol.KeyKind.Raw
         );
         await Eventually.TrueAsync(
-            async () => (await client.Monitoring.GetReportAsync()).Regions is { Regions: > 120, CoversAllKeys: true },
+            async () =>
+                (await client.Admin.Monitoring.GetReportAsync()).Regions is { Regions: > 120, CoversAllKeys: true },
             "PD knows all regions"
         );
         using var http = new HttpClient { BaseAddress = new Uri(playground.Management) };
@@ -306,7 +307,7 @@ public sealed class ConsoleBrowserTests
         PlaygroundProcess.StartAsync($"--ephemeral {arguments}", PlaygroundProcess.FreePortOffset());
 
     private static Task SplitAsync(TikvClient client) =>
-        client.Admin.SplitRegionsAsync(
+        client.Admin.Regions.SplitAsync(
             [.. Enumerable.Range(0, 12).Select(i => (TikvBytes)$"key:{i:00}")],
             Protocol.KeyKind.Raw
         );

@@ -33,8 +33,8 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     public async Task Bad_input_gets_its_reason_and_changes_nothing()
     {
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoint);
-        var store = (await client.Admin.ListStoresAsync())[0].Id;
-        var region = (await client.Admin.GetRegionOfKeyAsync("k"))!.Region.Id;
+        var store = (await client.Admin.Stores.ListAsync())[0].Id;
+        var region = (await client.Admin.Regions.GetByKeyAsync("k"))!.Region.Id;
         var before = await StateAsync(client);
         (string Request, int Status, string Reason)[] calls =
         [
@@ -179,7 +179,7 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
     public async Task Removal_of_a_store_warns_that_its_node_is_in_the_meta_group()
     {
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoint);
-        var report = await client.Monitoring.GetReportAsync();
+        var report = await client.Admin.Monitoring.GetReportAsync();
         var member = report.Meta.Members.First(m => m.Leads);
         var store = report.Nodes.Single(node => node.Address == member.Address).StoreId;
         var page = await _http.GetStringAsync($"/actions/remove-store?store={store}");
@@ -200,8 +200,8 @@ public sealed class ConsoleHttpTests(SharedPlayground cluster) : IDisposable
         string.Join(
             '\n',
             [
-                .. (await client.Admin.ListStoreStatusAsync()).Select(store => $"{store.Condition}"),
-                .. (await client.Admin.ListSchedulersAsync()).Schedulers.Select(s =>
+                .. (await client.Admin.Stores.ListStatusAsync()).Select(store => $"{store.Condition}"),
+                .. (await client.Admin.Scheduling.ListSchedulersAsync()).Schedulers.Select(s =>
                     $"{s.Scheduler} {s.PausedMillis > 0}"
                 ),
                 $"{await client.Raw.GetStringAsync("from-console")}",

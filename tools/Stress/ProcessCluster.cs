@@ -4,6 +4,7 @@ using System.Net;
 using System.Net.Sockets;
 using Google.Protobuf;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
 
@@ -148,11 +149,11 @@ internal sealed class ProcessCluster : IAsyncDisposable
             .ToLookup(r =>
                 ulong.Parse(r.Sum.AsSpan(0, r.Sum.IndexOf('@', StringComparison.Ordinal)), CultureInfo.InvariantCulture)
             );
-        var stores = (await admin.ListStoresAsync(cancellation)).ToDictionary(
+        var stores = (await admin.Stores.ListAsync(cancellation)).ToDictionary(
             s => s.Id,
             s => _nodes.First(n => n.StoreAddress == s.Address).Number
         );
-        var regions = (await admin.ListRegionsAsync(cancellation)).Select(r => r.Region).ToList();
+        var regions = (await admin.Regions.ListAsync(cancellation)).Select(r => r.Region).ToList();
         var end = ByteString.Empty;
         foreach (var region in regions)
         {

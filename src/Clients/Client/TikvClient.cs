@@ -1,3 +1,4 @@
+using TiKvActors.Client.Admin;
 using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Client.Transport;
@@ -66,6 +67,9 @@ public sealed class TikvClient : ITikvClient, IAsyncDisposable, IDisposable
 
     /// <inheritdoc/>
     public ITransactionClient Transactions { get; }
+
+    /// <summary>Manages keyspaces, grants, backup schedules and more.</summary>
+    public AdminApi Admin => new(Cluster);
 
     internal ClusterConnection Cluster { get; }
 

@@ -67,7 +67,7 @@ public sealed class CommitUndeterminedException(
 /// <summary>
 /// The snapshot is older than the cluster's safe point, so versions that it needs may have been removed. Nothing was
 /// written. Begin again with a new snapshot. To keep old versions for longer, increase <c>tikv.gc.life-time</c> or set
-/// a barrier (<c>AdminApi.SetGcBarrierAsync</c>).
+/// a barrier (<see cref="Admin.GcApi.SetBarrierAsync"/>).
 /// </summary>
 public sealed class SnapshotTooOldException(string message) : TikvException(message);
 

@@ -1,4 +1,5 @@
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Bench;
@@ -35,11 +36,11 @@ internal sealed record ServerCost
     public static async Task<ServerCost> ReadAsync(AdminApi admin, CancellationToken cancellation)
     {
         var answers = new List<StoreStatistics>();
-        foreach (var store in await admin.ListStoresAsync(cancellation))
+        foreach (var store in await admin.Stores.ListAsync(cancellation))
         {
             try
             {
-                answers.Add(await admin.StoreStatisticsAsync(store.Id, cancellation));
+                answers.Add(await admin.Stores.GetStatisticsAsync(store.Id, cancellation));
             }
             catch (ConnectionFailedException)
             {

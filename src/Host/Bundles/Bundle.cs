@@ -1,6 +1,7 @@
 using System.IO.Compression;
 using Google.Protobuf;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Bundles;
@@ -66,18 +67,18 @@ internal sealed class Bundle
         var pdError = report.PdError;
         await AddAsync("regions.json", async () =>
         {
-            var (regions, hasMore) = await admin.ListRegionsAsync(new RegionFilter(), cancellation);
+            var (regions, hasMore) = await admin.Regions.ListAsync(new RegionFilter(), cancellation);
             return new ListRegionsResponse { Regions = { regions.Select(r => r.Status!) }, HasMore = hasMore };
         });
         await AddAsync("operators.json", async () =>
             new ListOperatorsResponse
             {
-                Operators = { await admin.ListOperatorsAsync(regionId: 0, withEnded: true, cancellation) },
+                Operators = { await admin.Scheduling.ListOperatorsAsync(regionId: 0, withEnded: true, cancellation) },
             }
         );
-        await AddAsync("schedulers.json", async () => await admin.ListSchedulersAsync(cancellation));
+        await AddAsync("schedulers.json", async () => await admin.Scheduling.ListSchedulersAsync(cancellation));
         await AddAsync("pd-settings.json", async () =>
-            new GetSettingsResponse { Settings = { await admin.GetSettingsAsync(storeId: 0, cancellation) } }
+            new GetSettingsResponse { Settings = { await admin.Scheduling.GetSettingsAsync(storeId: 0, cancellation) } }
         );
         if (bundle._missing.Count > 0)
             warn($"the bundle lacks {string.Join(", ", bundle._missing)}, because PD does not answer: {pdError}");

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Regions.Monitoring;
 
@@ -18,7 +19,8 @@ internal sealed class AccessCommand(CommonOptions common)
         {
             WithAction(
                 new Command("list", "List the grants of all users\n\nExample: ./tkv ctl user list"),
-                async (_, tikv, output, cancellation) => PrintGrants(output, await tikv.Access.GetAsync(cancellation))
+                async (_, tikv, output, cancellation) =>
+                    PrintGrants(output, await tikv.Admin.Access.GetAsync(cancellation))
             ),
             GrantCommand("grant", "Give a user a grant", (access, grant, cancellation) =>
                 access.GrantAsync(grant, cancellation)
@@ -33,7 +35,7 @@ internal sealed class AccessCommand(CommonOptions common)
                 },
                 async (parsed, tikv, output, cancellation) =>
                 {
-                    Warn(output, await tikv.Access.RemoveUserAsync(parsed.GetRequiredValue(_user), cancellation));
+                    Warn(output, await tikv.Admin.Access.RemoveUserAsync(parsed.GetRequiredValue(_user), cancellation));
                     output.Message($"user {parsed.GetValue(_user)} has no grants any more");
                 }
             ),
@@ -45,7 +47,7 @@ internal sealed class AccessCommand(CommonOptions common)
             WithAction(
                 new Command("show", "Say whether access control is on\n\nExample: ./tkv ctl access show"),
                 async (_, tikv, output, cancellation) =>
-                    PrintState(output, (await tikv.Access.GetAsync(cancellation)).IsEnabled)
+                    PrintState(output, (await tikv.Admin.Access.GetAsync(cancellation)).IsEnabled)
             ),
             SwitchCommand(
                 "enable",
@@ -94,14 +96,14 @@ internal sealed class AccessCommand(CommonOptions common)
             {
                 var named = keyspace
                     ?? throw new CommandException(ExitCode.BadUsage, "give the name of the keyspace to limit");
-                Warn(output, await tikv.Access.SetLimitsAsync(named, rate, bytes, cancellation));
+                Warn(output, await tikv.Admin.Access.SetLimitsAsync(named, rate, bytes, cancellation));
             }
 
-            var all = (await tikv.Access.GetAsync(cancellation)).Limits;
+            var all = (await tikv.Admin.Access.GetAsync(cancellation)).Limits;
             var limits = all.Where(limit => keyspace is null || limit.Keyspace == keyspace).ToList();
             if (limits.Count > 0)
                 PrintLimits(output, limits);
-            else if (keyspace is not null && await tikv.Admin.GetKeyspaceAsync(keyspace, cancellation) is null)
+            else if (keyspace is not null && await tikv.Admin.Keyspaces.GetAsync(keyspace, cancellation) is null)
                 throw new CommandException(ExitCode.NotFound, $"no such keyspace: {keyspace}");
             else
                 output.Message(keyspace is null ? "no keyspace has a limit" : $"keyspace {keyspace} has no limit");
@@ -138,8 +140,8 @@ internal sealed class AccessCommand(CommonOptions common)
                 Enum.Parse<Privilege>(parsed.GetRequiredValue(privilege), ignoreCase: true),
                 parsed.GetValue(keyspace)
             );
-            Warn(output, await make(tikv.Access, grant, cancellation));
-            var now = await tikv.Access.GetAsync(cancellation);
+            Warn(output, await make(tikv.Admin.Access, grant, cancellation));
+            var now = await tikv.Admin.Access.GetAsync(cancellation);
             PrintGrants(
                 output,
                 now with
@@ -156,7 +158,7 @@ internal sealed class AccessCommand(CommonOptions common)
             new Command(verb, $"{description}\n\nExample: ./tkv ctl access {verb}"),
             async (_, tikv, output, cancellation) =>
             {
-                Warn(output, await tikv.Access.SetEnabledAsync(isEnabled, cancellation));
+                Warn(output, await tikv.Admin.Access.SetEnabledAsync(isEnabled, cancellation));
                 PrintState(output, isEnabled);
             }
         );

@@ -1,6 +1,6 @@
 using System.CommandLine;
 using TiKvActors.Backup;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
@@ -210,7 +210,7 @@ internal static class BackupScheduleCommand
     {
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
                 {
-                    await run(client.BackupSchedules, parsed, output, cancellation);
+                    await run(client.Admin.BackupSchedules, parsed, output, cancellation);
                     return ExitCode.Done;
                 }));
         return command;

@@ -1,6 +1,6 @@
 using System.Globalization;
 using System.Text.Json;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Regions.Monitoring;
 

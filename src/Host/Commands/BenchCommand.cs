@@ -1,5 +1,6 @@
 using System.CommandLine;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Bench;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Diagnostics;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Management;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
@@ -36,7 +37,7 @@ internal static class ClusterCommand
         );
         command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
                 {
-                    Print(await client.GetNodesAsync(cancellation), output);
+                    Print(await client.Nodes.ListAsync(cancellation), output);
                     return ExitCode.Done;
                 }));
         return command;
@@ -83,7 +84,7 @@ internal static class ClusterCommand
     {
         try
         {
-            var state = await client.GetNodesAsync(cancellation);
+            var state = await client.Nodes.ListAsync(cancellation);
             return (state, $"{state.Self.Address} is {Standing(state)}");
         }
         catch (ConnectionFailedException e)
@@ -107,7 +108,7 @@ internal static class ClusterCommand
         command.SetAction((parsed, cancellation) => RunAsync(common, parsed, async (client, output) =>
                 {
                     var address = await FindAsync(client, parsed.GetRequiredValue(node), cancellation);
-                    var reasons = await client.WhyUnsafeToStopAsync(address, cancellation);
+                    var reasons = await client.Nodes.WhyUnsafeToStopAsync(address, cancellation);
                     if (output.Json)
                         output.JsonLine(json => ClusterJson.WriteSafeToStop(json, reasons));
                     else
@@ -125,7 +126,7 @@ internal static class ClusterCommand
             "leave",
             "Stop a node remotely\n\nIt hands its leaders to other nodes, leaves the cluster and exits.",
             "is leaving the cluster: its process exits after other nodes have taken over its leaders",
-            (client, node, cancellation) => client.LeaveNodeAsync(node, cancellation)
+            (client, node, cancellation) => client.Nodes.LeaveAsync(node, cancellation)
         );
 
     private static Command Down(CommonOptions common) =>
@@ -134,7 +135,7 @@ internal static class ClusterCommand
             "down",
             "Remove a node that no longer answers\n\nIf it is still running, it restarts and joins again.",
             "is marked as down",
-            (client, node, cancellation) => client.DownNodeAsync(node, cancellation)
+            (client, node, cancellation) => client.Nodes.DownAsync(node, cancellation)
         );
 
     private static Command Change(
@@ -162,7 +163,7 @@ internal static class ClusterCommand
             common,
             "hold-version",
             "Keep new features off after an upgrade\n\nNodes can then go back to their former release.",
-            (client, cancellation) => client.HoldClusterVersionAsync(cancellation)
+            (client, cancellation) => client.Nodes.HoldVersionAsync(isHeld: true, cancellation)
         );
 
     private static Command ReleaseVersion(CommonOptions common) =>
@@ -170,7 +171,7 @@ internal static class ClusterCommand
             common,
             "release-version",
             "Let PD turn new features on once all nodes have them\n\nAfter that, no node can go back.",
-            (client, cancellation) => client.ReleaseClusterVersionAsync(cancellation)
+            (client, cancellation) => client.Nodes.HoldVersionAsync(isHeld: false, cancellation)
         );
 
     private static Command ChangeHold(
@@ -214,7 +215,7 @@ internal static class ClusterCommand
     /// <summary>Returns the address under which the cluster knows a node.</summary>
     public static async Task<string> FindAsync(AdminApi client, string given, CancellationToken cancellation)
     {
-        var members = (await client.GetNodesAsync(cancellation)).Members.Select(m => m.Address).ToList();
+        var members = (await client.Nodes.ListAsync(cancellation)).Members.Select(m => m.Address).ToList();
         return members.Find(m => m == NetworkAddress.Normalize(given))
             ?? await HostNames.FindAsync(given, members, cancellation)
             ?? throw new CommandException(

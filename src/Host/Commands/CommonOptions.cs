@@ -1,5 +1,6 @@
 using System.CommandLine;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Monitoring;
@@ -45,7 +46,7 @@ internal static class CompactCommand
                             Print(
                                 output,
                                 id,
-                                await tikv.Admin.CompactStoreAsync(id, new Progress(output, id), cancellation)
+                                await tikv.Admin.Stores.CompactAsync(id, new Progress(output, id), cancellation)
                             );
                         }
                         catch (TikvException e)
@@ -67,7 +68,7 @@ internal static class CompactCommand
         CancellationToken cancellation
     )
     {
-        var stores = (await admin.ListStoreStatusAsync(cancellation))
+        var stores = (await admin.Stores.ListStatusAsync(cancellation))
             .Where(s => s.Condition != StoreCondition.Tombstone && !s.Store.PhysicallyDestroyed)
             .Select(s => s.Store.Id)
             .ToList();

@@ -27,7 +27,7 @@ internal static class ConfigCommand
         set.SetAction(
             (parsed, cancellation) =>
                 common.WithAdmin(parsed, cancellation, (admin, _) =>
-                    admin.ChangeSettingAsync(
+                    admin.Scheduling.ChangeSettingAsync(
                         parsed.GetRequiredValue(name),
                         parsed.GetValue(value) ?? "",
                         cancellationToken: cancellation
@@ -41,7 +41,7 @@ internal static class ConfigCommand
         show.SetAction(
             (parsed, cancellation) =>
                 common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                    Print(output, await admin.GetSettingsAsync(0, cancellation))
+                    Print(output, await admin.Scheduling.GetSettingsAsync(0, cancellation))
                 )
         );
         return new("config", "Show and change PD's settings\n\nExample: ./tkv ctl config show") { show, set };

@@ -1,5 +1,4 @@
 using System.CommandLine;
-using TiKvActors.Client;
 using TiKvActors.Host.Bundles;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
@@ -40,7 +39,7 @@ internal static class DiagnoseCommand
                 await using var tikv = common.ForNodes(parsed);
                 var output = common.Output(parsed);
                 var parts = file is null ? new NodeReportRequest { WithSettings = true } : Bundle.Parts;
-                var report = await tikv.Monitoring.GetReportAsync(parts, cancellation);
+                var report = await tikv.Admin.Monitoring.GetReportAsync(parts, cancellation);
                 if (output.Json)
                     output.JsonLine(json => FindingPrinter.Write(json, report));
                 else

@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Backup;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 
 namespace TiKvActors.Host.Commands;
@@ -84,9 +85,9 @@ internal sealed class FeedCommand(CommonOptions common)
                 KeyFile = parsed.GetValue(flags.KeyFile),
                 KeyVariable = parsed.GetValue(flags.KeyVariable),
             };
-            await client.Feeds.CreateAsync(feed, cancellation);
+            await client.Admin.Feeds.CreateAsync(feed, cancellation);
             if (!parsed.GetValue(noWait))
-                await WaitAsync(client.Feeds, feed.Name, output, cancellation);
+                await WaitAsync(client.Admin.Feeds, feed.Name, output, cancellation);
         });
     }
 
@@ -115,8 +116,8 @@ internal sealed class FeedCommand(CommonOptions common)
         return WithAction(
             new Command(VerbOf(path), $"{description}\n\nExample: ./tkv {path} {DefaultName}") { name },
             async (client, parsed, _, cancellation) =>
-                await change(client.Feeds)(
-                    (await FindAsync(client.Feeds, parsed.GetRequiredValue(name), cancellation)).Feed.Name,
+                await change(client.Admin.Feeds)(
+                    (await FindAsync(client.Admin.Feeds, parsed.GetRequiredValue(name), cancellation)).Feed.Name,
                     cancellation
                 )
         );
@@ -128,7 +129,11 @@ internal sealed class FeedCommand(CommonOptions common)
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (client, output) =>
                 {
                     await run(client, parsed, output, cancellation);
-                    Print(output, await client.Feeds.ListAsync(cancellation), await client.GetClockAsync(cancellation));
+                    Print(
+                        output,
+                        await client.Admin.Feeds.ListAsync(cancellation),
+                        await client.GetClockAsync(cancellation)
+                    );
                     return ExitCode.Done;
                 }));
         return command;
@@ -138,13 +143,13 @@ internal sealed class FeedCommand(CommonOptions common)
     private static async Task RemoveAsync(TikvClient client, string name, Output output, CancellationToken cancellation)
     {
         var now = await client.Admin.GetTimestampAsync(cancellation);
-        var info = await FindAsync(client.Feeds, name, cancellation);
+        var info = await FindAsync(client.Admin.Feeds, name, cancellation);
         while (info.State == FeedState.Running && info.Checkpoint < now && info.Lag < _maxFinalLag)
         {
             await Task.Delay(_pollInterval, cancellation);
-            info = await FindAsync(client.Feeds, name, cancellation);
+            info = await FindAsync(client.Admin.Feeds, name, cancellation);
         }
-        await client.Feeds.RemoveAsync(name, cancellation);
+        await client.Admin.Feeds.RemoveAsync(name, cancellation);
         output.Message($"removed feed {name}; restorable: {WindowOf(info, await client.GetClockAsync(cancellation))}");
     }
 

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol.Pdpb;
 
@@ -26,7 +27,7 @@ internal static class GcCommand
                 await using var tikv = await common.ConnectAsync(parsed, cancellation);
                 var admin = tikv.Admin;
                 var output = common.Output(parsed);
-                var state = await admin.GetGcStateAsync(cancellation);
+                var state = await admin.Gc.GetStateAsync(cancellation);
                 var clock = await tikv.GetClockAsync(cancellation);
                 if (output.Json)
                     Json(output, state, clock);

@@ -1,9 +1,8 @@
 using System.CommandLine;
 using System.Globalization;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Host.Commands;
@@ -31,14 +30,14 @@ internal static class KeyspaceCommand
                 "Stop clients from opening a keyspace, and keep its data\n\n"
                     + "The exit status is 3 if it does not exist.",
                 (admin, found, cancellation) =>
-                    admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Disabled, cancellation)
+                    admin.Keyspaces.SetStateAsync(found.Id, KeyspaceState.Disabled, cancellation)
             ),
             KeyspaceSubcommand(
                 common,
                 "enable",
                 "Let clients open a disabled keyspace again\n\nThe exit status is 3 if it does not exist.",
                 (admin, found, cancellation) =>
-                    admin.SetKeyspaceStateAsync(found.Id, KeyspaceState.Enabled, cancellation)
+                    admin.Keyspaces.SetStateAsync(found.Id, KeyspaceState.Enabled, cancellation)
             ),
             new AccessCommand(common).CreateLimit(),
         };
@@ -56,7 +55,11 @@ internal static class KeyspaceCommand
         command.SetAction(
             (parsed, cancellation) =>
                 common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                    Print(output, admin, [await admin.CreateKeyspaceAsync(parsed.GetRequiredValue(name), cancellation)])
+                    Print(
+                        output,
+                        admin,
+                        [await admin.Keyspaces.CreateAsync(parsed.GetRequiredValue(name), cancellation)]
+                    )
                 )
         );
         return command;
@@ -68,7 +71,7 @@ internal static class KeyspaceCommand
         command.SetAction(
             (parsed, cancellation) =>
                 common.WithAdmin(parsed, cancellation, async (admin, output) =>
-                    Print(output, admin, await admin.ListKeyspacesAsync(cancellation))
+                    Print(output, admin, await admin.Keyspaces.ListAsync(cancellation))
                 )
         );
         return command;
@@ -78,7 +81,7 @@ internal static class KeyspaceCommand
         CommonOptions common,
         string verb,
         string description,
-        Func<AdminApi, KeyspaceMeta, CancellationToken, Task<KeyspaceMeta>> run
+        Func<AdminApi, KeyspaceInfo, CancellationToken, Task<KeyspaceInfo>> run
     )
     {
         var name = new Argument<string>("NAME") { Description = "Name of the keyspace" };
@@ -86,14 +89,14 @@ internal static class KeyspaceCommand
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
                     var wanted = parsed.GetRequiredValue(name);
-                    var found = await admin.GetKeyspaceAsync(wanted, cancellation)
+                    var found = await admin.Keyspaces.GetAsync(wanted, cancellation)
                         ?? throw new CommandException(ExitCode.NotFound, $"no such keyspace: {wanted}");
                     Print(output, admin, [await run(admin, found, cancellation)]);
                 }));
         return command;
     }
 
-    private static void Print(Output output, AdminApi admin, IReadOnlyCollection<KeyspaceMeta> keyspaces)
+    private static void Print(Output output, AdminApi admin, IReadOnlyCollection<KeyspaceInfo> keyspaces)
     {
         var keys = KeysOf(admin);
         if (!output.Json)
@@ -143,13 +146,9 @@ internal static class KeyspaceCommand
             _ => ["raw"],
         };
 
-    private static string State(KeyspaceMeta keyspace) => keyspace.State.ToString().ToLowerInvariant();
+    private static string State(KeyspaceInfo keyspace) => keyspace.State.ToString().ToLowerInvariant();
 
     /// <returns>Null if the keyspace has existed since the cluster was created.</returns>
-    private static string? Created(KeyspaceMeta keyspace) =>
-        keyspace.CreatedAt == 0
-            ? null
-            : DateTimeOffset
-                .FromUnixTimeSeconds(keyspace.CreatedAt)
-                .ToString("yyyy-MM-dd HH:mm:ss'Z'", CultureInfo.InvariantCulture);
+    private static string? Created(KeyspaceInfo keyspace) =>
+        keyspace.Created?.ToString("yyyy-MM-dd HH:mm:ss'Z'", CultureInfo.InvariantCulture);
 }

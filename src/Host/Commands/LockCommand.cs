@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -39,7 +39,7 @@ internal static class LockCommand
                 await using var tikv = await common.ConnectAsync(parsed, cancellation);
                 var admin = tikv.Admin;
                 var output = common.Output(parsed);
-                var locks = await admin.ListOldestLocksAsync(parsed.GetValue(limit), cancellation);
+                var locks = await admin.Mvcc.ListOldestLocksAsync(parsed.GetValue(limit), cancellation);
                 var now = TimestampLayout.Physical((long)await admin.GetTimestampAsync(cancellation));
                 if (output.Json)
                     foreach (var held in locks)

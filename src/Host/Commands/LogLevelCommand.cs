@@ -46,7 +46,7 @@ internal static class LogLevelCommand
 
     private static async Task<Row[]> ListAsync(TikvClient tikv, CancellationToken cancellation) =>
         [
-            .. (await tikv.Monitoring.GetReportAsync(null, cancellation)).Nodes.Select(n => new Row(
+            .. (await tikv.Admin.Monitoring.GetReportAsync(null, cancellation)).Nodes.Select(n => new Row(
                 n.Address,
                 n.LogLevel,
                 n.Error
@@ -63,7 +63,7 @@ internal static class LogLevelCommand
     {
         var addresses =
             given.Length == 0
-                ? (await tikv.Admin.GetNodesAsync(cancellation)).Members.Select(m => m.Address)
+                ? (await tikv.Admin.Nodes.ListAsync(cancellation)).Members.Select(m => m.Address)
                 : await Task.WhenAll(given.Select(node => ClusterCommand.FindAsync(tikv.Admin, node, cancellation)));
         return await Task.WhenAll(
             addresses
@@ -72,7 +72,7 @@ internal static class LogLevelCommand
                 {
                     try
                     {
-                        await tikv.Monitoring.SetLogLevelAsync(address, level, cancellation);
+                        await tikv.Admin.Monitoring.SetLogLevelAsync(address, level, cancellation);
                         return new Row(address, level, "");
                     }
                     catch (ServerErrorException e)

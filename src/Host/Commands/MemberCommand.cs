@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using Member = TiKvActors.Protocol.MetaMembersResponse.Types.Member;
 using Role = TiKvActors.Protocol.MetaMembersResponse.Types.Role;
@@ -41,7 +42,7 @@ internal static class MemberCommand
             async (parsed, cancellation) =>
             {
                 await using var tikv = common.ForNodes(parsed);
-                Print(common.Output(parsed), await tikv.Admin.ListMembersAsync(cancellation), parsed.GetValue(all));
+                Print(common.Output(parsed), await tikv.Admin.Members.ListAsync(cancellation), parsed.GetValue(all));
                 return ExitCode.Done;
             }
         );
@@ -71,7 +72,7 @@ internal static class MemberCommand
                 return ChangeAsync(
                     common,
                     parsed,
-                    client => client.AddMemberAsync(member, at, cancellation),
+                    client => client.Members.AddAsync(member, at, cancellation),
                     list => IsVoter(list, member),
                     member,
                     cancellation
@@ -102,7 +103,7 @@ internal static class MemberCommand
                 return ChangeAsync(
                     common,
                     parsed,
-                    client => client.RemoveMemberAsync(member, cancellation),
+                    client => client.Members.RemoveAsync(member, cancellation),
                     list => IsGone(list, member),
                     member,
                     cancellation
@@ -138,7 +139,7 @@ internal static class MemberCommand
                 return ChangeAsync(
                     common,
                     parsed,
-                    client => client.ReplaceMemberAsync(from, to, at, cancellation),
+                    client => client.Members.ReplaceAsync(from, to, at, cancellation),
                     list => IsVoter(list, to) && IsGone(list, from),
                     to,
                     cancellation
@@ -188,7 +189,7 @@ internal static class MemberCommand
                 await Task.Delay(_pollInterval, cancellation);
                 try
                 {
-                    members = await tikv.Admin.ListMembersAsync(cancellation);
+                    members = await tikv.Admin.Members.ListAsync(cancellation);
                     problem = "";
                 }
                 catch (TikvException e)

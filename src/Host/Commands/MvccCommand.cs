@@ -25,7 +25,7 @@ internal static class MvccCommand
         get.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
                     var wanted = keys.Parse(parsed, "KEY", parsed.GetRequiredValue(key));
-                    var info = await admin.GetMvccAsync(wanted, cancellation);
+                    var info = await admin.Mvcc.GetAsync(wanted, cancellation);
                     if (info is { Lock: null, Writes.Count: 0, Values.Count: 0 })
                         throw new CommandException(
                             ExitCode.NotFound,
@@ -47,7 +47,7 @@ internal static class MvccCommand
                 {
                     var any = false;
                     await foreach (
-                        var (found, info) in admin.FindMvccAsync(parsed.GetRequiredValue(start), cancellation)
+                        var (found, info) in admin.Mvcc.FindAsync(parsed.GetRequiredValue(start), cancellation)
                     )
                     {
                         any = true;

@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
@@ -18,20 +18,20 @@ internal static class OperatorCommand
         )
         {
             Add(common, "transfer-leader", "Let another store lead a region", ["REGION", "STORE"], (admin, ids, c) =>
-                admin.TransferLeaderAsync(ids[0], ids[1], c)
+                admin.Scheduling.TransferLeaderAsync(ids[0], ids[1], c)
             ),
             Add(
                 common,
                 "transfer-peer",
                 "Move a replica of a region from one store to another",
                 ["REGION", "FROM", "TO"],
-                (admin, ids, c) => admin.MovePeerAsync(ids[0], ids[1], ids[2], c)
+                (admin, ids, c) => admin.Scheduling.MovePeerAsync(ids[0], ids[1], ids[2], c)
             ),
             Add(common, "merge-region", "Merge a region into an adjacent one", ["REGION", "INTO"], (admin, ids, c) =>
-                admin.MergeRegionAsync(ids[0], ids[1], c)
+                admin.Scheduling.MergeRegionAsync(ids[0], ids[1], c)
             ),
             Add(common, "scatter-region", "Move a region to stores that have few", ["REGION"], (admin, ids, c) =>
-                admin.ScatterRegionAsync(ids[0], c)
+                admin.Scheduling.ScatterRegionAsync(ids[0], c)
             ),
         };
         return new(
@@ -72,7 +72,11 @@ internal static class OperatorCommand
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
                     var id = parsed.GetValue(region);
-                    var found = await admin.ListOperatorsAsync(id, parsed.GetValue(ended) || id != 0, cancellation);
+                    var found = await admin.Scheduling.ListOperatorsAsync(
+                        id,
+                        parsed.GetValue(ended) || id != 0,
+                        cancellation
+                    );
                     if (output.Json)
                     {
                         foreach (var one in found)
@@ -107,7 +111,10 @@ internal static class OperatorCommand
         };
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
-                    var cancelled = await admin.CancelOperatorAsync(parsed.GetRequiredValue(id), cancellation);
+                    var cancelled = await admin.Scheduling.CancelOperatorAsync(
+                        parsed.GetRequiredValue(id),
+                        cancellation
+                    );
                     if (output.Json)
                         Json(output, cancelled);
                 }));

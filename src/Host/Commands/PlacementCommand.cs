@@ -1,5 +1,5 @@
 using System.CommandLine;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 
@@ -30,7 +30,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         );
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
-                    var rules = await admin.ListPlacementRulesAsync(cancellation);
+                    var rules = await admin.Rules.ListAsync(cancellation);
                     if (output.Json)
                     {
                         foreach (var rule in rules)
@@ -156,7 +156,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
                     };
                     if (parsed.GetValue(start) is not null || parsed.GetValue(end) is not null || parsed.GetValue(txn))
                     {
-                        (rule.StartKey, rule.EndKey) = admin.RegionRangeOf(
+                        (rule.StartKey, rule.EndKey) = admin.Boundaries.RegionRangeOf(
                             KeyOf(start),
                             KeyOf(end),
                             parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw
@@ -170,7 +170,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
                             (parsed.GetValue(c.Option) ?? []).Select(text => Parse(text, c.Operator))
                         )
                     );
-                    await admin.SetPlacementRuleAsync(rule, cancellation);
+                    await admin.Rules.ChangeAsync([new() { Rule = rule }], cancellation);
 
                     ReadOnlyMemory<byte> KeyOf(Option<string?> option) =>
                         parsed.GetValue(option) is { } text ? keys.Parse(parsed, option.Name, text) : default;
@@ -213,7 +213,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         command.SetAction(
             (parsed, cancellation) =>
                 common.WithAdmin(parsed, cancellation, (admin, _) =>
-                    admin.RemovePlacementRuleAsync(parsed.GetRequiredValue(id), cancellation)
+                    admin.Rules.RemoveAsync(parsed.GetRequiredValue(id), cancellation)
                 )
         );
         return command;

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 
@@ -61,7 +62,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         };
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
-                    var (regions, hasMore) = await admin.ListRegionsAsync(
+                    var (regions, hasMore) = await admin.Regions.ListAsync(
                         new RegionFilter
                         {
                             StoreId = parsed.GetValue(store),
@@ -113,7 +114,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         );
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
                 {
-                    var checkedRegions = await tikv.Admin.CheckRegionsAsync(cancellation);
+                    var checkedRegions = await tikv.Admin.Regions.CheckAsync(cancellation);
                     // An empty region is no fault: it costs a little, and a merge removes it.
                     var faults = checkedRegions
                         .Problems.Where(p => p.Problem != RegionProblem.EmptyRegion)
@@ -186,7 +187,10 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         command.SetAction((parsed, cancellation) => WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
                     await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-                    var (region, findings) = await admin.ExplainRegionAsync(parsed.GetRequiredValue(id), cancellation);
+                    var (region, findings) = await admin.Regions.ExplainAsync(
+                        parsed.GetRequiredValue(id),
+                        cancellation
+                    );
                     if (output.Json)
                     {
                         Json(output, region, findings);
@@ -216,7 +220,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
         return command;
     }
 
-    private static void Json(Output output, Client.RegionInfo region, IEnumerable<RegionFinding> findings) =>
+    private static void Json(Output output, Client.Admin.RegionInfo region, IEnumerable<RegionFinding> findings) =>
         output.JsonLine(json =>
         {
             json.WriteStartObject();
@@ -271,7 +275,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
                         .Select(text => (TikvBytes)keys.Parse(parsed, "KEY", text))
                         .ToList();
                     Print(
-                        await admin.SplitRegionsAsync(
+                        await admin.Regions.SplitAsync(
                             wanted,
                             parsed.GetValue(txn) ? KeyKind.Transactional : KeyKind.Raw,
                             cancellation
@@ -301,7 +305,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
                 WithAdmin(parsed, cancellation, async (admin, output) =>
                     OperatorCommand.PrintStarted(
                         output,
-                        await admin.MergeRegionAsync(
+                        await admin.Scheduling.MergeRegionAsync(
                             parsed.GetRequiredValue(id),
                             parsed.GetRequiredValue(into),
                             cancellation
@@ -332,7 +336,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
                 WithAdmin(parsed, cancellation, async (admin, output) =>
                     OperatorCommand.PrintStarted(
                         output,
-                        await admin.TransferLeaderAsync(
+                        await admin.Scheduling.TransferLeaderAsync(
                             parsed.GetRequiredValue(id),
                             parsed.GetRequiredValue(store),
                             cancellation
@@ -358,7 +362,7 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
                 WithAdmin(parsed, cancellation, async (admin, output) =>
                     OperatorCommand.PrintStarted(
                         output,
-                        await admin.ScatterRegionAsync(parsed.GetRequiredValue(id), cancellation)
+                        await admin.Scheduling.ScatterRegionAsync(parsed.GetRequiredValue(id), cancellation)
                     )
                 )
         );
@@ -367,11 +371,15 @@ internal sealed class RegionCommand(CommonOptions common, KeyNotation keys)
 
     private static Argument<ulong> Id() => new("ID") { Description = "Id of the region, as 'list' shows it" };
 
-    private static async Task<Client.RegionInfo> FindAsync(AdminApi admin, ulong id, CancellationToken cancellation) =>
-        await admin.GetRegionAsync(id, cancellation)
+    private static async Task<Client.Admin.RegionInfo> FindAsync(
+        AdminApi admin,
+        ulong id,
+        CancellationToken cancellation
+    ) =>
+        await admin.Regions.GetAsync(id, cancellation)
         ?? throw new CommandException(ExitCode.NotFound, $"no such region: {Text(id)}");
 
-    private void Print(IEnumerable<Client.RegionInfo> regions, ParseResult parsed, Output output)
+    private void Print(IEnumerable<Client.Admin.RegionInfo> regions, ParseResult parsed, Output output)
     {
         if (output.Json)
             foreach (var region in regions)

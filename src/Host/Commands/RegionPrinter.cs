@@ -4,7 +4,7 @@ using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Regions.Monitoring;
-using RegionInfo = TiKvActors.Client.RegionInfo;
+using RegionInfo = TiKvActors.Client.Admin.RegionInfo;
 
 namespace TiKvActors.Host.Commands;
 

@@ -1,5 +1,5 @@
 using System.CommandLine;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 
@@ -38,7 +38,7 @@ internal static class ReplicateCommand
         };
         command.SetAction((parsed, cancellation) => common.WithTikv(parsed, cancellation, async (tikv, output) =>
                 {
-                    await tikv.Admin.SetReplicasAsync(parsed.GetRequiredValue(replicas), cancellation);
+                    await tikv.Admin.Stores.SetReplicasAsync(parsed.GetRequiredValue(replicas), cancellation);
                     if (!parsed.GetValue(noWait))
                         await WaitAsync(tikv.Admin, output, common.Timeout(parsed), cancellation);
                     return ExitCode.Done;
@@ -53,7 +53,7 @@ internal static class ReplicateCommand
         var progress = new StallWatch(timeout, TimeProvider.System);
         while (true)
         {
-            var now = await admin.GetReplicationAsync(cancellation);
+            var now = await admin.Stores.GetReplicationAsync(cancellation);
             var text = Describe(now);
             if (text != told)
             {

@@ -42,7 +42,7 @@ internal static class SchedulerCommand
         );
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
-                    var found = await admin.ListSchedulersAsync(cancellation);
+                    var found = await admin.Scheduling.ListSchedulersAsync(cancellation);
                     if (output.Json)
                     {
                         foreach (var status in found.Schedulers)
@@ -65,7 +65,7 @@ internal static class SchedulerCommand
                     var added = found.Schedulers.Where(s => s.Scheduler.StoreId == 0).Select(s => s.Scheduler.Name);
                     output.Message($"can be added: {string.Join(", ", found.Names.Except(added))}");
 
-                    string Format(ByteString regionKey) => keys.Format(parsed, admin.KeyOf(regionKey));
+                    string Format(ByteString regionKey) => keys.Format(parsed, admin.Boundaries.KeyOf(regionKey));
                 }));
         return command;
     }
@@ -117,7 +117,7 @@ internal static class SchedulerCommand
                         StartKey = KeyOf(start),
                         EndKey = KeyOf(end),
                     };
-                    await admin.ChangeSchedulerAsync(
+                    await admin.Scheduling.ChangeSchedulerAsync(
                         scheduler,
                         change,
                         pause is null ? default : TimeSpan.FromSeconds(parsed.GetValue(pause)),
@@ -126,7 +126,7 @@ internal static class SchedulerCommand
 
                     ByteString KeyOf(Option<string?> option) =>
                         parsed.GetValue(option) is { } text
-                            ? admin.RegionKeyOf(keys.Parse(parsed, option.Name, text))
+                            ? admin.Boundaries.RegionKeyOf(keys.Parse(parsed, option.Name, text))
                             : ByteString.Empty;
                 }));
         return command;

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Text.Json;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 
@@ -181,7 +182,7 @@ internal sealed class SiteCommand(CommonOptions common)
         CancellationToken cancellation
     )
     {
-        var report = await tikv.Monitoring.GetReportAsync(new NodeReportRequest(), cancellation);
+        var report = await tikv.Admin.Monitoring.GetReportAsync(new NodeReportRequest(), cancellation);
         if (report.Nodes.Any(node => node.Site == plan.Primary) && CountAnswering(report, plan.Primary) == 0)
             throw new CommandException(
                 ExitCode.Failed,
@@ -219,8 +220,8 @@ internal sealed class SiteCommand(CommonOptions common)
             plans.FirstOrDefault(p => p.Keyspace is null)?.Primary,
             cancellation
         );
-        var report = await tikv.Monitoring.GetReportAsync(new NodeReportRequest(), cancellation);
-        var sites = (await tikv.Admin.ListStoreStatusAsync(cancellation))
+        var report = await tikv.Admin.Monitoring.GetReportAsync(new NodeReportRequest(), cancellation);
+        var sites = (await tikv.Admin.Stores.ListStatusAsync(cancellation))
             .Where(s => s.Store.State != Protocol.Metapb.StoreState.Tombstone)
             .GroupBy(
                 s => Sites.Of(s.Store.Labels),

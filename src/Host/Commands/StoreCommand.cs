@@ -1,6 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using TiKvActors.Regions.Monitoring;
@@ -36,13 +36,13 @@ internal static class StoreCommand
         );
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
-                    var stores = await admin.ListStoreStatusAsync(cancellation);
+                    var stores = await admin.Stores.ListStatusAsync(cancellation);
                     if (output.Json)
                         foreach (var store in stores)
                             Json(output, store);
                     else
                         Table(output, stores);
-                    foreach (var warning in (await admin.GetReplicationAsync(cancellation)).Warnings)
+                    foreach (var warning in (await admin.Stores.GetReplicationAsync(cancellation)).Warnings)
                         output.Alert($"warning: {warning}");
                 }));
         return command;
@@ -94,7 +94,7 @@ internal static class StoreCommand
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
                     var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-                    await admin.RemoveStoreAsync(store.Store.Id, parsed.GetValue(force), cancellation);
+                    await admin.Stores.RemoveAsync(store.Store.Id, parsed.GetValue(force), cancellation);
                     output.Message(
                         $"store {Text(store.Store.Id)} is being removed; './tkv ctl store show {Text(store.Store.Id)}' shows the progress"
                     );
@@ -118,7 +118,7 @@ internal static class StoreCommand
         command.SetAction((parsed, cancellation) => common.WithAdmin(parsed, cancellation, async (admin, output) =>
                 {
                     var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
-                    await admin.CancelStoreRemovalAsync(store.Store.Id, cancellation);
+                    await admin.Stores.CancelRemovalAsync(store.Store.Id, cancellation);
                 }));
         return command;
     }
@@ -207,13 +207,13 @@ internal static class StoreCommand
                 {
                     var store = await FindAsync(admin, parsed.GetRequiredValue(id), cancellation);
                     foreach (var (name, value) in settings(parsed))
-                        await admin.ChangeSettingAsync(name, value, store.Store.Id, cancellation);
+                        await admin.Scheduling.ChangeSettingAsync(name, value, store.Store.Id, cancellation);
                 }));
         return command;
     }
 
     private static async Task<StoreStatus> FindAsync(AdminApi admin, ulong storeId, CancellationToken cancellation) =>
-        await admin.GetStoreStatusAsync(storeId, cancellation)
+        await admin.Stores.GetStatusAsync(storeId, cancellation)
         ?? throw new CommandException(ExitCode.NotFound, $"no such store: {Text(storeId)}");
 
     /// <summary>The values that <c>weight</c> and <c>limit</c> set.</summary>
@@ -221,8 +221,8 @@ internal static class StoreCommand
 
     private static async Task<Policy> PolicyAsync(AdminApi admin, ulong storeId, CancellationToken cancellation)
     {
-        var own = await admin.GetSettingsAsync(storeId, cancellation);
-        var limit = Find(own, "limit") ?? Find(await admin.GetSettingsAsync(0, cancellation), "store-limit");
+        var own = await admin.Scheduling.GetSettingsAsync(storeId, cancellation);
+        var limit = Find(own, "limit") ?? Find(await admin.Scheduling.GetSettingsAsync(0, cancellation), "store-limit");
         return new Policy(Find(own, "leader-weight")!.Value, Find(own, "region-weight")!.Value, limit!.Value);
 
         static double? Find(IEnumerable<PdSetting> settings, string name) =>

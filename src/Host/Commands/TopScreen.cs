@@ -3,7 +3,7 @@ using Spectre.Console;
 using Spectre.Console.Rendering;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
-using RegionInfo = TiKvActors.Client.RegionInfo;
+using RegionInfo = TiKvActors.Client.Admin.RegionInfo;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Host.Commands;

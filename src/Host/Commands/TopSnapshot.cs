@@ -1,5 +1,6 @@
 using System.Text.Json;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Commands;
@@ -59,7 +60,7 @@ internal sealed record TopSnapshot(
         {
             HistorySeconds = (uint)Math.Ceiling(interval.TotalSeconds) + (2 * SampleSeconds),
         };
-        var report = await tikv.Monitoring.GetReportAsync(parts, cancellation);
+        var report = await tikv.Admin.Monitoring.GetReportAsync(parts, cancellation);
         var snapshot = new TopSnapshot(DateTimeOffset.Now, interval, report, [], report.PdError);
         if (report.PdError.Length > 0)
             return snapshot;
@@ -69,7 +70,7 @@ internal sealed record TopSnapshot(
         {
             var lists = await Task.WhenAll(
                 new[] { RegionOrder.ByReads, RegionOrder.ByWrites }.Select(order =>
-                    tikv.Admin.ListRegionsAsync(new RegionFilter { Order = order, Limit = MaxHotRegions }, limit.Token)
+                    tikv.Admin.Regions.ListAsync(new RegionFilter { Order = order, Limit = MaxHotRegions }, limit.Token)
                 )
             );
             var busy = lists.SelectMany(list => list.Regions).DistinctBy(r => r.Region.Id).Where(r => Requests(r) > 0);

@@ -1,8 +1,8 @@
 using System.CommandLine;
 using System.Globalization;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
-using RegionInfo = TiKvActors.Client.RegionInfo;
+using RegionInfo = TiKvActors.Client.Admin.RegionInfo;
 
 namespace TiKvActors.Host.Commands;
 
@@ -135,7 +135,7 @@ internal static class UnsafeCommand
             var progress = new StallWatch(timeout, TimeProvider.System);
             while (true)
             {
-                var now = await admin.RecoverRegionsAsync(storeIds, isConfirmed, fills, cancellation);
+                var now = await admin.Regions.RecoverAsync(storeIds, isConfirmed, fills, cancellation);
                 foreach (var region in isConfirmed ? now.Regions : [])
                     _recovered.TryAdd(region.Region.Id, region);
                 if (isDone(now))

@@ -1,7 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using Google.Protobuf;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
@@ -41,7 +41,7 @@ internal static class VerifyCommands
                     var all =
                         named.Length > 0
                             ? null
-                            : (await tikv.Admin.ListRegionsAsync(cancellation)).Select(r => r.Region).ToList();
+                            : (await tikv.Admin.Regions.ListAsync(cancellation)).Select(r => r.Region).ToList();
                     var regions = all is null ? named : [.. all.Select(r => r.Id)];
                     var verdicts = await VerifyAsync(
                         tikv.Admin,
@@ -95,7 +95,7 @@ internal static class VerifyCommands
                 {
                     var regionId = parsed.GetRequiredValue(id);
                     await FindAsync(admin, regionId, cancellation);
-                    await admin.ReplaceReplicasAsync(regionId, parsed.GetRequiredValue(stores), cancellation);
+                    await admin.Regions.ReplaceReplicasAsync(regionId, parsed.GetRequiredValue(stores), cancellation);
                     output.Message(
                         $"PD replaces the replicas; './tkv ctl region why {Text(regionId)}' shows the progress"
                     );
@@ -112,7 +112,7 @@ internal static class VerifyCommands
             .SequenceEqual(regions.Select(r => r.EndKey).Prepend(ByteString.Empty));
 
     private static async Task FindAsync(AdminApi admin, ulong id, CancellationToken cancellation) =>
-        _ = await admin.GetRegionAsync(id, cancellation)
+        _ = await admin.Regions.GetAsync(id, cancellation)
             ?? throw new CommandException(ExitCode.NotFound, $"no such region: {Text(id)}");
 
     private static async Task<List<Verdict>> VerifyAsync(
@@ -151,7 +151,10 @@ internal static class VerifyCommands
         AdminApi admin,
         ulong id,
         CancellationToken cancellation
-    ) => await admin.GetRegionAsync(id, cancellation) is null ? null : await admin.VerifyRegionAsync(id, cancellation);
+    ) =>
+        await admin.Regions.GetAsync(id, cancellation) is null
+            ? null
+            : await admin.Regions.VerifyAsync(id, cancellation);
 
     private static string Summary(List<Verdict> verdicts) =>
         $"{verdicts.Count} {(verdicts.Count == 1 ? "region" : "regions")} verified: "

@@ -1,4 +1,4 @@
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Host.Terminal;
@@ -25,8 +25,8 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
     /// <param name="primary">The primary site of the cluster; null if it doesn't matter where PD is.</param>
     public static async Task<SiteProgress> ReadAsync(AdminApi admin, string? primary, CancellationToken cancellation)
     {
-        var nodes = await admin.GetNodesAsync(cancellation);
-        var check = await admin.CheckRegionsAsync(cancellation);
+        var nodes = await admin.Nodes.ListAsync(cancellation);
+        var check = await admin.Regions.CheckAsync(cancellation);
         var replicas = Worst(
             RegionProblem.MissingPeer,
             RegionProblem.ExtraPeer,

@@ -1,4 +1,4 @@
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.WebConsole.Cluster;
 using TiKvActors.WebConsole.Web;
 
@@ -45,7 +45,7 @@ internal static class AccessChanges
         );
         return
             OwnAdminGrant(visit) is { } own
-            && !(await visit.Client().Access.GetAsync(visit.Cancellation)).Grants.Contains(own)
+            && !(await visit.Admin.Access.GetAsync(visit.Cancellation)).Grants.Contains(own)
             ? throw new RefusalException($"This would lock you out. First give user {own.User} the grant admin.")
             : change;
     }
@@ -108,7 +108,7 @@ internal static class AccessChanges
         visit.RequirePd("A change of access");
         return Task.FromResult(
             new Change(title, [effect], async () =>
-                await make(visit.Client().Access) is [_, ..] unconfirmed
+                await make(visit.Client().Admin.Access) is [_, ..] unconfirmed
                     ? $"The change is recorded. These nodes get it when they reach PD: {string.Join(", ", unconfirmed)}."
                     : "The change is in force on all nodes."
             )

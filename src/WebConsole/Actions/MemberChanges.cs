@@ -19,7 +19,7 @@ internal static class MemberChanges
             ],
             async () =>
             {
-                await visit.Admin.LeaveNodeAsync(node);
+                await visit.Admin.Nodes.LeaveAsync(node);
                 return "The node has begun to leave.";
             }
         )
@@ -40,7 +40,7 @@ internal static class MemberChanges
             ],
             async () =>
             {
-                await visit.Admin.DownNodeAsync(node);
+                await visit.Admin.Nodes.DownAsync(node);
                 return "The member is marked as down.";
             }
         )
@@ -63,7 +63,7 @@ internal static class MemberChanges
         // A node that does not answer can't be asked, and the cluster already does without it.
         if (!visit.Report.Nodes.Any(report => report.Address == node && report.Answers))
             return [];
-        var reasons = await visit.Admin.WhyUnsafeToStopAsync(node, visit.Cancellation);
+        var reasons = await visit.Admin.Nodes.WhyUnsafeToStopAsync(node, visit.Cancellation);
         string[] own =
             node == visit.Report.Cluster.Self.Address ? ["This node serves the console that you are using."] : [];
         return [.. reasons.Select(visit.Explain), .. own];

@@ -1,4 +1,3 @@
-using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.WebConsole.Cluster;
@@ -26,7 +25,7 @@ internal static class RegionChanges
             ],
             async () =>
             {
-                await visit.Admin.TransferLeaderAsync(region.Id, storeId);
+                await visit.Admin.Scheduling.TransferLeaderAsync(region.Id, storeId);
                 return "The transfer has begun.";
             }
         );
@@ -51,7 +50,7 @@ internal static class RegionChanges
             ],
             async () =>
             {
-                var parts = await visit.Client(key.Keyspace).Admin.SplitRegionAsync(key.Key, key.Kind);
+                var parts = await visit.Client(key.Keyspace).Admin.Regions.SplitAsync([key.Key], key.Kind);
                 return $"The keys are now in regions {string.Join(" and ", parts.Select(part => part.Region.Id))}.";
             }
         )
@@ -69,7 +68,7 @@ internal static class RegionChanges
             ["The scheduler begins no operators until then. Running operators go on, and so do repairs of replicas."],
             async () =>
             {
-                await visit.Admin.ChangeSchedulerAsync(
+                await visit.Admin.Scheduling.ChangeSchedulerAsync(
                     scheduler,
                     SchedulerChange.Pause,
                     TimeSpan.FromMinutes((long)minutes)
@@ -87,7 +86,7 @@ internal static class RegionChanges
             throw RefusalException.Conflict($"The scheduler {NameOf(scheduler)} is not paused.");
         return new Change($"Resume {NameOf(scheduler)}", ["The scheduler may begin operators again."], async () =>
         {
-            await visit.Admin.ChangeSchedulerAsync(scheduler, SchedulerChange.Resume);
+            await visit.Admin.Scheduling.ChangeSchedulerAsync(scheduler, SchedulerChange.Resume);
             return "The scheduler runs again.";
         });
     }
@@ -108,7 +107,7 @@ internal static class RegionChanges
     private static async Task<Protocol.Metapb.Region> FindAsync(Visit visit)
     {
         var id = visit.Query.Number("region") ?? throw Query.Missing("region");
-        return (await visit.Admin.GetRegionAsync(id, visit.Cancellation))?.Region
+        return (await visit.Admin.Regions.GetAsync(id, visit.Cancellation))?.Region
             ?? throw RefusalException.NotFound($"There is no region {id}.");
     }
 
@@ -119,7 +118,7 @@ internal static class RegionChanges
         wanted.StoreId = query.Number("store") ?? 0;
         (wanted.StartKey, wanted.EndKey) = query.RegionRange();
         visit.RequirePd("This action");
-        var running = await visit.Admin.ListSchedulersAsync(visit.Cancellation);
+        var running = await visit.Admin.Scheduling.ListSchedulersAsync(visit.Cancellation);
         return running.Schedulers.FirstOrDefault(status => status.Scheduler.Equals(wanted))
             ?? throw RefusalException.NotFound($"No scheduler {NameOf(wanted)} is running.");
     }

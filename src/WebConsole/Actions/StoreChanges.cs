@@ -32,7 +32,7 @@ internal static class StoreChanges
             ],
             async () =>
             {
-                await visit.Admin.ChangeSchedulerAsync(
+                await visit.Admin.Scheduling.ChangeSchedulerAsync(
                     new Scheduler { Name = EvictLeader, StoreId = id },
                     SchedulerChange.Add
                 );
@@ -57,7 +57,7 @@ internal static class StoreChanges
             throw RefusalException.Conflict($"Store {id} is not drained.");
         return new Change($"Undrain store {id}", ["PD gives this store its share of the leaders again."], async () =>
         {
-            await visit.Admin.ChangeSchedulerAsync(
+            await visit.Admin.Scheduling.ChangeSchedulerAsync(
                 new Scheduler { Name = EvictLeader, StoreId = id },
                 SchedulerChange.Remove
             );
@@ -79,7 +79,7 @@ internal static class StoreChanges
                 ],
                 async () =>
                 {
-                    await visit.Admin.RemoveStoreAsync(id);
+                    await visit.Admin.Stores.RemoveAsync(id);
                     return "PD has begun to move the replicas away.";
                 }
             )
@@ -98,7 +98,7 @@ internal static class StoreChanges
         return Task.FromResult(
             new Change($"Keep store {id}", ["The removal ends, and PD gives the store replicas again."], async () =>
             {
-                await visit.Admin.CancelStoreRemovalAsync(id);
+                await visit.Admin.Stores.CancelRemovalAsync(id);
                 return "The store stays.";
             })
         );
@@ -144,5 +144,5 @@ internal static class StoreChanges
     }
 
     private static async Task<HashSet<ulong>> ListDrainedAsync(Visit visit) =>
-        DrainedIn(await visit.Admin.ListSchedulersAsync(visit.Cancellation));
+        DrainedIn(await visit.Admin.Scheduling.ListSchedulersAsync(visit.Cancellation));
 }

@@ -1,9 +1,9 @@
 using System.Buffers.Binary;
 using System.Globalization;
 using Google.Protobuf;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
-using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.WebConsole.Web;
 
@@ -25,14 +25,14 @@ internal sealed record UserKey(string? Keyspace, KeyKind Kind, byte[] Key)
 /// Converts between the keys of applications and those of requests and regions (see <see cref="KeySpace"/>). Immutable.
 /// </summary>
 /// <param name="kind">The only kind of keys in a cluster without keyspaces.</param>
-internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<KeyspaceMeta> keyspaces)
+internal sealed class KeyNames(APIVersion mode, KeyKind kind, IReadOnlyList<KeyspaceInfo> keyspaces)
 {
     private const int PrefixBytes = 4;
 
     /// <summary>Shows keys as they are stored, for as long as PD has not said what the cluster is like.</summary>
     public static KeyNames Unknown { get; } = new(APIVersion.V1, KeyKind.Unknown, []);
 
-    public IReadOnlyList<KeyspaceMeta> Keyspaces => keyspaces;
+    public IReadOnlyList<KeyspaceInfo> Keyspaces => keyspaces;
 
     public bool HasKeyspaces => mode == APIVersion.V2;
 

@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.WebConsole.Cluster;
@@ -24,7 +25,7 @@ internal sealed record RegionList(IReadOnlyList<RegionStatus> Regions, bool IsCo
         var regions = new List<RegionStatus>();
         for (var start = ByteString.Empty; ; start = regions[^1].Region.EndKey)
         {
-            var (page, hasMore) = await admin.ListRegionsAsync(
+            var (page, hasMore) = await admin.Regions.ListAsync(
                 new RegionFilter { StartKey = start, Limit = PageSize },
                 cancellation
             );

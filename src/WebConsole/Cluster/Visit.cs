@@ -1,5 +1,6 @@
 using Microsoft.AspNetCore.Http;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 using TiKvActors.WebConsole.Web;
 
@@ -87,12 +88,12 @@ public sealed class Visit : IAsyncDisposable
     /// <exception cref="TikvException">This node does not answer.</exception>
     internal async Task ReadReportAsync(NodeReportRequest? parts = null)
     {
-        _cache.Report = Report = await Client().Monitoring.GetReportAsync(parts, Cancellation);
+        _cache.Report = Report = await Admin.Monitoring.GetReportAsync(parts, Cancellation);
         if (Report.Identity is not { } identity)
             return;
         var keyspaces =
             identity.ApiVersion == Protocol.Kvrpcpb.APIVersion.V2
-                ? (await AskPdAsync(admin => admin.ListKeyspacesAsync(Cancellation))).Value
+                ? (await AskPdAsync(admin => admin.Keyspaces.ListAsync(Cancellation))).Value
                 : [];
         if (keyspaces is not null)
             _cache.Keys = new KeyNames(identity.ApiVersion, identity.KeyKind, keyspaces);

@@ -38,10 +38,10 @@ public sealed class GarbageCollectionTests
             await WriteAsync(client, version);
 
         await Eventually.TrueAsync(
-            async () => (await admin.GetGcStateAsync()).Barriers.Count == 1,
+            async () => (await admin.Gc.GetStateAsync()).Barriers.Count == 1,
             "the client is registered"
         );
-        var reached = (await admin.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint;
+        var reached = (await admin.Gc.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint;
         Assert.Equal(held.StartTimestamp, reached);
         await VersionsAreLeftAsync(cluster, 4 * Keys);
         Assert.Equal(Enumerable.Repeat("held", Keys), await ReadAsync(held.ScanAsync(default, default)));
@@ -53,10 +53,10 @@ public sealed class GarbageCollectionTests
 
         await held.DisposeAsync();
         await Eventually.TrueAsync(
-            async () => (await admin.GetGcStateAsync()).Barriers.Count == 0,
+            async () => (await admin.Gc.GetStateAsync()).Barriers.Count == 0,
             "the client needs nothing old any more"
         );
-        await admin.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync());
+        await admin.Gc.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync());
         await VersionsAreLeftAsync(cluster, Keys);
         Assert.Equal(
             Enumerable.Repeat("6", Keys),
@@ -83,18 +83,18 @@ public sealed class GarbageCollectionTests
             "the locks are written down"
         );
         await Eventually.TrueAsync(
-            async () => (await admin.GetGcStateAsync()).Barriers.Count == 1,
+            async () => (await admin.Gc.GetStateAsync()).Barriers.Count == 1,
             "the client is registered"
         );
         Assert.Equal(
             held.StartTimestamp,
-            (await admin.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint
+            (await admin.Gc.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint
         );
         await Eventually.TrueAsync(
-            async () => (await admin.GetGcStateAsync()).GcSafePoint == held.StartTimestamp,
+            async () => (await admin.Gc.GetStateAsync()).GcSafePoint == held.StartTimestamp,
             "the run is over"
         );
-        Assert.Equal(2, (await admin.ListOldestLocksAsync(10)).Count);
+        Assert.Equal(2, (await admin.Mvcc.ListOldestLocksAsync(10)).Count);
     }
 
     [Fact]
@@ -155,11 +155,14 @@ public sealed class GarbageCollectionTests
         var dying = tikvOfDying.Transactions;
         var abandoned = await dying.BeginAsync(new TransactionOptions { Pessimistic = true });
         await abandoned.LockAsync([Key(1), Key(2)]);
-        var locks = await admin.ListOldestLocksAsync(10);
+        var locks = await admin.Mvcc.ListOldestLocksAsync(10);
         Assert.Equal([Key(1), Key(2)], locks.Select(l => l.Key).OrderBy(k => k[^1]));
         Assert.All(locks, l => Assert.Equal((abandoned.StartTimestamp, Op.PessimisticLock), (l.Transaction, l.Kind)));
-        Assert.Single(await admin.ListOldestLocksAsync(1));
-        await Eventually.TrueAsync(async () => (await admin.ListOldestLocksAsync(10)).Count == 0, "the locks are gone");
+        Assert.Single(await admin.Mvcc.ListOldestLocksAsync(1));
+        await Eventually.TrueAsync(
+            async () => (await admin.Mvcc.ListOldestLocksAsync(10)).Count == 0,
+            "the locks are gone"
+        );
     }
 
     /// <summary>
@@ -176,17 +179,17 @@ public sealed class GarbageCollectionTests
         await WriteAsync(client, "1");
         await WriteAsync(client, "2");
         await Task.WhenAll(cluster.Node(2).StopAsync(), cluster.Node(3).StopAsync());
-        var begun = (await admin.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint;
+        var begun = (await admin.Gc.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint;
         await cluster.Node(1).StopAsync();
         foreach (var node in cluster.Nodes)
             node.Start();
         // Wait for the end of the run before counting the versions, because the last writes may not be applied on any
         // store yet.
         await Eventually.TrueAsync(
-            async () => (await admin.GetGcStateAsync()).GcSafePoint == begun,
+            async () => (await admin.Gc.GetStateAsync()).GcSafePoint == begun,
             "the new PD has ended the run"
         );
-        Assert.Equal(begun, (await admin.GetGcStateAsync()).TxnSafePoint);
+        Assert.Equal(begun, (await admin.Gc.GetStateAsync()).TxnSafePoint);
         await VersionsAreLeftAsync(cluster, Keys);
         await cluster.AllReplicasAreEqualAsync();
     }
@@ -205,7 +208,7 @@ public sealed class GarbageCollectionTests
         for (var runs = 1; ; runs++)
         {
             await Eventually.TrueAsync(async () => await AwakeAsync(cluster) == 0, "all regions hibernate");
-            var begun = (await admin.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint;
+            var begun = (await admin.Gc.AdvanceTxnSafePointAsync(await admin.GetTimestampAsync())).NewTxnSafePoint;
             await Eventually.TrueAsync(
                 () => cluster.Running.All(n => n.Tikv.Node!.SafePoints.Gc == begun),
                 "all stores know of the safe point"

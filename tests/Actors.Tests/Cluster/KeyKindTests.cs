@@ -78,11 +78,11 @@ public sealed class KeyKindTests
 
             var admin = tikv.Admin;
             // The client connected before the first write.
-            Assert.Equal("m"u8.ToArray(), (await admin.SplitRegionAsync("m"u8.ToArray()))[1].StartKey);
+            Assert.Equal("m"u8.ToArray(), (await admin.Regions.SplitAsync(["m"u8.ToArray()], KeyKind.Raw))[1].StartKey);
             // PD learns of the split from the leader's heartbeat, which may come after the client's response.
             await Eventually.TrueAsync(
                 async () =>
-                    (await admin.ListRegionsAsync())
+                    (await admin.Regions.ListAsync())
                         .Select(r => System.Text.Encoding.UTF8.GetString(r.StartKey))
                         .SequenceEqual(["", "m"]),
                 "PD knows both parts"

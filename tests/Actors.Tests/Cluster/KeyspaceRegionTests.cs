@@ -1,4 +1,5 @@
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 
 namespace TiKvActors.Actors.Tests.Cluster;
 
@@ -14,8 +15,8 @@ public sealed class KeyspaceRegionTests
         var admin = tikv.Admin;
         await HasRegionsAsync(admin, "-", "0 Raw", "-", "0 Transactional", "-");
 
-        var shop = await admin.CreateKeyspaceAsync("shop");
-        var far = await admin.CreateKeyspaceAsync("far");
+        var shop = await admin.Keyspaces.CreateAsync("shop");
+        var far = await admin.Keyspaces.CreateAsync("far");
         // Clients can use the keyspace at once, even if it does not have its own regions yet.
         await using var tikvOfClient = await ActorClient.ConnectAsync(
             $"127.0.0.1:{cluster.Node(1).Port}",
@@ -65,7 +66,7 @@ public sealed class KeyspaceRegionTests
             {
                 seen =
                 [
-                    .. (await admin.ListRegionsAsync()).Select(r =>
+                    .. (await admin.Regions.ListAsync()).Select(r =>
                         r.Keyspace is { } own ? $"{own.Id} {own.Keys}" : "-"
                     ),
                 ];

@@ -1,4 +1,4 @@
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 
 namespace TiKvActors.Actors.Tests.Cluster;
@@ -45,7 +45,7 @@ public sealed class LostMajorityTests
 
         await Eventually.TrueAsync(
             async () =>
-                (await admin.ListRegionsAsync()).All(r =>
+                (await admin.Regions.ListAsync()).All(r =>
                     r.Region.Peers.Count(p => p.Role == Protocol.Metapb.PeerRole.Voter) == 3
                 ),
             "all regions have three replicas again"
@@ -53,7 +53,7 @@ public sealed class LostMajorityTests
         await cluster.AllReplicasAreEqualAsync();
         Assert.Equal("p after", await cluster.Client.GetAsync("p"));
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(lost[0]))!.Condition == StoreCondition.Tombstone,
+            async () => (await admin.Stores.GetStatusAsync(lost[0]))!.Condition == StoreCondition.Tombstone,
             "the lost store is a tombstone"
         );
         // A store that was not destroyed after all cannot return.
@@ -121,7 +121,7 @@ public sealed class LostMajorityTests
         return await Eventually.NotNullAsync(
             async () =>
             {
-                last = await admin.RecoverRegionsAsync(lost, isConfirmed, fills);
+                last = await admin.Regions.RecoverAsync(lost, isConfirmed, fills);
                 return isReached(last) ? last : null;
             },
             () => $"the recovery is done; last, {last}"
@@ -132,7 +132,7 @@ public sealed class LostMajorityTests
     {
         foreach (var id in storeIds)
         {
-            if ((await admin.GetStoreStatusAsync(id))!.Condition != StoreCondition.Disconnected)
+            if ((await admin.Stores.GetStatusAsync(id))!.Condition != StoreCondition.Disconnected)
                 return false;
         }
 
@@ -140,14 +140,14 @@ public sealed class LostMajorityTests
     }
 
     private static async Task<bool> IsUpAsync(AdminApi admin, ulong storeId) =>
-        storeId != 0 && (await admin.GetStoreStatusAsync(storeId))?.Condition == StoreCondition.Up;
+        storeId != 0 && (await admin.Stores.GetStatusAsync(storeId))?.Condition == StoreCondition.Up;
 
     private static async Task MoveAsync(TestCluster cluster, AdminApi admin, string key, TestNode to)
     {
         var region = (await cluster.LeaderOfAsync(key)).Status.Region;
         if (region.Peers.Single().StoreId == to.StoreId)
             return;
-        await admin.MovePeerAsync(region.Id, region.Peers[0].StoreId, to.StoreId);
+        await admin.Scheduling.MovePeerAsync(region.Id, region.Peers[0].StoreId, to.StoreId);
         await Eventually.TrueAsync(
             async () =>
                 (await cluster.LeaderOfAsync(key)).Status.Region.Peers is [var only] && only.StoreId == to.StoreId,

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Text;
 using TiKvActors.Client;
+using TiKvActors.Protocol;
 using TiKvActors.Storage;
 
 namespace TiKvActors.Actors.Tests.Cluster;
@@ -82,8 +83,8 @@ public sealed class RawClientTests
             .ToList();
 
         await Progress(500);
-        await admin.SplitRegionAsync("m"u8.ToArray());
-        await admin.SplitRegionAsync("t"u8.ToArray());
+        await admin.Regions.SplitAsync(["m"u8.ToArray()], KeyKind.Raw);
+        await admin.Regions.SplitAsync(["t"u8.ToArray()], KeyKind.Raw);
         await Progress(500);
         var leader = (await cluster.LeaderOfAsync("n")).Node;
         await leader.StopAsync();

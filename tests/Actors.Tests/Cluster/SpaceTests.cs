@@ -56,7 +56,7 @@ public sealed class SpaceTests
         {
             for (var i = 0; i < Keys; i++)
                 await CommitAsync(tikv, transaction => transaction.DeleteAsync(Key(i)));
-            await tikv.Admin.AdvanceTxnSafePointAsync(await tikv.Admin.GetTimestampAsync());
+            await tikv.Admin.Gc.AdvanceTxnSafePointAsync(await tikv.Admin.GetTimestampAsync());
         }
 
         await Eventually.TrueAsync(

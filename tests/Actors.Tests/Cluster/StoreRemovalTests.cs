@@ -26,13 +26,13 @@ public sealed class StoreRemovalTests
         var storeId = node.StoreId;
         var spare = cluster.Nodes.Single(n => n.Checksums().Count == 0).StoreId;
 
-        await admin.RemoveStoreAsync(storeId);
+        await admin.Stores.RemoveAsync(storeId);
         var told = await node.Tikv.Removed.WaitAsync(TimeSpan.FromSeconds(60));
         Assert.Contains($"store {storeId} at 127.0.0.1:{node.Port} has been removed", told);
         Assert.Contains(node.DataDirectory, told);
         Assert.Contains("empty directory", told);
-        Assert.Equal(StoreCondition.Tombstone, (await admin.GetStoreStatusAsync(storeId))!.Condition);
-        Assert.Equal(3u, (await admin.GetStoreStatusAsync(spare))!.Regions);
+        Assert.Equal(StoreCondition.Tombstone, (await admin.Stores.GetStatusAsync(storeId))!.Condition);
+        Assert.Equal(3u, (await admin.Stores.GetStatusAsync(spare))!.Regions);
         await load.ProgressAsync(50);
 
         // The removed store is refused at every start.
@@ -47,7 +47,7 @@ public sealed class StoreRemovalTests
         node.Start();
         await Eventually.TrueAsync(() => node.StoreId > storeId, "the node joins as a new store");
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(node.StoreId))?.Condition == StoreCondition.Up,
+            async () => (await admin.Stores.GetStatusAsync(node.StoreId))?.Condition == StoreCondition.Up,
             "the new store is up"
         );
         await load.StopAsync();
@@ -72,22 +72,22 @@ public sealed class StoreRemovalTests
 
         // The dead store's regions cannot move until another store joins.
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(deadId))!.Condition == StoreCondition.Disconnected,
+            async () => (await admin.Stores.GetStatusAsync(deadId))!.Condition == StoreCondition.Disconnected,
             "the dead store is missed"
         );
-        await admin.RemoveStoreAsync(deadId);
+        await admin.Stores.RemoveAsync(deadId);
         await Eventually.TrueAsync(
             async () =>
-                (await admin.GetStoreStatusAsync(deadId))!.WaitsFor.Contains(
+                (await admin.Stores.GetStatusAsync(deadId))!.WaitsFor.Contains(
                     "every store that is up already has a peer of the region",
                     StringComparison.Ordinal
                 ),
             "the removal says what it waits for"
         );
-        Assert.Equal(2u, (await admin.GetStoreStatusAsync(deadId))!.Regions);
+        Assert.Equal(2u, (await admin.Stores.GetStatusAsync(deadId))!.Regions);
         cluster.Node(4).Start();
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(deadId))!.Condition == StoreCondition.Tombstone,
+            async () => (await admin.Stores.GetStatusAsync(deadId))!.Condition == StoreCondition.Tombstone,
             "every region has left the dead store"
         );
         await load.ProgressAsync(50);
@@ -95,7 +95,7 @@ public sealed class StoreRemovalTests
         await cluster.AllReplicasAreEqualAsync();
         Assert.Equal(2, cluster.Node(4).Checksums().Count);
         await load.EveryAcknowledgedWriteIsThereAsync();
-        foreach (var region in await admin.ListRegionsAsync())
+        foreach (var region in await admin.Regions.ListAsync())
             Assert.Equal(
                 3,
                 region.Region.Peers.Count(p => p.Role == Protocol.Metapb.PeerRole.Voter && p.StoreId != deadId)
@@ -132,12 +132,12 @@ public sealed class StoreRemovalTests
             "the empty store's refusal names the remedy"
         );
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(deadId))!.Condition == StoreCondition.Disconnected,
+            async () => (await admin.Stores.GetStatusAsync(deadId))!.Condition == StoreCondition.Disconnected,
             "the dead store is missed"
         );
-        await admin.RemoveStoreAsync(deadId, physicallyDestroyed: true);
+        await admin.Stores.RemoveAsync(deadId, physicallyDestroyed: true);
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(deadId))!.Condition == StoreCondition.Tombstone,
+            async () => (await admin.Stores.GetStatusAsync(deadId))!.Condition == StoreCondition.Tombstone,
             "the region has left the dead store"
         );
         await load.ProgressAsync(50);
@@ -173,7 +173,7 @@ public sealed class StoreRemovalTests
         Assert.NotEqual(oldPort, node.Port);
         node.Start();
         await Eventually.TrueAsync(
-            async () => (await admin.GetStoreStatusAsync(storeId))!.Store.Address == $"127.0.0.1:{node.Port}",
+            async () => (await admin.Stores.GetStatusAsync(storeId))!.Store.Address == $"127.0.0.1:{node.Port}",
             "PD knows the new address"
         );
 
@@ -216,11 +216,11 @@ public sealed class StoreRemovalTests
         load.Pause();
         await Eventually.TrueAsync(() => load.Waiting == 0, "no write is under way");
         // PD refuses the removal until the last store has joined.
-        await Eventually.TrueAsync(async () => (await admin.ListStoresAsync()).Count == 4, "all stores have joined");
-        await admin.RemoveStoreAsync(storeId);
+        await Eventually.TrueAsync(async () => (await admin.Stores.ListAsync()).Count == 4, "all stores have joined");
+        await admin.Stores.RemoveAsync(storeId);
         await Eventually.TrueAsync(
             async () =>
-                (await admin.GetStoreStatusAsync(storeId))!.WaitsFor.Contains(
+                (await admin.Stores.GetStatusAsync(storeId))!.WaitsFor.Contains(
                     "its node is member 1 of the meta group",
                     StringComparison.Ordinal
                 ),
@@ -246,8 +246,8 @@ public sealed class StoreRemovalTests
 
         // The meta group still works with two of its three members.
         await cluster.Node(4).StopAsync();
-        Assert.Equal(StoreCondition.Tombstone, (await admin.GetStoreStatusAsync(storeId))!.Condition);
-        await admin.CreateKeyspaceAsync("later");
+        Assert.Equal(StoreCondition.Tombstone, (await admin.Stores.GetStatusAsync(storeId))!.Condition);
+        await admin.Keyspaces.CreateAsync("later");
         await load.ProgressAsync(50);
         await load.StopAsync();
         await load.EveryAcknowledgedWriteIsThereAsync();

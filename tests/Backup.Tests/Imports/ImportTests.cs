@@ -151,8 +151,8 @@ public sealed class ImportTests(BackupCluster cluster) : BackupTestBase
 
         Assert.Contains("splitting and scattering 2 regions", notices);
         Assert.DoesNotContain("not all regions", notices);
-        var first = await client.Admin.GetRegionOfKeyAsync("k000");
-        var last = await client.Admin.GetRegionOfKeyAsync("k449");
+        var first = await client.Admin.Regions.GetByKeyAsync("k000");
+        var last = await client.Admin.Regions.GetByKeyAsync("k449");
         Assert.NotEqual(first!.Region.Id, last!.Region.Id);
         var loaded = await client.Raw.ChecksumAsync("", "");
         await client.Raw.DeleteRangeAsync("k001", "l");

@@ -16,7 +16,7 @@ public sealed class UnfinishedImportTests(BackupCluster cluster) : BackupTestBas
         var (name, client) = await cluster.CreateKeyspaceAsync();
         // The backup reads four regions at a time, so it has not reached the last ones when it is held.
         List<(string Key, string Value)> rows = [.. "abcdez".Select(key => ($"{key}", "1"))];
-        await client.Admin.SplitRegionsAsync(["b", "c", "d", "e", "f"], Protocol.KeyKind.Raw);
+        await client.Admin.Regions.SplitAsync(["b", "c", "d", "e", "f"], Protocol.KeyKind.Raw);
         await client.Raw.BatchPutAsync(rows.ConvertAll(row => new RawKeyValue(row.Key, row.Value)));
         await CommitAsync(client, rows.Select(row => (row.Key, (string?)row.Value)));
         await BeginLoadAsync(client);
@@ -81,9 +81,9 @@ public sealed class UnfinishedImportTests(BackupCluster cluster) : BackupTestBas
         if (!isLogFirst)
             await BeginLoadAsync(client);
         await cluster.RunAsync(0, "backup", "log", "start", $"{Location}", name, "--keyspace", name);
-        await client.Feeds.PauseAsync(name);
+        await client.Admin.Feeds.PauseAsync(name);
         await Eventually.TrueAsync(
-            async () => (await client.Feeds.GetAsync(name))!.Lag.TotalSeconds > 3,
+            async () => (await client.Admin.Feeds.GetAsync(name))!.Lag.TotalSeconds > 3,
             "the feed falls behind"
         );
         if (isLogFirst)
@@ -92,9 +92,9 @@ public sealed class UnfinishedImportTests(BackupCluster cluster) : BackupTestBas
             await client.Backups.CreateAsync(Location, new() { Keyspace = name });
 
         await (commits ? client.Imports.LoadAsync(RowsToLoad, new() { Transactional = true }) : AbortAsync(client));
-        await client.Feeds.ResumeAsync(name);
+        await client.Admin.Feeds.ResumeAsync(name);
         await LogBackupTests.ReachesPresentAsync(client, name);
-        await client.Feeds.RemoveAsync(name);
+        await client.Admin.Feeds.RemoveAsync(name);
 
         Assert.Single((await Location.ListLogsAsync())[0].Windows);
         Assert.Equal([("a", "1"), .. commits ? Rows : []], await RestoreAsync(cluster, name, ulong.MaxValue));

@@ -4,6 +4,7 @@ using System.Security.Cryptography;
 using System.Text;
 using Grpc.Net.Client;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Hosting;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
@@ -26,7 +27,7 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
     {
         await using var cluster = await TikvTestCluster.StartAsync();
         var client = cluster.Client;
-        var schedules = cluster.Client.BackupSchedules;
+        var schedules = cluster.Client.Admin.BackupSchedules;
         using var location = BackupLocation.Open(_folder.Path);
         await FillAsync(client);
         await client.Backups.CreateAsync(location, new BackupOptions { Name = "often-20200101-000000" });
@@ -170,7 +171,7 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
         await using var client = await server.ConnectAsync(
             new TikvClientOptions { CallTimeout = TimeSpan.FromSeconds(20) }
         );
-        await client.BackupSchedules.AddAsync(
+        await client.Admin.BackupSchedules.AddAsync(
             new BackupSchedule
             {
                 Name = "cloud",
@@ -178,7 +179,7 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
                 Location = $"s3://bucket?endpoint=http://{s3.LocalEndpoint}",
             }
         );
-        await client.BackupSchedules.RunAsync("cloud");
+        await client.Admin.BackupSchedules.RunAsync("cloud");
         using var connection = await s3.AcceptSocketAsync().WaitAsync(TimeSpan.FromMinutes(1));
         await connection.ReceiveAsync(new byte[4096]);
 
@@ -187,7 +188,7 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
         await connection.SendAsync(Encoding.ASCII.GetBytes($"HTTP/1.1 {status}\r\nContent-Length: 1000\r\n\r\n"));
         for (var i = 0; i < 100; i++)
             await client.Transactions.RunAsync(transaction => transaction.PutAsync("key", "value"));
-        Assert.Equal(BackupScheduleState.Running, (await client.BackupSchedules.GetAsync("cloud"))!.State);
+        Assert.Equal(BackupScheduleState.Running, (await client.Admin.BackupSchedules.GetAsync("cloud"))!.State);
     }
 
     [Fact]
@@ -276,7 +277,7 @@ public sealed class BackupScheduleTests(ITestOutputHelper print) : IDisposable
         return Eventually.TrueAsync(
             async () =>
             {
-                info = await client.BackupSchedules.GetAsync(schedule);
+                info = await client.Admin.BackupSchedules.GetAsync(schedule);
                 return info is not null && condition(info);
             },
             () => $"schedule {schedule} gets further than {info?.State}: {info?.LastError}"

@@ -158,7 +158,7 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
             }
         );
         var (into, target) = await cluster.CreateKeyspaceAsync();
-        await target.Admin.SplitRegionsAsync(["k010", "k020"], KeyKind.Transactional);
+        await target.Admin.Regions.SplitAsync(["k010", "k020"], KeyKind.Transactional);
         // After a first write, a leader looks for conflicts only among the keys that it has written itself.
         await CommitAsync(target, ("k009", "before"), ("k011", null), ("k020", "after"));
         using var older = await target.Transactions.BeginAsync();
@@ -183,7 +183,7 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
         File.WriteAllBytes(file, File.ReadAllBytes(file)[..^1]);
 
         Assert.Contains(file, (await cluster.RunAsync(1, "restore", $"{Location}", "--into", "never")).Error);
-        Assert.Null(await client.Admin.GetKeyspaceAsync("never"));
+        Assert.Null(await client.Admin.Keyspaces.GetAsync("never"));
     }
 
     [Fact]
@@ -193,7 +193,7 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
         await FillAsync(client, KeyKinds.Raw);
         var changes = Between(
             () => client.Raw.DeleteRangeAsync("k", "l"),
-            () => client.Admin.SplitRegionAsync("k150", KeyKind.Raw)
+            () => client.Admin.Regions.SplitAsync(["k150"], KeyKind.Raw)
         );
 
         var backup = await client.Backups.CreateAsync(
@@ -227,7 +227,7 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
             (progress, stop) => client.Backups.CreateAsync(Location, options with { Progress = progress }, stop)
         );
         var timestamp = (await Location.GetAsync("b")).Timestamp;
-        Assert.Contains((await client.Admin.GetGcStateAsync()).Barriers, barrier => barrier.BarrierTs == timestamp);
+        Assert.Contains((await client.Admin.Gc.GetStateAsync()).Barriers, barrier => barrier.BarrierTs == timestamp);
         await CommitAsync(client, Rows.Select(row => (row.Key, (string?)null)));
         await Assert.ThrowsAsync<BackupException>(() =>
             client.Backups.CreateAsync(Location, options with { Keyspace = "DEFAULT" })
@@ -235,7 +235,7 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
 
         await client.Backups.CreateAsync(Location, options);
 
-        Assert.DoesNotContain((await client.Admin.GetGcStateAsync()).Barriers, barrier =>
+        Assert.DoesNotContain((await client.Admin.Gc.GetStateAsync()).Barriers, barrier =>
             barrier.BarrierTs == timestamp
         );
         await client.Backups.RestoreAsync(Location);
@@ -321,7 +321,7 @@ public sealed class BackupTests(BackupCluster cluster) : BackupTestBase
     public async Task Interrupted_flashback_is_finished_by_repeating_it()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
-        await client.Admin.SplitRegionsAsync(["k", "k100"], KeyKind.Transactional);
+        await client.Admin.Regions.SplitAsync(["k", "k100"], KeyKind.Transactional);
         await FillAsync(client, KeyKinds.Transactional);
         Assert.Equal(Rows, await ScanTransactionalAsync(client));
         var prepare = new PrepareFlashbackToVersionRequest { Version = await client.Admin.GetTimestampAsync() };

@@ -1,5 +1,6 @@
 using TiKvActors.Backup.Tests.Logs;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 using Xunit.Abstractions;
 
@@ -36,18 +37,18 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         await using var client = await TikvClient.ConnectAsync($"{cluster.Endpoints},keyspace=bank");
         await Eventually.TrueAsync(
             async () =>
-                (await client.Admin.ListRegionsAsync()).All(r => r.Region.Peers.Count(p => p.Role == default) == 3),
+                (await client.Admin.Regions.ListAsync()).All(r => r.Region.Peers.Count(p => p.Role == default) == 3),
             "three voters"
         );
         await CommitAsync(client, Enumerable.Range(0, Accounts).Select(i => (Key(i), (string?)Balance(Opening))));
         using var stop = new CancellationTokenSource(TimeSpan.FromMinutes(5));
         var load = Task.WhenAll(TransferAsync(client, stop.Token), TransferAsync(client, stop.Token));
 
-        await client.Admin.SplitRegionsAsync([Key(200), Key(400), Key(600), Key(800)], KeyKind.Transactional);
+        await client.Admin.Regions.SplitAsync([Key(200), Key(400), Key(600), Key(800)], KeyKind.Transactional);
         // Regions that PD learns of later would hide the merges from ShuffleAsync.
         await Eventually.TrueAsync(
             async () =>
-                (await client.Admin.ListRegionsAsync()).Count(r => r.Region.StartKey.Span.IndexOf("acc"u8) >= 0) == 4,
+                (await client.Admin.Regions.ListAsync()).Count(r => r.Region.StartKey.Span.IndexOf("acc"u8) >= 0) == 4,
             "PD knows the new regions"
         );
         await ShuffleAsync(cluster);
@@ -73,13 +74,13 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         var admin = client.Admin;
         await Eventually.TrueAsync(
-            async () => (await admin.ListRegionsAsync()).All(r => r.Region.Peers.Count(p => p.Role == default) == 3),
+            async () => (await admin.Regions.ListAsync()).All(r => r.Region.Peers.Count(p => p.Role == default) == 3),
             "three voters"
         );
         await FillAsync(client, KeyKinds.Raw);
         await CommitAsync(client, Enumerable.Range(0, Accounts).Select(i => (Key(i), (string?)Balance(Opening))));
         // The first regions are small, so that the slow commands finish some of them long before the end.
-        await admin.SplitRegionsAsync([Key(2), Key(4), Key(8), Key(16), Key(400), Key(600)], KeyKind.Transactional);
+        await admin.Regions.SplitAsync([Key(2), Key(4), Key(8), Key(16), Key(400), Key(600)], KeyKind.Transactional);
         using var stop = new CancellationTokenSource();
         var load = Task.WhenAll(TransferAsync(client, stop.Token), TransferAsync(client, stop.Token));
         try
@@ -94,7 +95,7 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
             var pd = cluster.NodeAt((await cluster.ShowAsync(0)).Pd);
             var faults = Between(
                 TransfersGoOnAsync,
-                () => admin.SplitRegionsAsync([Key(200), Key(800)], KeyKind.Transactional),
+                () => admin.Regions.SplitAsync([Key(200), Key(800)], KeyKind.Transactional),
                 () => ShuffleAsync(cluster),
                 () => cluster[pd].KillAsync()
             );
@@ -110,7 +111,7 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
 
             Assert.True(cluster[pd].HasExited);
             Assert.Equal(killed.Timestamp, backup.Timestamp);
-            Assert.DoesNotContain((await admin.GetGcStateAsync()).Barriers, barrier =>
+            Assert.DoesNotContain((await admin.Gc.GetStateAsync()).Barriers, barrier =>
                 barrier.BarrierTs == backup.Timestamp
             );
             using var snapshot = client.Transactions.SnapshotAt(backup.Timestamp);
@@ -169,16 +170,16 @@ public sealed class BankBackupTests(ITestOutputHelper print) : BackupTestBase
     private static async Task ShuffleAsync(ServerCluster cluster)
     {
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
-        var before = (await client.Admin.ListRegionsAsync()).ToDictionary(r => r.Region.Id, r => r.Leader);
+        var before = (await client.Admin.Regions.ListAsync()).ToDictionary(r => r.Region.Id, r => r.Leader);
         await cluster.RunAsync("ctl", "scheduler", "add", "shuffle-leader");
         await Eventually.TrueAsync(
-            async () => (await client.Admin.ListRegionsAsync()).Any(HasAnotherLeader),
+            async () => (await client.Admin.Regions.ListAsync()).Any(HasAnotherLeader),
             "a leader moves"
         );
         await cluster.RunAsync("ctl", "scheduler", "add", "random-merge");
         await Eventually.TrueAsync(
             async () =>
-                before.Keys.Except((await client.Admin.ListRegionsAsync()).Select(r => r.Region.Id)).Count() > 2,
+                before.Keys.Except((await client.Admin.Regions.ListAsync()).Select(r => r.Region.Id)).Count() > 2,
             "regions merge"
         );
 

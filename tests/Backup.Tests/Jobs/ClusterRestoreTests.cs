@@ -1,8 +1,8 @@
 using Google.Protobuf;
 using TiKvActors.Backup.Cluster;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Backup.Tests.Jobs;
@@ -18,18 +18,21 @@ public sealed class ClusterRestoreTests : BackupTestBase
         var (unused, _) = await source.CreateKeyspaceAsync();
         var (name, client) = await source.CreateKeyspaceAsync();
         await FillAsync(client);
-        await client.Admin.SetKeyspaceStateAsync(1, KeyspaceState.Disabled);
-        await client.Admin.ChangeSettingAsync("replica-schedule-limit", "17");
-        var (start, end) = client.Admin.RegionRangeOf("a", "b", KeyKind.Raw);
-        await client.Admin.SetPlacementRuleAsync(
-            new PlacementRule
+        await client.Admin.Keyspaces.SetStateAsync(1, KeyspaceState.Disabled);
+        await client.Admin.Scheduling.ChangeSettingAsync("replica-schedule-limit", "17");
+        var (start, end) = client.Admin.Boundaries.RegionRangeOf("a", "b", KeyKind.Raw);
+        await client.Admin.Rules.ChangeAsync([
+            new()
             {
-                Id = "few",
-                StartKey = start,
-                EndKey = end,
-                Count = 1,
-            }
-        );
+                Rule = new PlacementRule
+                {
+                    Id = "few",
+                    StartKey = start,
+                    EndKey = end,
+                    Count = 1,
+                },
+            },
+        ]);
         await AbandonAsync(client, Bytes("m1"), Bytes("t-committed"));
         await AbandonAsync(client, Bytes("m2"), Bytes("t-rolled-back"), commitsPrimary: false);
         var future = (ulong)TimestampLayout.Compose(DateTimeOffset.UtcNow.AddDays(30).ToUnixTimeMilliseconds(), 0);
@@ -57,14 +60,14 @@ public sealed class ClusterRestoreTests : BackupTestBase
         Assert.InRange(backup.Timestamp, future, await admin.GetTimestampAsync());
         Assert.Equal(
             ["0 DEFAULT Enabled", $"1 {unused} Disabled", $"2 {name} Enabled"],
-            (await admin.ListKeyspacesAsync()).Select(k => $"{k.Id} {k.Name} {k.State}")
+            (await admin.Keyspaces.ListAsync()).Select(k => $"{k.Id} {k.Name} {k.State}")
         );
-        Assert.Contains(await admin.GetSettingsAsync(), setting =>
+        Assert.Contains(await admin.Scheduling.GetSettingsAsync(), setting =>
             setting is { Name: "replica-schedule-limit", Value: "17" }
         );
         Assert.Equal(
-            (await client.Admin.ListPlacementRulesAsync())[1].Status.Rule,
-            (await admin.ListPlacementRulesAsync())[1].Status.Rule
+            (await client.Admin.Rules.ListAsync())[1].Status.Rule,
+            (await admin.Rules.ListAsync())[1].Status.Rule
         );
         Assert.Equal(backup.Sections, (await target.Client.Backups.CreateAsync(Location)).Sections);
     }
@@ -78,7 +81,10 @@ public sealed class ClusterRestoreTests : BackupTestBase
         await using var source = await BackupCluster.StartAsync(mode);
         Assert.Equal(0, (await source.Client.Backups.CreateAsync(Location)).Keys);
         await FillAsync(source.Client, kind);
-        await source.Client.Admin.SplitRegionAsync("k100", kind == KeyKinds.Raw ? KeyKind.Raw : KeyKind.Transactional);
+        await source.Client.Admin.Regions.SplitAsync(
+            ["k100"],
+            kind == KeyKinds.Raw ? KeyKind.Raw : KeyKind.Transactional
+        );
         string[] families = kind == KeyKinds.Raw ? ["lock", "write"] : [];
         foreach (var family in families)
             await PutAsync(source.Client, family);
@@ -121,10 +127,10 @@ public sealed class ClusterRestoreTests : BackupTestBase
         );
         var old = (await Location.GetAsync("b")).Timestamp;
         await CommitAsync(client, ("k000", null));
-        await client.Admin.DeleteGcBarrierAsync($"backup-{old}");
+        await client.Admin.Gc.DeleteBarrierAsync($"backup-{old}");
         var now = await client.Admin.GetTimestampAsync();
         await Eventually.TrueAsync(
-            async () => (await client.Admin.AdvanceTxnSafePointAsync(now)).NewTxnSafePoint > old,
+            async () => (await client.Admin.Gc.AdvanceTxnSafePointAsync(now)).NewTxnSafePoint > old,
             "no hold is left"
         );
 

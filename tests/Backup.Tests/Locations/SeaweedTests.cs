@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Net;
 using System.Net.Sockets;
 using Amazon.S3;
-using TiKvActors.Client;
 
 namespace TiKvActors.Backup.Tests.Locations;
 

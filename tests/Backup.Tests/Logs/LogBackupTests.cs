@@ -1,4 +1,5 @@
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 
 namespace TiKvActors.Backup.Tests.Logs;
 
@@ -21,12 +22,12 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
         await CommitAsync(client, ("a", null), ("k001", "back"), ("k160", "after the deletion"));
         await NoteAsync();
         await CommitAsync(client, moments[^1].Rows.Select(row => (row.Item1, (string?)null)));
-        Assert.Contains((await client.Admin.GetGcStateAsync()).Barriers, barrier =>
+        Assert.Contains((await client.Admin.Gc.GetStateAsync()).Barriers, barrier =>
             barrier.BarrierId == $"feed-{name}"
         );
         await cluster.RunAsync(0, "backup", "log", "stop", name);
 
-        Assert.DoesNotContain((await client.Admin.GetGcStateAsync()).Barriers, barrier =>
+        Assert.DoesNotContain((await client.Admin.Gc.GetStateAsync()).Barriers, barrier =>
             barrier.BarrierId == $"feed-{name}"
         );
         Assert.Contains("\nrestorable 20", (await cluster.RunAsync(0, "backup", "show", $"{Location}")).Output);
@@ -76,7 +77,7 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
 
         await cluster.RunAsync(0, "ctl", "feed", "pause", name);
         await Eventually.TrueAsync(
-            async () => (await client.Feeds.GetAsync(name))!.Lag.TotalSeconds > 12,
+            async () => (await client.Admin.Feeds.GetAsync(name))!.Lag.TotalSeconds > 12,
             "the feed misses a checkpoint"
         );
         await CommitAsync(client, ("k", "lost"), ("z", "stays"));
@@ -93,7 +94,7 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
             async () => await Location.ListLogsAsync() is [{ Windows: [var only] }] && only.From > lost,
             "trimming"
         );
-        await client.Feeds.RemoveAsync(name);
+        await client.Admin.Feeds.RemoveAsync(name);
         await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
     }
 
@@ -112,11 +113,11 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
 
         Directory.Delete($"{Location}", recursive: true);
         await Eventually.TrueAsync(
-            async () => (await client.Feeds.GetAsync(name))!.GapReason is not null,
+            async () => (await client.Admin.Feeds.GetAsync(name))!.GapReason is not null,
             "the feed reports a gap"
         );
         await ReachesPresentAsync(client, name);
-        await client.Feeds.RemoveAsync(name);
+        await client.Admin.Feeds.RemoveAsync(name);
         await cluster.RunAsync(0, "backup", "compare", $"{Location}", "--to", "latest");
     }
 
@@ -144,7 +145,7 @@ public sealed class LogBackupTests(BackupCluster cluster) : BackupTestBase
         var now = await client.Admin.GetTimestampAsync();
         await Eventually.TrueAsync(
             async () =>
-                await client.Feeds.GetAsync(feed) is { State: FeedState.Running } info && info.Checkpoint >= now,
+                await client.Admin.Feeds.GetAsync(feed) is { State: FeedState.Running } info && info.Checkpoint >= now,
             "the log catches up"
         );
     }

@@ -1,5 +1,7 @@
+using TiKvActors.Client.Admin;
 using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Transactions;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Client.Tests.Matrix;
 
@@ -85,14 +87,21 @@ internal sealed record Operation(
             },
             cluster => Assert.Equal("new", cluster.Value("a"))
         ),
-        new("split", 1, true, true, (connection, c) => new AdminApi(connection).SplitRegionAsync("c".B(), c), _ => { }),
+        new(
+            "split",
+            1,
+            true,
+            true,
+            (connection, c) => new AdminApi(connection).Regions.SplitAsync(["c".B()], KeyKind.Raw, c),
+            _ => { }
+        ),
         new(
             "list of stores",
             0,
             false,
             false,
             async (connection, c) =>
-                Assert.Equal(3, (await new AdminApi(connection).ListStoresAsync(c).ConfigureAwait(false)).Count),
+                Assert.Equal(3, (await new AdminApi(connection).Stores.ListAsync(c).ConfigureAwait(false)).Count),
             _ => { }
         ),
         new(
@@ -101,7 +110,7 @@ internal sealed record Operation(
             false,
             false,
             async (connection, c) =>
-                Assert.Equal(2, (await new AdminApi(connection).ListRegionsAsync(c).ConfigureAwait(false)).Count),
+                Assert.Equal(2, (await new AdminApi(connection).Regions.ListAsync(c).ConfigureAwait(false)).Count),
             _ => { }
         ),
         new(
@@ -112,7 +121,7 @@ internal sealed record Operation(
             async (connection, c) =>
                 Assert.Equal(
                     1ul,
-                    (await new AdminApi(connection).GetRegionOfKeyAsync("a".B(), c).ConfigureAwait(false))!.Region.Id
+                    (await new AdminApi(connection).Regions.GetByKeyAsync("a".B(), c).ConfigureAwait(false))!.Region.Id
                 ),
             _ => { }
         ),

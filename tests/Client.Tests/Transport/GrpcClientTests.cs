@@ -39,7 +39,7 @@ public sealed class GrpcClientTests : IAsyncLifetime
         );
         Assert.Equal(3ul, (await client.ChecksumAsync(default, default)).TotalKeys);
         var admin = tikv.Admin;
-        Assert.Single(await admin.ListRegionsAsync());
+        Assert.Single(await admin.Regions.ListAsync());
     }
 
     [Fact]

@@ -140,8 +140,8 @@ public class LeaseTests
             };
             var cluster = await ProcessCluster.StartAsync(options, _ => { }, CancellationToken.None);
             var story = new Story(directory, cluster, await TikvClient.ConnectAsync(cluster.Endpoints));
-            story._region = Assert.Single(await story._client.Admin.ListRegionsAsync()).Region;
-            story._stores = await story._client.Admin.ListStoresAsync();
+            story._region = Assert.Single(await story._client.Admin.Regions.ListAsync()).Region;
+            story._stores = await story._client.Admin.Stores.ListAsync();
             story._running = Task.WhenAll([Task.Run(story.CountAsync), .. cluster.Nodes.Select(story.AskAsync)]);
             await story.ProgressAsync(20);
             return story;
@@ -151,10 +151,10 @@ public class LeaseTests
         {
             // After PD has moved to another node, it doesn't know the leader until the leader's next heartbeat.
             var leader = await Eventually.NotNullAsync(
-                async () => Assert.Single(await _client.Admin.ListRegionsAsync()).Leader,
+                async () => Assert.Single(await _client.Admin.Regions.ListAsync()).Leader,
                 "PD knows the region's leader"
             );
-            var address = (await _client.Admin.ListStoresAsync()).First(s => s.Id == leader.StoreId).Address;
+            var address = (await _client.Admin.Stores.ListAsync()).First(s => s.Id == leader.StoreId).Address;
             return Cluster.Nodes.First(n => n.StoreAddress == address);
         }
 

@@ -3,6 +3,7 @@ using Google.Protobuf;
 using Grpc.Core;
 using Grpc.Net.Client;
 using TiKvActors.Client;
+using TiKvActors.Protocol;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Disasters;
@@ -169,7 +170,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         {
             await Eventually.TrueAsync(
                 async () =>
-                    (await tikv.Admin.CheckRegionsAsync()).Problems.All(p =>
+                    (await tikv.Admin.Regions.CheckAsync()).Problems.All(p =>
                         p.Regions == 0 || p.Problem == Protocol.RegionProblem.EmptyRegion
                     ),
                 "the learners have caught up"
@@ -255,8 +256,8 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await AssertIntactAsync(cluster.PdOf(1), before);
         await using (var tikv = await TikvClient.ConnectAsync(cluster.PdOf(1)))
         {
-            Assert.Equal(3, (int)(await tikv.Admin.GetReplicationAsync()).Replicas);
-            Assert.Contains(stores[3], (await tikv.Admin.ListStoresAsync()).Select(s => s.Id));
+            Assert.Equal(3, (int)(await tikv.Admin.Stores.GetReplicationAsync()).Replicas);
+            Assert.Contains(stores[3], (await tikv.Admin.Stores.ListAsync()).Select(s => s.Id));
         }
 
         await AssertEndsAsync(cluster.Launch(0, "--role pd"), "a meta group that was given up for lost");
@@ -320,7 +321,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
     private static async Task<ulong[]> StoreIdsAsync(ServerCluster cluster, int nodes)
     {
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
-        var stores = await tikv.Admin.ListStoresAsync();
+        var stores = await tikv.Admin.Stores.ListAsync();
         return
         [
             .. Enumerable
@@ -334,7 +335,7 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoints);
         await Eventually.TrueAsync(
             async () =>
-                (await tikv.Admin.ListRegionsAsync()).All(r =>
+                (await tikv.Admin.Regions.ListAsync()).All(r =>
                     r.Region.Peers.Count == replicas
                     && r.Region.Peers.All(p =>
                         p.Role == Protocol.Metapb.PeerRole.Voter && !lostStores.Contains(p.StoreId)
@@ -348,10 +349,10 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
     private static async Task<(ulong Timestamp, ulong HighestId)> FillAsync(string endpoints)
     {
         await using var tikv = await TikvClient.ConnectAsync(endpoints);
-        await tikv.Admin.SplitRegionAsync("m"u8.ToArray());
+        await tikv.Admin.Regions.SplitAsync(["m"u8.ToArray()], KeyKind.Raw);
         await tikv.Raw.PutAsync("raw"u8.ToArray(), "1"u8.ToArray());
         await tikv.Transactions.RunAsync(t => t.PutAsync("txn"u8.ToArray(), "2"u8.ToArray()));
-        var regions = await tikv.Admin.ListRegionsAsync();
+        var regions = await tikv.Admin.Regions.ListAsync();
         return (await tikv.Admin.GetTimestampAsync(), regions.SelectMany(r => r.Region.Peers).Max(p => p.Id));
     }
 
@@ -365,7 +366,10 @@ public sealed class DisasterTests(ITestOutputHelper print) : IDisposable
             Assert.Equal("2", Encoding.UTF8.GetString((await t.GetAsync("txn"u8.ToArray()))!));
             await t.PutAsync("later"u8.ToArray(), "3"u8.ToArray());
         });
-        var parts = await tikv.Admin.SplitRegionAsync(Encoding.UTF8.GetBytes($"split {Guid.NewGuid()}"));
+        var parts = await tikv.Admin.Regions.SplitAsync(
+            [Encoding.UTF8.GetBytes($"split {Guid.NewGuid()}")],
+            KeyKind.Raw
+        );
         Assert.True(parts.Max(p => p.Region.Id) > before.HighestId + 1_000_000);
     }
 }

@@ -33,8 +33,8 @@ public class ReplicaRepairTests(ITestOutputHelper print)
             async () => (await CtlAsync("region", "verify")).ExitCode == 0,
             "all replicas have the key"
         );
-        var region = (await tikv.Admin.GetRegionOfKeyAsync("key"u8.ToArray()))!.Region.Id;
-        var stores = (await tikv.Admin.ListStoresAsync())
+        var region = (await tikv.Admin.Regions.GetByKeyAsync("key"u8.ToArray()))!.Region.Id;
+        var stores = (await tikv.Admin.Stores.ListAsync())
             .OrderBy(s => s.Address, StringComparer.Ordinal)
             .Select(s => s.Id)
             .ToList();
@@ -74,7 +74,7 @@ public class ReplicaRepairTests(ITestOutputHelper print)
             async () => (await CtlAsync("region", "check")).ExitCode == 0,
             "the region has all replicas again"
         );
-        var repaired = await tikv.Admin.VerifyRegionAsync(region);
+        var repaired = await tikv.Admin.Regions.VerifyAsync(region);
         Assert.Equal(RegionVerification.Types.Verdict.Equal, repaired.Verdict);
         Assert.Equal([1ul, 1, 1], repaired.Replicas.Select(r => r.Rows));
         Assert.Equal("value"u8.ToArray(), await tikv.Raw.GetAsync("key"u8.ToArray()));
@@ -120,8 +120,8 @@ public class ReplicaRepairTests(ITestOutputHelper print)
             async () => await SucceedsAsync("ctl", "region", "verify"),
             "all replicas have the rows"
         );
-        var store = (await tikv.Admin.ListStoresAsync()).Single(s => s.Address == cluster.StoreOf(2)).Id;
-        var region = (await tikv.Admin.GetRegionOfKeyAsync("k0000"u8.ToArray()))!.Region;
+        var store = (await tikv.Admin.Stores.ListAsync()).Single(s => s.Address == cluster.StoreOf(2)).Id;
+        var region = (await tikv.Admin.Regions.GetByKeyAsync("k0000"u8.ToArray()))!.Region;
 
         var directory = Path.Combine(root.Path, "node-2");
         Assert.Equal(0, await cluster[2].TerminateAsync());
@@ -130,7 +130,7 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         await Eventually.TrueAsync(
             async () =>
                 await SucceedsAsync("ctl", "region", "transfer-leader", $"{region.Id}", $"{store}")
-                && (await tikv.Admin.GetRegionAsync(region.Id))!.Leader?.StoreId == store,
+                && (await tikv.Admin.Regions.GetAsync(region.Id))!.Leader?.StoreId == store,
             "the damaged replica leads"
         );
         Assert.Equal(export, await cluster.RunAsync("raw", "export"));
@@ -138,7 +138,7 @@ public class ReplicaRepairTests(ITestOutputHelper print)
         // With three stores, the replica is replaced in place. The damaged file stays.
         await Eventually.TrueAsync(
             async () =>
-                (await tikv.Admin.GetRegionAsync(region.Id))!
+                (await tikv.Admin.Regions.GetAsync(region.Id))!
                     .Region.Peers.Except(region.Peers)
                     .Any(p => p.StoreId == store) && await SucceedsAsync("ctl", "region", "check"),
             "the store has a new replica"
@@ -157,14 +157,14 @@ public class ReplicaRepairTests(ITestOutputHelper print)
             () => SucceedsAsync("ctl", "store", "remove", $"{store}", "--force"),
             "PD removes the store"
         );
-        var member = (await tikv.Admin.ListMembersAsync()).Single(m => m.Address == cluster.AddressOf(2)).Id;
-        var seeds = (await tikv.Admin.ListMembersAsync()).Select(m => $"{(m.Id == member ? 4 : m.Id)}@{m.Address}");
+        var member = (await tikv.Admin.Members.ListAsync()).Single(m => m.Address == cluster.AddressOf(2)).Id;
+        var seeds = (await tikv.Admin.Members.ListAsync()).Select(m => $"{(m.Id == member ? 4 : m.Id)}@{m.Address}");
         var replacement = await cluster.LaunchMemberAsync(2, string.Join(',', seeds));
         await cluster.RunAsync("ctl", "member", "replace", $"{member}", "4", cluster.AddressOf(2));
         await replacement.ReadyAsync();
         await Eventually.TrueAsync(() => SucceedsAsync("ctl", "region", "check"), "the new store has its replicas");
         await cluster.RunAsync("ctl", "region", "verify");
-        Assert.Empty((await tikv.Admin.GetReplicationAsync()).Warnings);
+        Assert.Empty((await tikv.Admin.Stores.GetReplicationAsync()).Warnings);
         Assert.Equal(export, await cluster.RunAsync("raw", "export"));
 
         async Task<bool> SucceedsAsync(params string[] arguments) => (await cluster.TryAsync(arguments)).ExitCode == 0;

@@ -112,9 +112,9 @@ public sealed class DiskTests
                 $"only the logs' reserved space is used; {drive.AvailableFreeSpace >> 20} MiB are free:\n{playground.Output}"
         );
         await tikv.Raw.PutAsync(Key(written), value);
-        foreach (var store in await tikv.Admin.ListStoresAsync())
+        foreach (var store in await tikv.Admin.Stores.ListAsync())
             Assert.InRange(
-                (await tikv.Admin.CompactStoreAsync(store.Id)).BytesAfter,
+                (await tikv.Admin.Stores.CompactAsync(store.Id)).BytesAfter,
                 2ul * (ulong)value.Length,
                 4ul << 20
             );
@@ -242,9 +242,9 @@ public sealed class DiskTests
     {
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         var admin = tikv.Admin;
-        var leader = (await admin.GetRegionOfKeyAsync("a"u8.ToArray()))!.Leader!.StoreId;
+        var leader = (await admin.Regions.GetByKeyAsync("a"u8.ToArray()))!.Leader!.StoreId;
         var port = int.Parse(
-            (await admin.ListStoresAsync()).Single(s => s.Id == leader).Address.Split(':')[1],
+            (await admin.Stores.ListAsync()).Single(s => s.Id == leader).Address.Split(':')[1],
             CultureInfo.InvariantCulture
         );
         return port - playground.FirstStorePort + 1;

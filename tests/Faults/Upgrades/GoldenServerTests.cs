@@ -1,7 +1,7 @@
 using System.Runtime.CompilerServices;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keyspacepb;
 using Xunit.Abstractions;
 
 namespace TiKvActors.Faults.Upgrades;
@@ -33,10 +33,10 @@ public class GoldenServerTests(ITestOutputHelper print)
         var admin = tikv.Admin;
         Assert.Equal(ClusterId, tikv.Admin.ClusterId);
         Assert.InRange(await admin.GetTimestampAsync(), LastTimestamp + 1, ulong.MaxValue);
-        Assert.Contains(await admin.ListRegionsAsync(), r => r.StartKey.SequenceEqual("m"u8.ToArray()));
-        Assert.Equal(cluster.StoreOf(0), Assert.Single(await admin.ListStoresAsync()).Address);
-        Assert.Equal(KeyspaceState.Disabled, (await admin.ListKeyspacesAsync()).Single(k => k.Name == "shop").State);
-        var safe = await admin.GetGcStateAsync();
+        Assert.Contains(await admin.Regions.ListAsync(), r => r.StartKey.SequenceEqual("m"u8.ToArray()));
+        Assert.Equal(cluster.StoreOf(0), Assert.Single(await admin.Stores.ListAsync()).Address);
+        Assert.Equal(KeyspaceState.Disabled, (await admin.Keyspaces.ListAsync()).Single(k => k.Name == "shop").State);
+        var safe = await admin.Gc.GetStateAsync();
         Assert.Equal((10ul, 20ul), (safe.GcSafePoint, safe.TxnSafePoint));
         Assert.Equal(("backup", 30ul), safe.Barriers.Select(b => (b.BarrierId, b.BarrierTs)).Single());
 
@@ -58,7 +58,7 @@ public class GoldenServerTests(ITestOutputHelper print)
         await HasTheKeysAsync(cluster, tikv);
         await Eventually.TrueAsync(
             async () =>
-                (await tikv.Admin.GetNodesAsync()).Versions is { Version: ClusterVersions.Newest } versions
+                (await tikv.Admin.Nodes.ListAsync()).Versions is { Version: ClusterVersions.Newest } versions
                 && versions.Nodes.Count(node => !node.IsSilent) == 3,
             "all nodes have reported their version"
         );
@@ -77,7 +77,7 @@ public class GoldenServerTests(ITestOutputHelper print)
         Assert.Contains("shop-app write shop", await cluster.RunAsync("ctl", "user", "list"));
         Assert.Matches("shop +1000 +10 GiB", await cluster.RunAsync("ctl", "keyspace", "limit"));
         await Eventually.TrueAsync(
-            async () => (await tikv.Admin.GetNodesAsync()).Versions is { Version: 1, IsHeld: true },
+            async () => (await tikv.Admin.Nodes.ListAsync()).Versions is { Version: 1, IsHeld: true },
             "the version is still held"
         );
     }
@@ -96,7 +96,7 @@ public class GoldenServerTests(ITestOutputHelper print)
             TimeSpan.FromDays(365),
             TimeSpan.MaxValue
         );
-        Assert.Contains(await tikv.Admin.ListRegionsAsync(), r => r.StartKey.SequenceEqual("m"u8.ToArray()));
+        Assert.Contains(await tikv.Admin.Regions.ListAsync(), r => r.StartKey.SequenceEqual("m"u8.ToArray()));
         await cluster.RunAsync("raw", "put", "a", "new");
         await cluster.RunAsync("txn", "put", "zoe", "new");
         Assert.Equal(
@@ -117,11 +117,11 @@ public class GoldenServerTests(ITestOutputHelper print)
         await using (var tikv = await TikvClient.ConnectAsync(cluster.PdOf(0)))
         {
             var admin = tikv.Admin;
-            var keyspace = await admin.CreateKeyspaceAsync("shop");
-            await admin.SetKeyspaceStateAsync(keyspace.Id, KeyspaceState.Disabled);
-            await admin.AdvanceTxnSafePointAsync(20);
-            await admin.AdvanceGcSafePointAsync(10);
-            await admin.SetGcBarrierAsync("backup", 30, ttl: null);
+            var keyspace = await admin.Keyspaces.CreateAsync("shop");
+            await admin.Keyspaces.SetStateAsync(keyspace.Id, KeyspaceState.Disabled);
+            await admin.Gc.AdvanceTxnSafePointAsync(20);
+            await admin.Gc.AdvanceGcSafePointAsync(10);
+            await admin.Gc.SetBarrierAsync("backup", 30, ttl: null);
             var last = await admin.GetTimestampAsync();
             print.WriteLine($"cluster {tikv.Admin.ClusterId}, last timestamp {last}");
         }

@@ -249,7 +249,7 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
             await Eventually.TrueAsync(
                 async () =>
                 {
-                    last = (await client.Admin.GetNodesAsync()).Versions;
+                    last = (await client.Admin.Nodes.ListAsync()).Versions;
                     return last is not null && condition(last);
                 },
                 () => $"node {node} shows other versions than {last}"

@@ -66,7 +66,7 @@ public class CommandLineTests(SharedPlayground cluster)
     {
         await RunAsync("raw", "put", "verify:a", "1", "--ttl", "1");
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoint);
-        var id = $"{(await tikv.Admin.GetRegionOfKeyAsync("verify:a"u8.ToArray()))!.Region.Id}";
+        var id = $"{(await tikv.Admin.Regions.GetByKeyAsync("verify:a"u8.ToArray()))!.Region.Id}";
         var (exitCode, output, _) = await RunAsync("ctl", "region", "verify", id);
         Assert.True(exitCode == 0, output);
         Assert.StartsWith($"region {id}: equal\n", output, StringComparison.Ordinal);
@@ -810,7 +810,7 @@ public class CommandLineTests(SharedPlayground cluster)
     private async Task<List<string>> StoreIdsAsync()
     {
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoint);
-        return [.. (await tikv.Admin.ListStoresAsync()).Select(s => s.Id.ToString(CultureInfo.InvariantCulture))];
+        return [.. (await tikv.Admin.Stores.ListAsync()).Select(s => s.Id.ToString(CultureInfo.InvariantCulture))];
     }
 
     private async Task SucceedsAsync(params string[] command) => Assert.Equal((0, "", ""), await RunAsync(command));
@@ -1014,11 +1014,11 @@ public class CommandLineTests(SharedPlayground cluster)
         await using var tikv = await TikvClient.ConnectAsync(cluster.Endpoint);
         var admin = tikv.Admin;
         var timestamp = await admin.GetTimestampAsync();
-        await admin.SetGcBarrierAsync("backup", timestamp, TimeSpan.FromHours(1));
-        await admin.SetGcBarrierAsync("for-ever", timestamp + 1, null);
-        await admin.AdvanceTxnSafePointAsync(timestamp - 1);
-        await admin.AdvanceGcSafePointAsync(timestamp - 2);
-        Assert.Equal(timestamp, (await admin.AdvanceTxnSafePointAsync(timestamp + 1)).NewTxnSafePoint);
+        await admin.Gc.SetBarrierAsync("backup", timestamp, TimeSpan.FromHours(1));
+        await admin.Gc.SetBarrierAsync("for-ever", timestamp + 1, null);
+        await admin.Gc.AdvanceTxnSafePointAsync(timestamp - 1);
+        await admin.Gc.AdvanceGcSafePointAsync(timestamp - 2);
+        Assert.Equal(timestamp, (await admin.Gc.AdvanceTxnSafePointAsync(timestamp + 1)).NewTxnSafePoint);
 
         var (exitCode, output, error) = await RunAsync("ctl", "gc");
         Assert.Equal((0, ""), (exitCode, error));
@@ -1041,9 +1041,9 @@ public class CommandLineTests(SharedPlayground cluster)
         Assert.InRange(barriers[0].GetProperty("ttlSeconds").GetInt64(), 3_000, 3_600);
         Assert.False(barriers[1].TryGetProperty("ttlSeconds", out _));
 
-        Assert.Equal("backup", (await admin.DeleteGcBarrierAsync("backup"))!.BarrierId);
-        Assert.Null(await admin.DeleteGcBarrierAsync("backup"));
-        Assert.NotNull(await admin.DeleteGcBarrierAsync("for-ever"));
+        Assert.True(await admin.Gc.DeleteBarrierAsync("backup"));
+        Assert.False(await admin.Gc.DeleteBarrierAsync("backup"));
+        Assert.True(await admin.Gc.DeleteBarrierAsync("for-ever"));
     }
 
     [Fact]

@@ -115,13 +115,15 @@ public class DiagnoseTests
             PlaygroundProcess.FreePortOffset()
         );
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
-        await tikv.Admin.SplitRegionAsync(Secrets.Key, KeyKind.Transactional);
-        await tikv.Admin.SplitRegionAsync(Secrets.Key, KeyKind.Raw);
+        await tikv.Admin.Regions.SplitAsync([Secrets.Key], KeyKind.Transactional);
+        await tikv.Admin.Regions.SplitAsync([Secrets.Key], KeyKind.Raw);
         await Eventually.TrueAsync(
             async () =>
             {
                 await tikv.Raw.PutAsync(Secrets.Key, string.Concat(Enumerable.Repeat(Secrets.Key, 50_000)));
-                var report = await tikv.Monitoring.GetReportAsync(new NodeReportRequest { WithSlowRequests = true });
+                var report = await tikv.Admin.Monitoring.GetReportAsync(
+                    new NodeReportRequest { WithSlowRequests = true }
+                );
                 return report
                     .Nodes.SelectMany(n => n.SlowRequests)
                     .Any(r => r.Key.ToStringUtf8().Contains(Secrets.Key));
@@ -166,7 +168,7 @@ public class DiagnoseTests
     {
         ClusterReport report = null!;
         await Eventually.TrueAsync(
-            async () => holds(report = await tikv.Monitoring.GetReportAsync(parts)),
+            async () => holds(report = await tikv.Admin.Monitoring.GetReportAsync(parts)),
             () => $"not {report}"
         );
         return report;

@@ -72,7 +72,7 @@ public sealed class NodeReportTests(SharedPlayground playground)
         // A node that is busy with other tests may miss the deadline of one report.
         return await Eventually.NotNullAsync(
             async () =>
-                (await tikv.Monitoring.GetReportAsync(parts)).Nodes is { Count: 3 } nodes
+                (await tikv.Admin.Monitoring.GetReportAsync(parts)).Nodes is { Count: 3 } nodes
                 && nodes.All(n => n.Error.Length == 0)
                     ? nodes
                     : null,

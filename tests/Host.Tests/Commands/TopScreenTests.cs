@@ -1,5 +1,5 @@
 using System.Text;
-using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Commands;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;

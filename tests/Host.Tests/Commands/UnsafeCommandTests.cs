@@ -22,7 +22,7 @@ public class UnsafeCommandTests
         );
         await using var tikv = await TikvClient.ConnectAsync(playground.Endpoint);
         await tikv.Raw.PutAsync("kept"u8.ToArray(), "1"u8.ToArray());
-        var lost = (await tikv.Admin.ListStoresAsync())
+        var lost = (await tikv.Admin.Stores.ListAsync())
             .Single(s => s.Address != $"127.0.0.1:{playground.FirstStorePort}")
             .Id;
         await playground.TypeAsync("stop 2");
@@ -46,7 +46,7 @@ public class UnsafeCommandTests
         Assert.Equal("1", Encoding.UTF8.GetString((await tikv.Raw.GetAsync("kept"u8.ToArray()))!));
         Assert.Equal(0, await playground.TerminateAsync());
 
-        async Task<StoreCondition> ConditionAsync() => (await tikv.Admin.GetStoreStatusAsync(lost))!.Condition;
+        async Task<StoreCondition> ConditionAsync() => (await tikv.Admin.Stores.GetStatusAsync(lost))!.Condition;
 
         async Task<string> RecoverAsync(string answer, string? within, int exitCode)
         {

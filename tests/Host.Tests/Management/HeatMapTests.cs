@@ -18,12 +18,12 @@ public class HeatMapTests
             PlaygroundProcess.FreePortOffset()
         );
         await using var client = await TikvClient.ConnectAsync(playground.Endpoint);
-        await client.Admin.SplitRegionsAsync(
+        await client.Admin.Regions.SplitAsync(
             [.. Enumerable.Range(0, 300).Select(i => (TikvBytes)$"key{i:000}")],
             KeyKind.Raw
         );
         var hot = await Eventually.NotNullAsync(
-            async () => await client.Admin.GetRegionOfKeyAsync("key123") is { Leader: not null } found ? found : null,
+            async () => await client.Admin.Regions.GetByKeyAsync("key123") is { Leader: not null } found ? found : null,
             "a leader"
         );
 
@@ -31,9 +31,9 @@ public class HeatMapTests
         await WriteAsync();
         // A verification waits for all replicas. Otherwise the next leader might still apply these writes, and count
         // them again.
-        await client.Admin.VerifyRegionAsync(hot.Region.Id);
+        await client.Admin.Regions.VerifyAsync(hot.Region.Id);
         var follower = hot.Region.Peers.First(peer => peer.Id != hot.Leader!.Id);
-        await client.Admin.TransferLeaderAsync(hot.Region.Id, follower.StoreId);
+        await client.Admin.Scheduling.TransferLeaderAsync(hot.Region.Id, follower.StoreId);
         await WriteAsync();
 
         var written = 0.0;
@@ -71,7 +71,7 @@ public class HeatMapTests
             Task.WhenAll(Enumerable.Range(0, 100).Select(i => client.Raw.PutAsync($"key123-{i}", "value")));
 
         Task<HeatMap> MapAsync(HeatMetric metric) =>
-            client.Monitoring.GetHeatMapAsync(new HeatMapRequest { Metric = metric });
+            client.Admin.Monitoring.GetHeatMapAsync(new HeatMapRequest { Metric = metric });
     }
 
     /// <summary>

@@ -22,7 +22,7 @@ public sealed class ServerReportTests(ITestOutputHelper print)
         await using (var tikv = await server.ConnectAsync())
         {
             var report = Assert.Single(
-                (await tikv.Monitoring.GetReportAsync(new NodeReportRequest { WithSettings = true })).Nodes
+                (await tikv.Admin.Monitoring.GetReportAsync(new NodeReportRequest { WithSettings = true })).Nodes
             );
             Assert.Equal("", report.Error);
             Assert.Equal(
@@ -37,9 +37,9 @@ public sealed class ServerReportTests(ITestOutputHelper print)
                     )
                     .Select(s => (s.Name, s.Origin))
             );
-            await tikv.Monitoring.SetLogLevelAsync(node, "debug");
+            await tikv.Admin.Monitoring.SetLogLevelAsync(node, "debug");
             await tikv.Raw.PutAsync("a", "1");
-            await tikv.Admin.SplitRegionAsync("m");
+            await tikv.Admin.Regions.SplitAsync(["m"], KeyKind.Raw);
             await Eventually.TrueAsync(
                 () => server.Process.Output.Contains("TKA202", StringComparison.Ordinal),
                 "a peer logs its start"
@@ -68,7 +68,9 @@ public sealed class ServerReportTests(ITestOutputHelper print)
         var nodes = await Eventually.NotNullAsync(
             async () =>
             {
-                var all = (await tikv.Monitoring.GetReportAsync(new NodeReportRequest { WithSettings = true })).Nodes;
+                var all = (
+                    await tikv.Admin.Monitoring.GetReportAsync(new NodeReportRequest { WithSettings = true })
+                ).Nodes;
                 return all.All(n => n.Error.Length == 0) ? all : null;
             },
             "all nodes report"
@@ -86,7 +88,7 @@ public sealed class ServerReportTests(ITestOutputHelper print)
         Task RecordsAsync(string text) =>
             Eventually.TrueAsync(
                 async () =>
-                    (await tikv.Monitoring.GetReportAsync(new NodeReportRequest { WithEvents = true }))
+                    (await tikv.Admin.Monitoring.GetReportAsync(new NodeReportRequest { WithEvents = true }))
                         .Nodes.Single(n => n.Address == cluster.AddressOf(0))
                         .Events.Any(e => e.Text == text),
                 text

@@ -227,7 +227,7 @@ public class ServerTests(ITestOutputHelper print)
         await using var tikv = await TikvClient.ConnectAsync(cluster.PdOf(0));
         var admin = tikv.Admin;
         async Task<ulong> StoreThereAsync() =>
-            (await admin.ListStoresAsync()).SingleOrDefault(s => s.Address == cluster.StoreOf(2))?.Id ?? 0;
+            (await admin.Stores.ListAsync()).SingleOrDefault(s => s.Address == cluster.StoreOf(2))?.Id ?? 0;
         await Eventually.TrueAsync(async () => await StoreThereAsync() != 0, "the first one's store is registered");
         var first = await StoreThereAsync();
         await cluster[2].KillAsync();
@@ -276,7 +276,7 @@ public class ServerTests(ITestOutputHelper print)
         await cluster.Launch(2, "--role store").ReadyAsync();
         await cluster.RunAsync("ctl", "region", "replicate", "3", "--timeout", "60");
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
-        var regions = await client.Admin.ListRegionsAsync();
+        var regions = await client.Admin.Regions.ListAsync();
         Assert.True(regions.Count > 2);
         Assert.All(regions, r => Assert.Equal(3, r.Region.Peers.Count(p => p.Role == PeerRole.Voter)));
         Assert.DoesNotContain(
@@ -389,7 +389,7 @@ public class ServerTests(ITestOutputHelper print)
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoints);
         Assert.Equal(
             new[] { 0, 1, 2 }.Select(cluster.StoreOf).Order(),
-            (await client.Admin.ListStoresAsync()).Select(s => s.Address).Order()
+            (await client.Admin.Stores.ListAsync()).Select(s => s.Address).Order()
         );
         // Without node 1, writes need the original store for a majority.
         await cluster[1].KillAsync();

@@ -26,14 +26,14 @@ public sealed class EmbeddedReportTests : IDisposable
         var first = tikv.System;
         var address = Tikv.Get(tikv.System).Address;
         var refusal = await Assert.ThrowsAsync<ServerErrorException>(() =>
-            tikv.Client.Monitoring.SetLogLevelAsync(address, "debug")
+            tikv.Client.Admin.Monitoring.SetLogLevelAsync(address, "debug")
         );
         Assert.Contains(
             "level Debug for its logging category TiKvActors.Node",
             refusal.Message,
             StringComparison.Ordinal
         );
-        await tikv.Client.Monitoring.SetLogLevelAsync(address, "warning");
+        await tikv.Client.Admin.Monitoring.SetLogLevelAsync(address, "warning");
         Tikv.Get(first).Events.Record(NodeEvent.Types.Kind.Action, "before the restart");
         var before = await Eventually.NotNullAsync(
             async () => await ReportAsync(first) is { Samples.Count: > 0 } report ? report : null,

@@ -111,12 +111,12 @@ public sealed class AccessClusterTests
             cluster.Playground.PortOffset
         );
         await using var client = new TikvClient(plaintext.Endpoint);
-        await client.Admin.CreateKeyspaceAsync("unrecorded");
+        await client.Admin.Keyspaces.CreateAsync("unrecorded");
 
         await Eventually.TrueAsync(
             async () =>
             {
-                var findings = $"{(await client.Monitoring.GetReportAsync()).Findings}";
+                var findings = $"{(await client.Admin.Monitoring.GetReportAsync()).Findings}";
                 return findings.Contains("has no TLS") && findings.Contains("changes.jsonl");
             },
             "the diagnosis names both"

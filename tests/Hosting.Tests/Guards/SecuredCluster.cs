@@ -62,7 +62,7 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
             await RunAsync("admin", 0, $"ctl {command}");
         await Eventually.TrueAsync(
             async () =>
-                (await Admin.Admin.ListRegionsAsync()).Count(r => r is { Keyspace.Id.Value: 1 or 2, Leader: not null })
+                (await Admin.Admin.Regions.ListAsync()).Count(r => r is { Keyspace.Id.Value: 1 or 2, Leader: not null })
                 == 4,
             "the keyspaces have regions of their own"
         );
@@ -91,7 +91,7 @@ public sealed class SecuredCluster : IAsyncLifetime, IAsyncDisposable
     /// <summary>Returns the context for the region of a request key.</summary>
     public async Task<Context> ContextAsync(ByteString key)
     {
-        var found = (await Admin.Admin.ListRegionsAsync()).Single(info =>
+        var found = (await Admin.Admin.Regions.ListAsync()).Single(info =>
             KeyRanges.Contains(info.Region, RegionKeys.FromTxnKey(key))
         );
         return new Context

@@ -3,6 +3,7 @@ using System.Net;
 using Google.Protobuf;
 using Grpc.Core;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol.Cdcpb;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -46,9 +47,9 @@ public sealed class TenantTests(SecuredCluster cluster)
             () => TestWatch.BeginAsync(foreign, new() { Raw = true }),
             () => reader.Raw.PutAsync("own", "changed"),
             () => reader.Transactions.RunAsync(transaction => transaction.DeleteAsync("own")),
-            () => own.Admin.CreateKeyspaceAsync("mine"),
-            () => own.Monitoring.GetReportAsync(),
-            () => own.Access.GrantAsync(new UserGrant("shop", Privilege.Admin)),
+            () => own.Admin.Keyspaces.CreateAsync("mine"),
+            () => own.Admin.Monitoring.GetReportAsync(),
+            () => own.Admin.Access.GrantAsync(new UserGrant("shop", Privilege.Admin)),
             () => cluster.Client("stranger").Raw.GetAsync("own"),
         ];
         foreach (var attempt in attempts)
@@ -192,7 +193,7 @@ public sealed class TenantTests(SecuredCluster cluster)
         var commitTs = await CommitAsync(context, startTs, "live", "live2");
         Assert.Equal(
             commitTs,
-            (await cluster.Client("admin", "shop").Admin.GetMvccAsync("live2"))!.Writes.Single().CommitTs
+            (await cluster.Client("admin", "shop").Admin.Mvcc.GetAsync("live2"))!.Writes.Single().CommitTs
         );
     }
 
@@ -318,7 +319,7 @@ public sealed class TenantTests(SecuredCluster cluster)
             )
         );
 
-        var state = await cluster.Admin.Admin.GetGcStateAsync();
+        var state = await cluster.Admin.Admin.Gc.GetStateAsync();
         Assert.Equal(
             [("backup", false), ("user/shop/gc_worker", true)],
             state.Barriers.Select(b => (b.BarrierId, b.TtlSeconds <= 600)).Order()
@@ -445,12 +446,12 @@ public sealed class TenantTests(SecuredCluster cluster)
     {
         await cluster.RunAsync("admin", 0, "ctl keyspace create audited");
         await Assert.ThrowsAsync<ServerErrorException>(() =>
-            cluster.Admin.Feeds.CreateAsync(
+            cluster.Admin.Admin.Feeds.CreateAsync(
                 new Feed { Name = "?", Location = "s3://ada:hunter2@bucket/?token=hunter2" }
             )
         );
         await Assert.ThrowsAsync<ServerErrorException>(() =>
-            cluster.Admin.Feeds.CreateAsync(
+            cluster.Admin.Admin.Feeds.CreateAsync(
                 new Feed
                 {
                     Name = "?",

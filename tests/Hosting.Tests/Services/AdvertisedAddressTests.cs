@@ -67,12 +67,12 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
         await client.Raw.PutAsync(_key, "value"u8.ToArray());
         Assert.Equal("value"u8.ToArray(), await client.Raw.GetAsync(_key));
         await Eventually.TrueAsync(
-            async () => (await client.Admin.ListStoresAsync()).Count == 2,
+            async () => (await client.Admin.Stores.ListAsync()).Count == 2,
             "both stores are registered"
         );
         Assert.Equal(
             mapped.Select(m => ($"localhost:{m.Store}", $"localhost:{m.Status}")).Order(),
-            (await client.Admin.ListStoresAsync()).Select(s => (s.Address, s.StatusAddress)).Order()
+            (await client.Admin.Stores.ListAsync()).Select(s => (s.Address, s.StatusAddress)).Order()
         );
         using var channel = GrpcChannel.ForAddress($"http://localhost:{mapped[1].Pd}");
         var members = await new PD.PDClient(channel).GetMembersAsync(new GetMembersRequest());
@@ -123,10 +123,10 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
         Assert.Equal($"http://{At(2380)}", Assert.Single(members.Leader.ClientUrls));
         Assert.Equal(members.Leader, Assert.Single(members.Members));
         await Eventually.TrueAsync(
-            async () => (await client.Admin.ListStoresAsync()).Count == 2,
+            async () => (await client.Admin.Stores.ListAsync()).Count == 2,
             "both stores are registered"
         );
-        Assert.Equal([At(20161), "127.0.0.1:0"], (await client.Admin.ListStoresAsync()).Select(s => s.Address));
+        Assert.Equal([At(20161), "127.0.0.1:0"], (await client.Admin.Stores.ListAsync()).Select(s => s.Address));
     }
 
     /// <summary>Forwards a new port of this machine to a port of a node, and returns the new port.</summary>
@@ -177,7 +177,7 @@ public sealed class AdvertisedAddressTests : IAsyncLifetime
                     var members = (await pd.GetMembersAsync(new GetMembersRequest())).Members.Select(m =>
                         string.Join(',', m.ClientUrls)
                     );
-                    var addresses = (await client.Admin.ListStoresAsync()).Select(s => s.Address);
+                    var addresses = (await client.Admin.Stores.ListAsync()).Select(s => s.Address);
                     told = string.Join(' ', members.Concat(addresses.Order()));
                     return told
                         == string.Join(' ', pds.Select(p => $"http://{At(p)}").Concat(stores.Select(At).Order()));

@@ -307,10 +307,10 @@ public sealed class SessionTests(ITestOutputHelper print) : IAsyncLifetime
         await using var tikv = await TikvClient.ConnectAsync(_cluster.Endpoints);
         var admin = tikv.Admin;
         var start = new TxnKeySpace(APIVersion.V2, KeyspaceId.Default).ToRegionKey(ByteString.CopyFrom("x\0\0\0"u8));
-        var leader = (await admin.ListRegionsAsync())
+        var leader = (await admin.Regions.ListAsync())
             .Last(r => r.Region.StartKey.Span.SequenceCompareTo(start.Span) <= 0)
             .Leader!;
-        return _cluster.AddressOfStore((await admin.ListStoresAsync()).Single(s => s.Id == leader.StoreId).Address);
+        return _cluster.AddressOfStore((await admin.Stores.ListAsync()).Single(s => s.Id == leader.StoreId).Address);
     }
 
     private async Task<(SessionOwner First, SessionOwner Second)> TwoOnOneNodeAsync(string through)

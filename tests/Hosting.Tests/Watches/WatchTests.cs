@@ -50,7 +50,7 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
         {
             await CommitAsync(client, ("a", $"{i}"), ("z", $"{i}"));
             if (i % 4 == 1)
-                await client.Admin.SplitRegionsAsync([$"m{i}"], KeyKind.Transactional);
+                await client.Admin.Regions.SplitAsync([$"m{i}"], KeyKind.Transactional);
         }
 
         var all = Enumerable.Range(0, 12).SelectMany(i => new[] { $"Put a {i}", $"Put z {i}" }).ToList();
@@ -128,14 +128,14 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
     public async Task Raw_watch_gets_a_reset_with_the_current_values_after_a_gap()
     {
         var (_, client) = await cluster.CreateKeyspaceAsync();
-        await client.Admin.SplitRegionsAsync(["a", "z"], KeyKind.Raw);
+        await client.Admin.Regions.SplitAsync(["a", "z"], KeyKind.Raw);
         await using var watch = await TestWatch.BeginAsync(client, new() { Raw = true }, new WatchRange("b", "f"));
 
         await client.Raw.PutAsync("b", "1", TimeSpan.FromHours(1));
         await client.Raw.DeleteAsync("c");
         await client.Raw.DeleteRangeAsync("d", "x");
         await watch.UntilAsync(_ => watch.Changes.Count() == 3);
-        await client.Admin.SplitRegionsAsync(["m"], KeyKind.Raw);
+        await client.Admin.Regions.SplitAsync(["m"], KeyKind.Raw);
         await watch.UntilAsync(update => update.Kind == UpdateKind.Progress);
 
         Assert.Equal(
@@ -240,12 +240,12 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
     public async Task Store_serves_a_client_that_knows_only_the_fields_of_TiKV()
     {
         var (name, client) = await cluster.CreateKeyspaceAsync();
-        await client.Admin.SplitRegionsAsync(["a", "z"], KeyKind.Transactional);
+        await client.Admin.Regions.SplitAsync(["a", "z"], KeyKind.Transactional);
         await CommitAsync(client, ("k", "v"));
         var start = Protocol.Keys.RegionKeys.FromTxnKey(await KeyInAsync(client, name, "a"));
         var found = await Eventually.NotNullAsync(
             async () =>
-                (await client.Admin.ListRegionsAsync()).FirstOrDefault(r =>
+                (await client.Admin.Regions.ListAsync()).FirstOrDefault(r =>
                     r.Region.StartKey == start && r.Leader is not null
                 ),
             "PD knows the leader"
@@ -253,7 +253,7 @@ public sealed class WatchTests(BackupCluster cluster) : BackupTestBase
         var region = found.Region;
         var leader = found.Leader!;
         using var channel = GrpcChannel.ForAddress(
-            $"http://{(await client.Admin.ListStoresAsync()).Single(s => s.Id == leader.StoreId).Address}"
+            $"http://{(await client.Admin.Stores.ListAsync()).Single(s => s.Id == leader.StoreId).Address}"
         );
         using var call = new ChangeData.ChangeDataClient(channel).EventFeedV2(
             new Metadata { { "features", "stream-multiplexing" } },

@@ -1,6 +1,7 @@
 using System.Text.RegularExpressions;
 using TiKvActors.Backup;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 
 namespace TiKvActors.Repository.Tests.Examples;
 
@@ -115,7 +116,7 @@ public sealed class BackupExampleTests : IAsyncLifetime
         Assert.Equal("40", await (await _cluster.OpenAsync("shop-copy")).Raw.GetStringAsync("pear"));
 
         // begin
-        await client.BackupSchedules.AddAsync(
+        await client.Admin.BackupSchedules.AddAsync(
             new BackupSchedule
             {
                 Name = "nightly",
@@ -125,12 +126,12 @@ public sealed class BackupExampleTests : IAsyncLifetime
             }
         );
         // end
-        Assert.NotNull(await client.BackupSchedules.GetAsync("nightly"));
+        Assert.NotNull(await client.Admin.BackupSchedules.GetAsync("nightly"));
     }
 
     private async Task<TikvClient> CreateShopAsync()
     {
-        await _cluster.Client.Admin.CreateKeyspaceAsync("shop");
+        await _cluster.Client.Admin.Keyspaces.CreateAsync("shop");
         var shop = await _cluster.OpenAsync("shop");
         await shop.Raw.PutAsync("pear", "40");
         return shop;

@@ -31,7 +31,7 @@ public partial class MetricNameTests(SharedPlayground cluster)
             },
             "PD counts the operator, and has checked the regions and the backup schedule"
         );
-        await client.Feeds.RemoveAsync("metrics");
+        await client.Admin.Feeds.RemoveAsync("metrics");
 
         var variable = DeployFiles.Dashboard["templating"]!["list"]!.AsArray().Single(v => $"{v!["name"]}" == "node")!;
         var queries = DeployFiles

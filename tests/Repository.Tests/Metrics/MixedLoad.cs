@@ -1,4 +1,5 @@
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 
 namespace TiKvActors.Repository.Tests.Metrics;
 
@@ -10,7 +11,7 @@ internal static class MixedLoad
     /// </summary>
     public static async Task RunAsync(TikvClient client)
     {
-        await client.BackupSchedules.AddAsync(
+        await client.Admin.BackupSchedules.AddAsync(
             new BackupSchedule
             {
                 Name = "metrics",
@@ -18,8 +19,8 @@ internal static class MixedLoad
                 Location = "/dev/null/backups",
             }
         );
-        await client.Feeds.CreateAsync(new Feed { Name = "metrics", Location = "/dev/null/backups" });
-        await client.Feeds.PauseAsync("metrics");
+        await client.Admin.Feeds.CreateAsync(new Feed { Name = "metrics", Location = "/dev/null/backups" });
+        await client.Admin.Feeds.PauseAsync("metrics");
         await WriteAndReadAsync(client);
         await DeadlockAsync(client);
         await Eventually.TrueAsync(() => TryTransferLeaderAsync(client), "PD accepts the transfer of a leader");
@@ -53,13 +54,13 @@ internal static class MixedLoad
 
     private static async Task<bool> TryTransferLeaderAsync(TikvClient client)
     {
-        var region = (await client.Admin.ListRegionsAsync())[0];
+        var region = (await client.Admin.Regions.ListAsync())[0];
         if (
             region.Leader is not { } leader
             || region.Region.Peers.FirstOrDefault(peer => peer.Id != leader.Id) is not { } follower
         )
             return false;
-        await client.Admin.TransferLeaderAsync(region.Region.Id, follower.StoreId);
+        await client.Admin.Scheduling.TransferLeaderAsync(region.Region.Id, follower.StoreId);
         return true;
     }
 }

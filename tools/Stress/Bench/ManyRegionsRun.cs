@@ -58,7 +58,7 @@ internal sealed class ManyRegionsRun(int regions, TimeSpan idleTime, Action<Regi
     private async Task RunAsync(ProcessCluster cluster, CancellationToken cancellation)
     {
         await using var client = await cluster.ConnectAsync(_options, cancellation);
-        await StepAsync("split into regions", () => client.Admin.SplitRegionsAsync(_keys, KeyKind.Raw, cancellation));
+        await StepAsync("split into regions", () => client.Admin.Regions.SplitAsync(_keys, KeyKind.Raw, cancellation));
         await StepAsync(
             string.Create(CultureInfo.InvariantCulture, $"{idleTime.TotalSeconds:0} s without requests"),
             () => Task.Delay(idleTime, cancellation),

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Security.Cryptography;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Bench;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
@@ -60,7 +61,7 @@ internal sealed class SitesRun(
             await using TikvClient inA = await cluster.ConnectAsync(1, stop),
                 inB = await cluster.ConnectAsync(2, stop),
                 inC = await cluster.ConnectAsync(3, stop);
-            await inA.Admin.SplitRegionAsync("m", KeyKind.Transactional, stop);
+            await inA.Admin.Regions.SplitAsync(["m"], KeyKind.Transactional, stop);
             var run = new SitesRun(cluster, sites, inA, inB, inC, output, stop);
             foreach (var part in parts)
                 await run.RunAsync(part, jitterTime);
@@ -187,7 +188,7 @@ internal sealed class SitesRun(
     /// <summary>Takes a region's replica away from site c, and measures the time until c has one again.</summary>
     private async Task MeasureSnapshotsAsync()
     {
-        var region = (await inA.Admin.SplitRegionAsync("~", KeyKind.Raw, stop))
+        var region = (await inA.Admin.Regions.SplitAsync(["~"], KeyKind.Raw, stop))
             .Single(r => r.StartKey is [(byte)'~'])
             .Region;
         for (var mib = 0; mib < SnapshotMiB; mib++)
@@ -211,9 +212,9 @@ internal sealed class SitesRun(
         };
         for (var round = 0; round < Rounds; round++)
         {
-            await inA.Admin.SetPlacementRuleAsync(notInC, stop);
+            await inA.Admin.Rules.ChangeAsync([new() { Rule = notInC }], stop);
             await SettleAsync(sites.Plan!);
-            await inA.Admin.RemovePlacementRuleAsync(notInC.Id, stop);
+            await inA.Admin.Rules.RemoveAsync(notInC.Id, stop);
             var watch = Stopwatch.StartNew();
             await SettleAsync(sites.Plan!);
             Report(
@@ -227,12 +228,12 @@ internal sealed class SitesRun(
     {
         // A transfer or a merge would count as an election. The first load gives the meta group's leader time to follow
         // PD.
-        await inA.Admin.ChangeSettingAsync("leader-schedule-limit", "0", cancellationToken: stop);
-        await inA.Admin.ChangeSettingAsync("merge-schedule-limit", "0", cancellationToken: stop);
+        await inA.Admin.Scheduling.ChangeSettingAsync("leader-schedule-limit", "0", cancellationToken: stop);
+        await inA.Admin.Scheduling.ChangeSettingAsync("merge-schedule-limit", "0", cancellationToken: stop);
         await WriteAsync(seconds: 20);
         var began = DateTimeOffset.UtcNow.ToUnixTimeMilliseconds();
         Report($"{duration.TotalMinutes} minutes of jitter", $"{Describe(await WriteAsync(duration.TotalSeconds))}");
-        var report = await inA.Monitoring.GetReportAsync(new NodeReportRequest { WithEvents = true }, stop);
+        var report = await inA.Admin.Monitoring.GetReportAsync(new NodeReportRequest { WithEvents = true }, stop);
         var disturbances = report
             .Nodes.SelectMany(node => node.Events)
             .Where(e =>
@@ -245,7 +246,7 @@ internal sealed class SitesRun(
             throw new CommandException(ExitCode.Failed, string.Join('\n', disturbances));
         Report("elections and lost nodes", $"none");
         foreach (
-            var status in (await inA.Admin.ListSchedulersAsync(stop)).Schedulers.Where(s =>
+            var status in (await inA.Admin.Scheduling.ListSchedulersAsync(stop)).Schedulers.Where(s =>
                 s.Scheduler.Name == "evict-slow-store"
             )
         )

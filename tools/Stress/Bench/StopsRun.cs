@@ -2,8 +2,10 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol;
 
 namespace TiKvActors.Stress.Bench;
 
@@ -236,11 +238,11 @@ internal sealed class StopsRun : IAsyncDisposable
         {
             // 7 and the number of keys have no common factor, so no key comes twice.
             var start = Worker.Key(7 * _stops++ % Keys);
-            return () => _client.Admin.SplitRegionAsync(start, cancellation);
+            return () => _client.Admin.Regions.SplitAsync([start], KeyKind.Raw, cancellation);
         }
 
         var key = Worker.NextKey(_random);
-        var region = (await _client.Admin.GetRegionOfKeyAsync(key, cancellation))!;
+        var region = (await _client.Admin.Regions.GetByKeyAsync(key, cancellation))!;
         var to = region.Region.Peers.First(p => p.Id != region.Leader?.Id);
         return async () =>
         {
@@ -250,7 +252,8 @@ internal sealed class StopsRun : IAsyncDisposable
                 cancellation
             );
             await UntilAsync(
-                async () => (await _client.Admin.GetRegionOfKeyAsync(key, cancellation))!.Leader?.StoreId == to.StoreId,
+                async () =>
+                    (await _client.Admin.Regions.GetByKeyAsync(key, cancellation))!.Leader?.StoreId == to.StoreId,
                 $"store {to.StoreId} leads region {region.Region.Id}",
                 cancellation
             );
@@ -261,7 +264,7 @@ internal sealed class StopsRun : IAsyncDisposable
     {
         try
         {
-            await _client.Admin.TransferLeaderAsync(regionId, storeId, cancellation);
+            await _client.Admin.Scheduling.TransferLeaderAsync(regionId, storeId, cancellation);
             return true;
         }
         catch (ServerErrorException)
@@ -309,8 +312,8 @@ internal sealed class StopsRun : IAsyncDisposable
 
     private async Task<string?> LeaderAsync(CancellationToken cancellation)
     {
-        var region = await _client.Admin.GetRegionOfKeyAsync("stops-"u8.ToArray(), cancellation);
-        var stores = await _client.Admin.ListStoresAsync(cancellation);
+        var region = await _client.Admin.Regions.GetByKeyAsync("stops-"u8.ToArray(), cancellation);
+        var stores = await _client.Admin.Stores.ListAsync(cancellation);
         return region?.Leader is { } leader ? stores.First(s => s.Id == leader.StoreId).Address : null;
     }
 
@@ -336,7 +339,7 @@ internal sealed class StopsRun : IAsyncDisposable
         await using var client = new TikvClient(node.PdAddress);
         try
         {
-            return await client.Admin.GetNodesAsync(cancellation);
+            return await client.Admin.Nodes.ListAsync(cancellation);
         }
         catch (ConnectionFailedException)
         {

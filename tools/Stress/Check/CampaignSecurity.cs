@@ -1,4 +1,5 @@
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Certificates;
 using TiKvActors.Host.Playground;
 
@@ -36,9 +37,9 @@ internal sealed class CampaignSecurity
     public static async Task EnableAsync(ProcessCluster cluster, CancellationToken cancellation)
     {
         await using var client = await cluster.ConnectAsync(new TikvClientOptions(), cancellation);
-        await client.Access.GrantAsync(new UserGrant(Administrator, Privilege.Admin), cancellation);
-        await client.Access.GrantAsync(new UserGrant(Tenant, Privilege.Write, "DEFAULT"), cancellation);
-        await client.Access.SetEnabledAsync(true, cancellation);
+        await client.Admin.Access.GrantAsync(new UserGrant(Administrator, Privilege.Admin), cancellation);
+        await client.Admin.Access.GrantAsync(new UserGrant(Tenant, Privilege.Write, "DEFAULT"), cancellation);
+        await client.Admin.Access.SetEnabledAsync(true, cancellation);
     }
 
     private static TikvTlsOptions TlsOf(string user, string folder)

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using System.Globalization;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Host.Playground;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
@@ -344,7 +345,7 @@ internal sealed class Nemesis(
         var before = await RegionsAsync(admin, cancellation);
         if (before.Count >= MostRegions)
             throw new ImpossibleException($"there are already {MostRegions} regions");
-        var regions = await admin.SplitRegionAsync(key, options.Workload, cancellation);
+        var regions = await admin.Regions.SplitAsync([key], options.Workload, cancellation);
         return $"split into regions {string.Join(", ", regions.Select(r => r.Region.Id))}";
     }
 
@@ -356,7 +357,7 @@ internal sealed class Nemesis(
             throw new ImpossibleException("there is only one region with the clients' keys");
         var at = fault.Choice % (regions.Count - 1);
         var (source, target) = fault.Choice % 2 == 0 ? (regions[at], regions[at + 1]) : (regions[at + 1], regions[at]);
-        await tikv.Admin.MergeRegionAsync(source.Region.Id, target.Region.Id, cancellation);
+        await tikv.Admin.Scheduling.MergeRegionAsync(source.Region.Id, target.Region.Id, cancellation);
         var isDone = await ComesTrueAsync(
             tikv.Admin,
             now => now.All(r => r.Region.Id != source.Region.Id),
@@ -371,11 +372,11 @@ internal sealed class Nemesis(
         var regions = await RegionsAsync(tikv.Admin, cancellation);
         var region = regions[fault.Choice % regions.Count].Region;
         var from = region.Peers[fault.Choice % region.Peers.Count].StoreId;
-        var stores = await tikv.Admin.ListStoresAsync(cancellation);
+        var stores = await tikv.Admin.Stores.ListAsync(cancellation);
         var to = stores.Select(s => s.Id).FirstOrDefault(id => region.Peers.All(p => p.StoreId != id));
         if (to == 0)
             throw new ImpossibleException($"region {region.Id} has a replica on every store");
-        await tikv.Admin.MovePeerAsync(region.Id, from, to, cancellation);
+        await tikv.Admin.Scheduling.MovePeerAsync(region.Id, from, to, cancellation);
         var isDone = await ComesTrueAsync(
             tikv.Admin,
             now => now.Any(r => r.Region.Id == region.Id && r.Region.Peers.All(p => p.StoreId != from)),
@@ -394,7 +395,7 @@ internal sealed class Nemesis(
         try
         {
             foreach (var name in _shuffleSchedulers)
-                await tikv.Admin.ChangeSchedulerAsync(
+                await tikv.Admin.Scheduling.ChangeSchedulerAsync(
                     new Scheduler { Name = name },
                     SchedulerChange.Add,
                     cancellationToken: cancellation
@@ -426,14 +427,16 @@ internal sealed class Nemesis(
         {
             try
             {
-                var schedulers = (await admin.ListSchedulersAsync(cancellation)).Schedulers.Select(s => s.Scheduler);
+                var schedulers = (await admin.Scheduling.ListSchedulersAsync(cancellation)).Schedulers.Select(s =>
+                    s.Scheduler
+                );
                 foreach (var scheduler in schedulers.Where(s => _shuffleSchedulers.Contains(s.Name)))
-                    await admin.ChangeSchedulerAsync(
+                    await admin.Scheduling.ChangeSchedulerAsync(
                         scheduler,
                         SchedulerChange.Remove,
                         cancellationToken: cancellation
                     );
-                return await admin.ListOperatorsAsync(withEnded: true, cancellationToken: cancellation);
+                return await admin.Scheduling.ListOperatorsAsync(withEnded: true, cancellationToken: cancellation);
             }
             catch (TikvException e)
             {
@@ -453,7 +456,7 @@ internal sealed class Nemesis(
     /// </summary>
     private async Task<bool> ComesTrueAsync(
         AdminApi admin,
-        Func<IReadOnlyList<Client.RegionInfo>, bool> isTrue,
+        Func<IReadOnlyList<Client.Admin.RegionInfo>, bool> isTrue,
         CancellationToken cancellation
     )
     {
@@ -472,9 +475,12 @@ internal sealed class Nemesis(
     /// Returns the regions with the clients' keys, or all regions if there are none. No client would notice a fault in
     /// other regions.
     /// </summary>
-    private async Task<IReadOnlyList<Client.RegionInfo>> RegionsAsync(AdminApi admin, CancellationToken cancellation)
+    private async Task<IReadOnlyList<Client.Admin.RegionInfo>> RegionsAsync(
+        AdminApi admin,
+        CancellationToken cancellation
+    )
     {
-        var all = await admin.ListRegionsAsync(cancellation);
+        var all = await admin.Regions.ListAsync(cancellation);
         var own = all.Where(r => r.Keyspace?.Keys == options.Workload).ToList();
         return own.Count > 0 ? own : all;
     }
@@ -508,7 +514,7 @@ internal sealed class Nemesis(
 
     private async Task<NodeProcess> NodeOfAsync(AdminApi admin, ulong storeId, CancellationToken cancellation)
     {
-        var address = (await admin.ListStoresAsync(cancellation)).First(s => s.Id == storeId).Address;
+        var address = (await admin.Stores.ListAsync(cancellation)).First(s => s.Id == storeId).Address;
         return _nodes.First(n => n.StoreAddress == address);
     }
 

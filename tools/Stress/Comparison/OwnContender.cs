@@ -43,9 +43,9 @@ internal sealed class OwnContender(ProcessCluster cluster, TikvClient client) : 
             .Range(1, work.Regions - 1)
             .Select(i => (TikvBytes)LoadGenerator.Key(work.Keys / work.Regions * i));
         if (work.Regions > 1)
-            await client.Admin.SplitRegionsAsync([.. borders], KeyKind.Raw, cancellation);
+            await client.Admin.Regions.SplitAsync([.. borders], KeyKind.Raw, cancellation);
         if (work.Request == Request.Transaction)
-            await client.Admin.SplitRegionsAsync(["benchx"], KeyKind.Transactional, cancellation);
+            await client.Admin.Regions.SplitAsync(["benchx"], KeyKind.Transactional, cancellation);
         if (work.Request == Request.Get)
             await RawPrefill.RunAsync(client.Raw, work.Load(TimeSpan.Zero), LoadGenerator.Key, null, cancellation);
     }

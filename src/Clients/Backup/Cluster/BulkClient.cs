@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using TiKvActors.Backup.Format;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Client.Cluster;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Client.Watches;

@@ -30,7 +30,7 @@ internal sealed class VersionHold(BulkClient cluster, string id, ulong timestamp
         }
         catch (ServerErrorException)
         {
-            if ((await cluster.Admin.GetGcStateAsync(cancellation)).TxnSafePoint > timestamp)
+            if ((await cluster.Admin.Gc.GetStateAsync(cancellation)).TxnSafePoint > timestamp)
                 return false;
             throw;
         }

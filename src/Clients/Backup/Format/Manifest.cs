@@ -1,9 +1,9 @@
 using System.Text.Json.Serialization;
 using Google.Protobuf;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
-using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Rows;
 
 namespace TiKvActors.Backup.Format;

@@ -241,7 +241,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
         }
 
         async Task<HashSet<(ulong, StoreState)>> ListStoresAsync() =>
-            [.. (await cluster.Admin.ListStoresAsync(cancellation)).Select(store => (store.Id, store.State))];
+            [.. (await cluster.Admin.Stores.ListAsync(cancellation)).Select(store => (store.Id, store.State))];
     }
 
     private async Task<bool> IsStoredAsync(Piece piece, ulong importId, CancellationToken cancellation)

@@ -70,7 +70,7 @@ internal sealed class RegionSpreader(BulkClient cluster, Action<string>? notice)
             cancellation
         );
         foreach (var region in regions)
-            await cluster.Admin.ScatterRegionAsync(region.Region.Id, cancellation);
+            await cluster.Admin.Scheduling.ScatterRegionAsync(region.Region.Id, cancellation);
         await WaitAsync(range, all => all.Count(r => r.Operator is not null), "are still moving", cancellation);
     }
 

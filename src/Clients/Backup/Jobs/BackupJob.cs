@@ -237,7 +237,7 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
         }
 
         var rate = options.BytesPerSecond
-            ?? BackupOptions.DefaultBytesPerSecondPerStore * (await cluster.Admin.ListStoresAsync(cancellation)).Count;
+            ?? BackupOptions.DefaultBytesPerSecondPerStore * (await cluster.Admin.Stores.ListAsync(cancellation)).Count;
         return new TransferMeter(options.Progress, "back up", sizes.Values.Sum(), rate);
     }
 

@@ -27,7 +27,7 @@ internal static class BackupPlan
         await cluster.Connection.LearnKeyKindAsync(cluster.Start("asking for the kind of keys", cancellation));
         var hasKeyspaces = cluster.ApiVersion == APIVersion.V2;
         var only = options.Keyspace ?? (hasKeyspaces && HasRange(options) ? DefaultKeyspace : null);
-        var keyspaces = (hasKeyspaces ? await cluster.Admin.ListKeyspacesAsync(cancellation) : [])
+        var keyspaces = (hasKeyspaces ? await cluster.Admin.Keyspaces.ListAsync(cancellation) : [])
             .Where(k => only is null || k.Name == only)
             .Select(k => new SavedKeyspace(k.Id, k.Name, k.State))
             .ToList();
@@ -39,8 +39,8 @@ internal static class BackupPlan
             : keyspaces
                 .SelectMany(k => RangesOf(cluster, k, options))
                 .Concat(only is null ? OutsideOfKeyspaces(cluster, keyspaces[^1]) : []);
-        var settings = await cluster.Admin.GetSettingsAsync(cancellationToken: cancellation);
-        var rules = await cluster.Admin.ListPlacementRulesAsync(cancellation);
+        var settings = await cluster.Admin.Scheduling.GetSettingsAsync(cancellationToken: cancellation);
+        var rules = await cluster.Admin.Rules.ListAsync(cancellation);
         return (
             new Summary(cluster.Admin.ClusterId, (TikvApiVersion)cluster.ApiVersion, ScopeOf(only, options), timestamp),
             new Content(
@@ -50,7 +50,7 @@ internal static class BackupPlan
                 [.. ranges.Where(range => range.IsOf(options.Kinds)).Select(range => new Section(range, []))]
             )
             {
-                RuleGroups = await cluster.Admin.ListRuleGroupsAsync(cancellation),
+                RuleGroups = await cluster.Admin.Rules.ListGroupsAsync(cancellation),
                 LacksDefaultRule = rules.All(rule => rule.Status.Rule.Name != Protocol.PlacementRule.DefaultId),
             }
         );

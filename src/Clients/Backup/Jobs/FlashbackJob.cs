@@ -87,7 +87,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
 
     private async Task CheckSafePointAsync(CancellationToken cancellation)
     {
-        var safePoint = (await cluster.Admin.GetGcStateAsync(cancellation)).TxnSafePoint;
+        var safePoint = (await cluster.Admin.Gc.GetStateAsync(cancellation)).TxnSafePoint;
         var time = (await cluster.ClockAsync(cancellation)).TimeOf(safePoint);
         if (version < safePoint)
             throw new SnapshotTooOldException(

@@ -4,9 +4,9 @@ using TiKvActors.Backup.Cluster;
 using TiKvActors.Backup.Format;
 using TiKvActors.Backup.Imports;
 using TiKvActors.Client;
+using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
-using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Rows;
 
@@ -84,7 +84,7 @@ internal sealed class RestoreJob
         var content = manifest.Content!;
         var job = new RestoreJob(cluster, files, options, manifest, content);
         foreach (
-            var keyspace in content.Keyspaces.Count == 0 ? [] : await cluster.Admin.ListKeyspacesAsync(cancellation)
+            var keyspace in content.Keyspaces.Count == 0 ? [] : await cluster.Admin.Keyspaces.ListAsync(cancellation)
         )
             job._keyspaces.Add(keyspace.Name, keyspace.Id);
         return job;
@@ -225,23 +225,27 @@ internal sealed class RestoreJob
     {
         foreach (var saved in SelectedKeyspaces().Where(k => !_keyspaces.ContainsKey(_options.IntoKeyspace ?? k.Name)))
         {
-            var created = await _cluster.Admin.CreateKeyspaceAsync(_options.IntoKeyspace ?? saved.Name, cancellation);
+            var created = await _cluster.Admin.Keyspaces.CreateAsync(_options.IntoKeyspace ?? saved.Name, cancellation);
             _keyspaces.Add(created.Name, created.Id);
             _options.OnNotice?.Invoke($"created keyspace {created.Name} with id {created.Id}");
             // A keyspace goes through its states one by one. A copy under another name is made to be read, so it stays
             // enabled.
             for (var state = KeyspaceState.Disabled; _options.IntoKeyspace is null && state <= saved.State; state++)
-                await _cluster.Admin.SetKeyspaceStateAsync(created.Id, state, cancellation);
+                await _cluster.Admin.Keyspaces.SetStateAsync(created.Id, state, cancellation);
         }
     }
 
     private async Task RestoreSettingsAsync(CancellationToken cancellation)
     {
         // PD lists its settings so that each comes after those that it depends on.
-        foreach (var setting in await _cluster.Admin.GetSettingsAsync(cancellationToken: cancellation))
+        foreach (var setting in await _cluster.Admin.Scheduling.GetSettingsAsync(cancellationToken: cancellation))
         {
             if (_content.Settings.TryGetValue(setting.Name, out var value))
-                await _cluster.Admin.ChangeSettingAsync(setting.Name, value, cancellationToken: cancellation);
+                await _cluster.Admin.Scheduling.ChangeSettingAsync(
+                    setting.Name,
+                    value,
+                    cancellationToken: cancellation
+                );
         }
 
         var changes = _content.RuleGroups.Select(group => new PlacementRuleChanged { Group = group }).ToList();
@@ -257,7 +261,7 @@ internal sealed class RestoreJob
                 );
         }
 
-        await _cluster.Admin.ChangePlacementRulesAsync(changes, cancellation);
+        await _cluster.Admin.Rules.ChangeAsync(changes, cancellation);
     }
 
     /// <summary>

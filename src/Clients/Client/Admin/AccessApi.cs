@@ -1,8 +1,7 @@
 using TiKvActors.Client.Cluster;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Routing;
 
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
 /// <summary>Manages the grants of users and the limits of keyspaces (docs/operating/access.md). Thread-safe.</summary>
 public sealed class AccessApi
@@ -14,11 +13,8 @@ public sealed class AccessApi
     /// <summary>Returns whether access control is on, and all grants and limits.</summary>
     public async Task<AccessInfo> GetAsync(CancellationToken cancellationToken = default)
     {
-        var call = await _cluster
-            .StartAsync(new Operation("listing the grants"), CallKind.Read, cancellationToken)
-            .ConfigureAwait(false);
         var response = await _cluster
-            .Pd.AskAsync<GetAccessResponse>(call, () => new GetAccessRequest())
+            .AskPdAsync<GetAccessResponse>("listing the grants", () => new GetAccessRequest(), cancellationToken)
             .ConfigureAwait(false);
         return new AccessInfo(
             response.Policy.IsEnabled,
@@ -106,11 +102,9 @@ public sealed class AccessApi
         CancellationToken cancellationToken
     )
     {
-        var call = await _cluster
-            .StartAsync(new Operation("change of access"), CallKind.IdempotentWrite, cancellationToken)
+        var response = await _cluster
+            .ChangePdAsync<ChangeAccessResponse>("change of access", request.Clone, cancellationToken)
             .ConfigureAwait(false);
-        return (
-            await _cluster.Pd.ChangeAsync<ChangeAccessResponse>(call, request.Clone).ConfigureAwait(false)
-        ).UnconfirmedNodes;
+        return response.UnconfirmedNodes;
     }
 }

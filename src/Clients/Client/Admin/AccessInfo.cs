@@ -1,4 +1,4 @@
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
 /// <summary>What a grant allows.</summary>
 public enum Privilege

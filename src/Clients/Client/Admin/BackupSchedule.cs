@@ -1,4 +1,4 @@
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
 /// <summary>Says when and where PD makes backups, and how long it keeps them.</summary>
 public sealed class BackupSchedule

@@ -1,10 +1,9 @@
 using TiKvActors.Client.Cluster;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Protocol.Routing;
 using Change = TiKvActors.Protocol.ChangeBackupScheduleRequest.Types.Change;
 
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
 /// <summary>Manages the schedules by which PD makes backups. Thread-safe.</summary>
 public sealed class BackupScheduleApi
@@ -16,11 +15,12 @@ public sealed class BackupScheduleApi
     /// <summary>Lists the schedules in the order of their names.</summary>
     public async Task<IReadOnlyList<BackupScheduleInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
-        var call = await _cluster
-            .StartAsync(new Operation("listing the backup schedules"), CallKind.Read, cancellationToken)
-            .ConfigureAwait(false);
         var response = await _cluster
-            .Pd.AskAsync<ListBackupSchedulesResponse>(call, () => new ListBackupSchedulesRequest())
+            .AskPdAsync<ListBackupSchedulesResponse>(
+                "listing the backup schedules",
+                () => new ListBackupSchedulesRequest(),
+                cancellationToken
+            )
             .ConfigureAwait(false);
         return [.. response.Schedules.Select(status => new BackupScheduleInfo(status))];
     }
@@ -102,9 +102,9 @@ public sealed class BackupScheduleApi
         CancellationToken cancellationToken
     )
     {
-        var call = await _cluster
-            .StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken)
+        var response = await _cluster
+            .ChangePdAsync<BackupScheduleResponse>(what, build, cancellationToken)
             .ConfigureAwait(false);
-        return (await _cluster.Pd.ChangeAsync<BackupScheduleResponse>(call, build).ConfigureAwait(false)).Schedule;
+        return response.Schedule;
     }
 }

@@ -1,6 +1,6 @@
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
 /// <summary>What a backup schedule is doing.</summary>
 public enum BackupScheduleState

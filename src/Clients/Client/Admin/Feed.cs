@@ -1,6 +1,6 @@
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
 /// <summary>A named feed, which writes the changes of transactional keys to the storage of backups.</summary>
 public sealed record Feed

@@ -1,10 +1,8 @@
 using TiKvActors.Client.Cluster;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Pdpb;
-using TiKvActors.Protocol.Routing;
 using Change = TiKvActors.Protocol.ChangeFeedRequest.Types.Change;
 
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
 /// <summary>Manages the named feeds, which PD's node runs. Thread-safe.</summary>
 public sealed class FeedApi
@@ -16,11 +14,8 @@ public sealed class FeedApi
     /// <summary>Lists the feeds in the order of their names.</summary>
     public async Task<IReadOnlyList<FeedInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
-        var call = await _cluster
-            .StartAsync(new Operation("listing the feeds"), CallKind.Read, cancellationToken)
-            .ConfigureAwait(false);
         var response = await _cluster
-            .Pd.AskAsync<ListFeedsResponse>(call, () => new ListFeedsRequest())
+            .AskPdAsync<ListFeedsResponse>("listing the feeds", () => new ListFeedsRequest(), cancellationToken)
             .ConfigureAwait(false);
         return [.. response.Feeds.Select(status => new FeedInfo(status))];
     }
@@ -48,7 +43,11 @@ public sealed class FeedApi
             KeepMillis = (long)feed.KeepFor.TotalMilliseconds,
             MaxGcLagMillis = (long)feed.MaxGcLag.TotalMilliseconds,
         };
-        return SendAsync("creating a feed", () => new CreateFeedRequest { Spec = spec }, cancellationToken);
+        return _cluster.ChangePdAsync<FeedResponse>(
+            "creating a feed",
+            () => new CreateFeedRequest { Spec = spec },
+            cancellationToken
+        );
     }
 
     /// <summary>Pauses a feed. It still holds garbage collection back, up to <see cref="Feed.MaxGcLag"/>.</summary>
@@ -67,18 +66,10 @@ public sealed class FeedApi
     public Task RemoveAsync(string name, CancellationToken cancellationToken = default) =>
         ChangeAsync(name, Change.Remove, cancellationToken);
 
-    private Task ChangeAsync(string name, Change change, CancellationToken cancellationToken) =>
-        SendAsync(
+    private Task<FeedResponse> ChangeAsync(string name, Change change, CancellationToken cancellationToken) =>
+        _cluster.ChangePdAsync<FeedResponse>(
             $"change of feed {name}",
             () => new ChangeFeedRequest { Name = name, Change = change },
             cancellationToken
         );
-
-    private async Task SendAsync(string what, Func<IPdRequest> build, CancellationToken cancellationToken)
-    {
-        var call = await _cluster
-            .StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken)
-            .ConfigureAwait(false);
-        await _cluster.Pd.ChangeAsync<FeedResponse>(call, build).ConfigureAwait(false);
-    }
 }

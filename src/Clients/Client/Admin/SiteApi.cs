@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
 
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
 /// <summary>
 /// Spreads a cluster over sites. A plan is stored as the placement rules that carry it out. Thread-safe.
@@ -23,7 +23,7 @@ public sealed class SiteApi
         Add(null, RangesOf(null));
         if (rules.Any(range => !range.Key.End.IsEmpty))
         {
-            foreach (var keyspace in await _admin.ListKeyspacesAsync(cancellationToken).ConfigureAwait(false))
+            foreach (var keyspace in await _admin.Keyspaces.ListAsync(cancellationToken).ConfigureAwait(false))
                 Add(keyspace.Name, RangesOf(keyspace.Id));
         }
 
@@ -46,7 +46,7 @@ public sealed class SiteApi
     /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public async Task SetAsync(SitePlan plan, CancellationToken cancellationToken = default)
     {
-        var stores = (await _admin.ListStoresAsync(cancellationToken).ConfigureAwait(false)).Where(s =>
+        var stores = (await _admin.Stores.ListAsync(cancellationToken).ConfigureAwait(false)).Where(s =>
             s.State == StoreState.Up
         );
         if (
@@ -79,14 +79,11 @@ public sealed class SiteApi
 
     private async Task ReplaceAsync(string? keyspace, SitePlan? plan, CancellationToken cancellationToken)
     {
-        var ranges = RangesOf(
-            keyspace is null
-                ? null
-                : (await _admin.ListKeyspacesAsync(cancellationToken).ConfigureAwait(false))
-                    .FirstOrDefault(k => k.Name == keyspace)
-                    ?.Id
-                    ?? throw new InvalidRequestException($"there is no keyspace {keyspace}")
-        );
+        KeyspaceInfo? found = null;
+        if (keyspace is not null)
+            found = await _admin.Keyspaces.GetAsync(keyspace, cancellationToken).ConfigureAwait(false)
+                ?? throw new InvalidRequestException($"there is no keyspace {keyspace}");
+        var ranges = RangesOf(found?.Id);
         var known = await RulesAsync(cancellationToken).ConfigureAwait(false);
         List<PlacementRuleChanged> changes =
         [
@@ -101,13 +98,13 @@ public sealed class SiteApi
             throw new InvalidRequestException(
                 $"{(keyspace is null ? "the cluster" : $"keyspace {keyspace}")} has no plan for sites"
             );
-        await _admin.ChangePlacementRulesAsync(changes, cancellationToken).ConfigureAwait(false);
+        await _admin.Rules.ChangeAsync(changes, cancellationToken).ConfigureAwait(false);
     }
 
     private async Task<ILookup<(ByteString Start, ByteString End), PlacementRule>> RulesAsync(
         CancellationToken cancellationToken
     ) =>
-        (await _admin.ListPlacementRulesAsync(cancellationToken).ConfigureAwait(false))
+        (await _admin.Rules.ListAsync(cancellationToken).ConfigureAwait(false))
             .Select(r => r.Status.Rule)
             .Where(SitePlan.Owns)
             .ToLookup(rule => (rule.StartKey, rule.EndKey));

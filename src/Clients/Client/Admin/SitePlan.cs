@@ -1,7 +1,7 @@
 using Google.Protobuf;
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
 /// <summary>The largest failure through which data must stay available.</summary>
 public enum SurvivalGoal

@@ -1,28 +1,72 @@
+using TiKvActors.Client.Cluster;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Metapb;
+using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Routing;
 
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
-/// <summary>The size of a store's table files and write-ahead logs before and after a compaction.</summary>
-public readonly record struct StoreCompaction(ulong BytesBefore, ulong BytesAfter);
-
-public sealed partial class AdminApi
+/// <summary>Lists, removes and compacts stores.</summary>
+internal sealed class StoreApi(ClusterConnection cluster)
 {
     private static readonly TimeSpan _compactionPollInterval = TimeSpan.FromMilliseconds(200);
 
+    /// <summary>Lists the stores, without those that were removed.</summary>
+    public async Task<IReadOnlyList<Store>> ListAsync(CancellationToken cancellationToken = default)
+    {
+        var response = await cluster
+            .AskPdAsync<GetAllStoresResponse>("listing the stores", () => new GetAllStoresRequest(), cancellationToken)
+            .ConfigureAwait(false);
+        return response.Stores;
+    }
+
     /// <summary>Lists the states of all stores in the order of their ids, including the removed ones.</summary>
-    public async Task<IReadOnlyList<StoreStatus>> ListStoreStatusAsync(CancellationToken cancellationToken = default) =>
-        (await AskForStatusAsync(Start("listing the stores", cancellationToken), 0).ConfigureAwait(false)).Stores;
+    public async Task<IReadOnlyList<StoreStatus>> ListStatusAsync(CancellationToken cancellationToken = default)
+    {
+        var response = await AskForStatusAsync(cluster.StartRead("listing the stores", cancellationToken), 0)
+            .ConfigureAwait(false);
+        return response.Stores;
+    }
 
     /// <summary>Returns the state of a store.</summary>
     /// <returns>Null if there is no such store.</returns>
-    public async Task<StoreStatus?> GetStoreStatusAsync(ulong storeId, CancellationToken cancellationToken = default)
+    public async Task<StoreStatus?> GetStatusAsync(ulong storeId, CancellationToken cancellationToken = default)
     {
         if (storeId == 0)
             return null;
-        var response = await AskForStatusAsync(Start($"looking up store {storeId}", cancellationToken), storeId)
+        var response = await AskForStatusAsync(
+                cluster.StartRead($"looking up store {storeId}", cancellationToken),
+                storeId
+            )
             .ConfigureAwait(false);
         return response.Stores.FirstOrDefault();
+    }
+
+    /// <summary>Returns the statistics of a store since its process started.</summary>
+    /// <exception cref="ConnectionFailedException">The store does not answer.</exception>
+    public async Task<StoreStatistics> GetStatisticsAsync(ulong storeId, CancellationToken cancellationToken = default)
+    {
+        var call = new Call(
+            new Operation($"reading the statistics of store {storeId}"),
+            CallKind.Read,
+            cluster.Environment.Options.AttemptTimeout,
+            cluster.Environment,
+            cancellationToken
+        );
+        try
+        {
+            return await cluster
+                .Nodes.AskAsync<StoreStatistics>(
+                    call,
+                    new StoreStatisticsRequest { StoreId = storeId },
+                    cluster.Environment.Options.AttemptTimeout
+                )
+                .ConfigureAwait(false);
+        }
+        catch (DeadlineExceededException e)
+        {
+            throw new ConnectionFailedException($"store {storeId} does not answer: {e.Message}", e);
+        }
     }
 
     /// <summary>
@@ -37,13 +81,12 @@ public sealed partial class AdminApi
     /// The store is unknown, already removed, or the last one; or it is alive, although
     /// <paramref name="physicallyDestroyed"/> is true.
     /// </exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task RemoveStoreAsync(
+    public Task RemoveAsync(
         ulong storeId,
         bool physicallyDestroyed = false,
         CancellationToken cancellationToken = default
     ) =>
-        ChangeAsync<RemoveStoreResponse>(
+        cluster.ChangePdAsync<RemoveStoreResponse>(
             $"removal of store {storeId}",
             () => new RemoveStoreRequest { StoreId = storeId, PhysicallyDestroyed = physicallyDestroyed },
             cancellationToken
@@ -55,9 +98,8 @@ public sealed partial class AdminApi
     /// <exception cref="ServerErrorException">
     /// The store is unknown, or its removal cannot be cancelled any more.
     /// </exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public Task CancelStoreRemovalAsync(ulong storeId, CancellationToken cancellationToken = default) =>
-        ChangeAsync<CancelStoreRemovalResponse>(
+    public Task CancelRemovalAsync(ulong storeId, CancellationToken cancellationToken = default) =>
+        cluster.ChangePdAsync<CancelStoreRemovalResponse>(
             $"cancelling the removal of store {storeId}",
             () => new CancelStoreRemovalRequest { StoreId = storeId },
             cancellationToken
@@ -72,7 +114,7 @@ public sealed partial class AdminApi
     /// <exception cref="ArgumentOutOfRangeException">The id is 0.</exception>
     /// <exception cref="ConnectionFailedException">The store does not exist, or does not answer.</exception>
     /// <exception cref="ServerErrorException">The store's disk has failed, or has too little free space.</exception>
-    public async Task<StoreCompaction> CompactStoreAsync(
+    public async Task<StoreCompaction> CompactAsync(
         ulong storeId,
         IProgress<double>? progress = null,
         CancellationToken cancellationToken = default
@@ -83,7 +125,7 @@ public sealed partial class AdminApi
         while (!state.HasEnded)
         {
             progress?.Report((double)state.StepsDone / Math.Max(1, state.Steps));
-            await Task.Delay(_compactionPollInterval, _cluster.Environment.Time, cancellationToken)
+            await Task.Delay(_compactionPollInterval, cluster.Environment.Time, cancellationToken)
                 .ConfigureAwait(false);
             state = await AskForCompactionAsync(storeId, state.Number, cancellationToken).ConfigureAwait(false);
         }
@@ -100,11 +142,10 @@ public sealed partial class AdminApi
     /// <exception cref="ServerErrorException">
     /// Regions already have more replicas than that, or too few stores are up.
     /// </exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
     public Task SetReplicasAsync(int replicas, CancellationToken cancellationToken = default)
     {
         ArgumentOutOfRangeException.ThrowIfLessThan(replicas, 1);
-        return ChangeAsync<SetReplicasResponse>(
+        return cluster.ChangePdAsync<SetReplicasResponse>(
             "change of the number of replicas",
             () => new SetReplicasRequest { Replicas = (uint)replicas },
             cancellationToken
@@ -114,11 +155,15 @@ public sealed partial class AdminApi
     /// <summary>
     /// Returns how many replicas each region should have, how many regions have fewer, and what endangers the cluster.
     /// </summary>
-    public async Task<Replication> GetReplicationAsync(CancellationToken cancellationToken = default) =>
-        (
-            await AskForStatusAsync(Start("reading the number of replicas", cancellationToken), 0).ConfigureAwait(false)
-        ).Replication
-        ?? new Replication();
+    public async Task<Replication> GetReplicationAsync(CancellationToken cancellationToken = default)
+    {
+        var response = await AskForStatusAsync(
+                cluster.StartRead("reading the number of replicas", cancellationToken),
+                0
+            )
+            .ConfigureAwait(false);
+        return response.Replication ?? new Replication();
+    }
 
     private async Task<CompactStoreResponse> AskForCompactionAsync(
         ulong storeId,
@@ -130,7 +175,8 @@ public sealed partial class AdminApi
         {
             // A compaction changes no data, so its outcome is never undetermined.
             var request = new CompactStoreRequest { StoreId = storeId, Number = number };
-            return await AskNodeAsync<CompactStoreResponse>(
+            return await cluster
+                .AskNodeAsync<CompactStoreResponse>(
                     $"compaction of store {storeId}",
                     CallKind.Read,
                     request,
@@ -145,5 +191,8 @@ public sealed partial class AdminApi
     }
 
     private Task<GetStoreStatusResponse> AskForStatusAsync(Call call, ulong storeId) =>
-        AskPdAsync<GetStoreStatusResponse>(call, () => new GetStoreStatusRequest { StoreId = storeId });
+        cluster.AskPdAsync<GetStoreStatusResponse>(call, () => new GetStoreStatusRequest { StoreId = storeId });
 }
+
+/// <summary>The size of a store's table files and write-ahead logs before and after a compaction.</summary>
+internal readonly record struct StoreCompaction(ulong BytesBefore, ulong BytesAfter);

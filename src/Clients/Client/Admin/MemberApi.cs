@@ -1,22 +1,21 @@
+using TiKvActors.Client.Cluster;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Routing;
 using Member = TiKvActors.Protocol.MetaMembersResponse.Types.Member;
 using Verdict = TiKvActors.Protocol.MetaMembersResponse.Types.Verdict;
 
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
-/// <summary>PD's Raft group has never had a member with this id.</summary>
-public sealed class NoSuchMemberException(string message) : TikvException(message);
-
-// Members of the meta group. Any node forwards these calls to the group.
-public sealed partial class AdminApi
+/// <summary>
+/// Manages the members of PD's meta group. Any node forwards these calls to the group, even without PD.
+/// </summary>
+internal sealed class MemberApi(ClusterConnection cluster)
 {
     /// <summary>
     /// Lists the present and former members of the meta group by id. That is the Raft group in which PD keeps its
-    /// state. Works without PD
-    ///.
+    /// state.
     /// </summary>
-    public Task<IReadOnlyList<Member>> ListMembersAsync(CancellationToken cancellationToken = default) =>
+    public Task<IReadOnlyList<Member>> ListAsync(CancellationToken cancellationToken = default) =>
         AskMembersAsync(
             "listing the members",
             CallKind.Read,
@@ -26,15 +25,14 @@ public sealed partial class AdminApi
 
     /// <summary>
     /// Adds a member to the meta group. Returns once the change is recorded; the group then carries it out by itself,
-    /// and <see cref="ListMembersAsync"/> shows the progress. Repeating the call does no harm. Works without PD
-    ///.
+    /// and <see cref="ListAsync"/> shows the progress. Repeating the call does no harm.
     /// </summary>
     /// <param name="address">
     /// The address of the node that is configured as this member: HOST:PORT of its actor protocol.
     /// </param>
     /// <exception cref="InvalidRequestException">The address is malformed.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
-    public Task<IReadOnlyList<Member>> AddMemberAsync(
+    public Task<IReadOnlyList<Member>> AddAsync(
         ulong id,
         string address,
         CancellationToken cancellationToken = default
@@ -44,18 +42,18 @@ public sealed partial class AdminApi
             CallKind.IdempotentWrite,
             new MetaMembersRequest
             {
-                Add = new MetaMembersRequest.Types.Add { Id = id, Address = NodeAddress(address) },
+                Add = new MetaMembersRequest.Types.Add { Id = id, Address = AdminCalls.NodeAddress(address) },
             },
             cancellationToken
         );
 
     /// <summary>
-    /// Removes a member from the meta group. Its id can never be used again. Like <see cref="AddMemberAsync"/>, the
-    /// call returns once the change is recorded, and works without PD.
+    /// Removes a member from the meta group. Its id can never be used again. Like <see cref="AddAsync"/>, the
+    /// call returns once the change is recorded.
     /// </summary>
     /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
-    public Task<IReadOnlyList<Member>> RemoveMemberAsync(ulong id, CancellationToken cancellationToken = default) =>
+    public Task<IReadOnlyList<Member>> RemoveAsync(ulong id, CancellationToken cancellationToken = default) =>
         AskMembersAsync(
             $"removal of member {id}",
             CallKind.IdempotentWrite,
@@ -65,7 +63,7 @@ public sealed partial class AdminApi
 
     /// <summary>
     /// Replaces a member of the meta group by a new one, as soon as the new member has received all data. Like
-    /// <see cref="AddMemberAsync"/>, the call returns once the change is recorded, and works without PD.
+    /// <see cref="AddAsync"/>, the call returns once the change is recorded.
     /// </summary>
     /// <param name="address">
     /// The address of the node that is configured as the new member: HOST:PORT of its actor protocol.
@@ -73,7 +71,7 @@ public sealed partial class AdminApi
     /// <exception cref="InvalidRequestException">The address is malformed.</exception>
     /// <exception cref="NoSuchMemberException">The group has never had a member with this id.</exception>
     /// <exception cref="ServerErrorException">The group refuses the change. The message has the reason.</exception>
-    public Task<IReadOnlyList<Member>> ReplaceMemberAsync(
+    public Task<IReadOnlyList<Member>> ReplaceAsync(
         ulong oldId,
         ulong newId,
         string address,
@@ -88,13 +86,11 @@ public sealed partial class AdminApi
                 {
                     OldId = oldId,
                     NewId = newId,
-                    Address = NodeAddress(address),
+                    Address = AdminCalls.NodeAddress(address),
                 },
             },
             cancellationToken
         );
-
-    private static string NodeAddress(string address) => Endpoint.Parse(address, Endpoint.ActorPort).ToString();
 
     private async Task<IReadOnlyList<Member>> AskMembersAsync(
         string what,
@@ -103,11 +99,11 @@ public sealed partial class AdminApi
         CancellationToken cancellationToken
     )
     {
-        var response = await _cluster
+        var response = await cluster
             .Nodes.AskAsync<MetaMembersResponse>(
-                _cluster.Start(new Operation(what), kind, cancellationToken),
+                cluster.Start(new Operation(what), kind, cancellationToken),
                 request,
-                _cluster.Environment.Options.MembersAttemptTimeout,
+                cluster.Environment.Options.MembersAttemptTimeout,
                 lacks: answer => answer.Verdict == Verdict.Unknown ? answer.Why : null
             )
             .ConfigureAwait(false);
@@ -121,3 +117,6 @@ public sealed partial class AdminApi
         };
     }
 }
+
+/// <summary>PD's Raft group has never had a member with this id.</summary>
+internal sealed class NoSuchMemberException(string message) : TikvException(message);

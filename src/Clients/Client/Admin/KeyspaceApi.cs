@@ -1,26 +1,32 @@
+using TiKvActors.Client.Cluster;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keyspacepb;
 
-namespace TiKvActors.Client;
+namespace TiKvActors.Client.Admin;
 
-public sealed partial class AdminApi
+/// <summary>Manages keyspaces: named sets of keys that are independent of each other. Thread-safe.</summary>
+public sealed class KeyspaceApi
 {
-    /// <summary>The number of keyspaces that one request asks for.</summary>
     private const int KeyspacesPerPage = 10_000;
 
+    private readonly ClusterConnection _cluster;
+
+    internal KeyspaceApi(ClusterConnection cluster) => _cluster = cluster;
+
     /// <summary>Lists all keyspaces in the order of their ids. Only clusters of API mode v2 have keyspaces.</summary>
-    public async Task<IReadOnlyList<KeyspaceMeta>> ListKeyspacesAsync(CancellationToken cancellationToken = default)
+    public async Task<IReadOnlyList<KeyspaceInfo>> ListAsync(CancellationToken cancellationToken = default)
     {
-        var call = Start("listing the keyspaces", cancellationToken);
-        var all = new List<KeyspaceMeta>();
+        var call = _cluster.StartRead("listing the keyspaces", cancellationToken);
+        var all = new List<KeyspaceInfo>();
         while (true)
         {
             var from = all.Count == 0 ? 0 : all[^1].Id + 1;
-            var page = await AskPdAsync<GetAllKeyspacesResponse>(call, () =>
+            var page = await _cluster
+                .AskPdAsync<GetAllKeyspacesResponse>(call, () =>
                     new GetAllKeyspacesRequest { StartId = from, Limit = KeyspacesPerPage }
                 )
                 .ConfigureAwait(false);
-            all.AddRange(page.Keyspaces);
+            all.AddRange(page.Keyspaces.Select(Describe));
             if (page.Keyspaces.Count < KeyspacesPerPage)
                 return all;
         }
@@ -28,8 +34,11 @@ public sealed partial class AdminApi
 
     /// <summary>Finds a keyspace by its name.</summary>
     /// <returns>The keyspace; null if no keyspace has this name.</returns>
-    public async Task<KeyspaceMeta?> GetKeyspaceAsync(string name, CancellationToken cancellationToken = default) =>
-        (await ListKeyspacesAsync(cancellationToken).ConfigureAwait(false)).FirstOrDefault(k => k.Name == name);
+    public async Task<KeyspaceInfo?> GetAsync(string name, CancellationToken cancellationToken = default)
+    {
+        var response = await ListAsync(cancellationToken).ConfigureAwait(false);
+        return response.FirstOrDefault(k => k.Name == name);
+    }
 
     /// <summary>Creates a keyspace.</summary>
     /// <param name="name">1 to 20 letters, digits, hyphens and underscores.</param>
@@ -39,15 +48,16 @@ public sealed partial class AdminApi
     /// <exception cref="UndeterminedException">
     /// PD did not answer in time. Or the keyspace exists, but an earlier attempt of this call may have created it.
     /// </exception>
-    public async Task<KeyspaceMeta> CreateKeyspaceAsync(string name, CancellationToken cancellationToken = default)
+    public async Task<KeyspaceInfo> CreateAsync(string name, CancellationToken cancellationToken = default)
     {
-        var response = await ChangeAsync<CreateKeyspaceResponse>(
+        var response = await _cluster
+            .ChangePdAsync<CreateKeyspaceResponse>(
                 $"creation of keyspace {name}",
                 () => new CreateKeyspaceRequest { Name = name },
                 cancellationToken
             )
             .ConfigureAwait(false);
-        return response.Keyspace;
+        return Describe(response.Keyspace);
     }
 
     /// <summary>
@@ -55,19 +65,27 @@ public sealed partial class AdminApi
     /// not affected. Repeating the call does no harm.
     /// </summary>
     /// <exception cref="ServerErrorException">The keyspace is unknown, is DEFAULT, or is archived.</exception>
-    /// <exception cref="UndeterminedException">PD did not answer in time.</exception>
-    public async Task<KeyspaceMeta> SetKeyspaceStateAsync(
+    public async Task<KeyspaceInfo> SetStateAsync(
         uint id,
         KeyspaceState state,
         CancellationToken cancellationToken = default
     )
     {
-        var response = await ChangeAsync<UpdateKeyspaceStateResponse>(
+        var response = await _cluster
+            .ChangePdAsync<UpdateKeyspaceStateResponse>(
                 $"change of keyspace {id}",
-                () => new UpdateKeyspaceStateRequest { Id = id, State = state },
+                () => new UpdateKeyspaceStateRequest { Id = id, State = (Protocol.Keyspacepb.KeyspaceState)state },
                 cancellationToken
             )
             .ConfigureAwait(false);
-        return response.Keyspace;
+        return Describe(response.Keyspace);
     }
+
+    private static KeyspaceInfo Describe(KeyspaceMeta keyspace) =>
+        new(
+            keyspace.Id,
+            keyspace.Name,
+            (KeyspaceState)keyspace.State,
+            keyspace.CreatedAt == 0 ? null : DateTimeOffset.FromUnixTimeSeconds(keyspace.CreatedAt)
+        );
 }

@@ -1,0 +1,59 @@
+using Google.Protobuf;
+using TiKvActors.Client.Cluster;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Admin;
+
+/// <summary>Sends the requests of administration. Errors name a call by its <c>what</c>.</summary>
+internal static class AdminCalls
+{
+    /// <summary>Returns HOST:PORT of a node's actor protocol.</summary>
+    public static string NodeAddress(string address) => Endpoint.Parse(address, Endpoint.ActorPort).ToString();
+
+    public static Call StartRead(this ClusterConnection cluster, string what, CancellationToken cancellationToken) =>
+        cluster.Start(new Operation(what), CallKind.Read, cancellationToken);
+
+    public static Task<T> AskPdAsync<T>(
+        this ClusterConnection cluster,
+        string what,
+        Func<IPdRequest> build,
+        CancellationToken cancellationToken
+    )
+        where T : class, IPdResponse => cluster.AskPdAsync<T>(cluster.StartRead(what, cancellationToken), build);
+
+    public static async Task<T> AskPdAsync<T>(this ClusterConnection cluster, Call call, Func<IPdRequest> build)
+        where T : class, IPdResponse
+    {
+        await cluster.ConnectAsync(call).ConfigureAwait(false);
+        return await cluster.Pd.AskAsync<T>(call, build).ConfigureAwait(false);
+    }
+
+    public static async Task<T> ChangePdAsync<T>(
+        this ClusterConnection cluster,
+        string what,
+        Func<IPdRequest> build,
+        CancellationToken cancellationToken
+    )
+        where T : class, IPdResponse
+    {
+        var call = await cluster
+            .StartAsync(new Operation(what), CallKind.IdempotentWrite, cancellationToken)
+            .ConfigureAwait(false);
+        return await cluster.Pd.ChangeAsync<T>(call, build).ConfigureAwait(false);
+    }
+
+    public static Task<T> AskNodeAsync<T>(
+        this ClusterConnection cluster,
+        string what,
+        CallKind kind,
+        IMessage request,
+        CancellationToken cancellationToken
+    )
+        where T : class, IMessage =>
+        cluster.Nodes.AskAsync<T>(
+            cluster.Start(new Operation(what), kind, cancellationToken),
+            request,
+            cluster.Environment.Options.AttemptTimeout
+        );
+}

@@ -1,0 +1,126 @@
+using TiKvActors.Client.Cluster;
+using TiKvActors.Protocol.Pdpb;
+
+namespace TiKvActors.Client.Admin;
+
+/// <summary>Keeps old versions from garbage collection. Thread-safe.</summary>
+public sealed class GcApi
+{
+    private readonly ClusterConnection _cluster;
+
+    internal GcApi(ClusterConnection cluster) => _cluster = cluster;
+
+    /// <summary>
+    /// Sets a barrier, which keeps everything from a timestamp on readable for a limited time. Set it again to prolong
+    /// that time.
+    /// </summary>
+    /// <param name="ttl">How long the barrier lasts, rounded up to whole seconds. Null: until it is deleted.</param>
+    /// <exception cref="ServerErrorException">The timestamp is below the transaction safe point.</exception>
+    public Task SetBarrierAsync(
+        string id,
+        ulong timestamp,
+        TimeSpan? ttl,
+        CancellationToken cancellationToken = default
+    ) =>
+        _cluster.ChangePdAsync<SetGCBarrierResponse>(
+            $"setting barrier {id}",
+            () =>
+                new SetGCBarrierRequest
+                {
+                    BarrierId = id,
+                    BarrierTs = timestamp,
+                    TtlSeconds = ttl is { } time ? (long)Math.Ceiling(time.TotalSeconds) : long.MaxValue,
+                },
+            cancellationToken
+        );
+
+    /// <summary>Deletes a barrier.</summary>
+    /// <returns>
+    /// False if there was none, or if an earlier attempt whose answer was lost has deleted it.
+    /// </returns>
+    public async Task<bool> DeleteBarrierAsync(string id, CancellationToken cancellationToken = default)
+    {
+        var response = await _cluster
+            .ChangePdAsync<DeleteGCBarrierResponse>(
+                $"deletion of barrier {id}",
+                () => new DeleteGCBarrierRequest { BarrierId = id },
+                cancellationToken
+            )
+            .ConfigureAwait(false);
+        return response.DeletedBarrierInfo is not null;
+    }
+
+    /// <summary>
+    /// Returns both safe points, the barriers that have not expired, and the settings by which PD advances the safe
+    /// points.
+    /// </summary>
+    internal async Task<GcStatus> GetStateAsync(CancellationToken cancellationToken = default)
+    {
+        var response = await _cluster
+            .AskPdAsync<GetGCStateResponse>("reading the safe points", () => new GetGCStateRequest(), cancellationToken)
+            .ConfigureAwait(false);
+        return new GcStatus(
+            response.GcState.TxnSafePoint,
+            response.GcState.GcSafePoint,
+            [.. response.GcState.GcBarriers],
+            response.LifeTimeMillis == 0 ? null : TimeSpan.FromMilliseconds(response.LifeTimeMillis),
+            TimeSpan.FromMilliseconds(response.RunIntervalMillis),
+            response.Problem
+        );
+    }
+
+    /// <summary>
+    /// Advances the transaction safe point to a timestamp, or to the lowest barrier below that. Transactions and
+    /// snapshots cannot read below the safe point.
+    /// </summary>
+    /// <exception cref="ServerErrorException">
+    /// The target is below the current transaction safe point, or later than any timestamp that PD has issued.
+    /// </exception>
+    internal Task<AdvanceTxnSafePointResponse> AdvanceTxnSafePointAsync(
+        ulong target,
+        CancellationToken cancellationToken = default
+    ) =>
+        _cluster.ChangePdAsync<AdvanceTxnSafePointResponse>(
+            "advancing the transactions' safe point",
+            () => new AdvanceTxnSafePointRequest { Target = target },
+            cancellationToken
+        );
+
+    /// <summary>
+    /// Advances the GC safe point, so that stores may remove the versions that only older reads need.
+    /// </summary>
+    /// <exception cref="ServerErrorException">
+    /// The target is below the current GC safe point, or above the transaction safe point.
+    /// </exception>
+    internal Task AdvanceGcSafePointAsync(ulong target, CancellationToken cancellationToken = default) =>
+        _cluster.ChangePdAsync<AdvanceGCSafePointResponse>(
+            "advancing the GC safe point",
+            () => new AdvanceGCSafePointRequest { Target = target },
+            cancellationToken
+        );
+}
+
+/// <summary>The state of garbage collection, which removes old versions.</summary>
+/// <param name="TxnSafePoint">
+/// The transaction safe point. Transactions and snapshots cannot read below this timestamp.
+/// </param>
+/// <param name="GcSafePoint">
+/// The GC safe point. Stores may remove the versions that only reads below this timestamp would need.
+/// </param>
+/// <param name="Barriers">
+/// The barriers that have not expired, lowest timestamp first. If a barrier holds the safe points back, it is the first
+/// one.
+/// </param>
+/// <param name="LifeTime">
+/// How long old versions stay readable. Null: PD does not advance the safe points by itself.
+/// </param>
+/// <param name="RunInterval">The interval at which PD advances the safe points.</param>
+/// <param name="Problem">Why the last run did not finish; empty if it did.</param>
+internal sealed record GcStatus(
+    ulong TxnSafePoint,
+    ulong GcSafePoint,
+    IReadOnlyList<GCBarrierInfo> Barriers,
+    TimeSpan? LifeTime,
+    TimeSpan RunInterval,
+    string Problem
+);

@@ -1,0 +1,174 @@
+using Google.Protobuf;
+using TiKvActors.Client.Cluster;
+using TiKvActors.Protocol.Keys;
+using TiKvActors.Protocol.Kvrpcpb;
+using TiKvActors.Protocol.Pdpb;
+using TiKvActors.Protocol.Routing;
+
+namespace TiKvActors.Client.Admin;
+
+/// <summary>Shows the versions and locks of transactional keys.</summary>
+internal sealed class MvccApi(ClusterConnection cluster)
+{
+    private const uint LocksPerPage = 1024;
+
+    /// <summary>
+    /// Returns everything that is stored for a transactional key, for debugging: its lock, write records and values,
+    /// newest first.
+    /// </summary>
+    /// <exception cref="InvalidRequestException">The key is empty or too long.</exception>
+    public async Task<MvccInfo> GetAsync(TikvBytes key, CancellationToken cancellationToken = default)
+    {
+        var call = cluster.StartRead("reading the versions of a key", cancellationToken);
+        await cluster.ConnectAsync(call).ConfigureAwait(false);
+        var requestKey = RegionBoundaries.RequestKey(cluster.TxnKeys, key);
+        var response = await cluster
+            .TxnRouter.SendAsync<MvccGetByKeyResponse>(call, requestKey, () =>
+                new MvccGetByKeyRequest { Key = requestKey }
+            )
+            .ConfigureAwait(false);
+        return response.Info;
+    }
+
+    /// <summary>
+    /// Searches for the keys of a transaction. Returns, for each region, the first key that the transaction has locked
+    /// or written, with everything that is stored for that key. This is slow, because it reads all records.
+    /// </summary>
+    public async IAsyncEnumerable<(byte[] Key, MvccInfo Info)> FindAsync(
+        ulong startTimestamp,
+        [System.Runtime.CompilerServices.EnumeratorCancellation] CancellationToken cancellationToken = default
+    )
+    {
+        await cluster.OpenAsync(cancellationToken).ConfigureAwait(false);
+        var next = cluster.TxnKeys.ToRequestStart([]);
+        var end = cluster.TxnKeys.ToRequestEnd([]);
+        Call? ofRegion = null;
+        while (true)
+        {
+            var call = ofRegion ??= cluster.StartRead($"search for transaction {startTimestamp}", cancellationToken);
+            var region = await cluster.TxnRouter.LocateAsync(call, next).ConfigureAwait(false);
+            var found = await cluster
+                .TxnRouter.TryAsync<MvccGetByStartTsResponse>(call, region, () =>
+                    new MvccGetByStartTsRequest { StartTs = startTimestamp }
+                )
+                .ConfigureAwait(false);
+            if (found is null)
+                continue;
+            ofRegion = null;
+            if (found.Info is not null && cluster.TxnKeys.Contains(found.Key))
+                yield return (cluster.TxnKeys.ToUserKey(found.Key).ToArray(), found.Info);
+            next = region.End;
+            if (next.IsEmpty || (!end.IsEmpty && next.Span.SequenceCompareTo(end.Span) >= 0))
+                yield break;
+        }
+    }
+
+    /// <summary>
+    /// Lists the oldest locks in all keyspaces, oldest first. They belong to transactions that are still running, or
+    /// whose client has died. This call sends requests to every region.
+    /// </summary>
+    /// <param name="limit">The maximum number of locks to return; at least 1.</param>
+    public async Task<IReadOnlyList<HeldLock>> ListOldestLocksAsync(
+        int limit,
+        CancellationToken cancellationToken = default
+    )
+    {
+        ArgumentOutOfRangeException.ThrowIfLessThan(limit, 1);
+        // The youngest lock comes first, so that it is removed when there are too many.
+        var oldest = new PriorityQueue<LockInfo, ulong>();
+        var start = ByteString.Empty;
+        var after = ByteString.Empty;
+        Call? ofPage = null;
+        while (true)
+        {
+            var call = ofPage ??= cluster.StartRead("listing the locks", cancellationToken);
+            var region = await RegionAtAsync(call, start).ConfigureAwait(false);
+            var page = await cluster
+                .Router.TryAsync<ScanLockResponse>(call, region, () => new ScanLockRequest
+                    {
+                        MaxVersion = ulong.MaxValue,
+                        StartKey = after,
+                        Limit = LocksPerPage,
+                        AllKeyspaces = true,
+                    })
+                .ConfigureAwait(false);
+            if (page is null)
+                continue;
+            ofPage = null;
+            if (page.Error is { } error)
+                throw call.Refused(error.Abort);
+            foreach (var held in page.Locks)
+            {
+                oldest.Enqueue(held, ulong.MaxValue - held.LockVersion);
+                if (oldest.Count > limit)
+                    oldest.Dequeue();
+            }
+
+            // Continue at the first possible key after the last lock.
+            after =
+                page.Locks.Count < LocksPerPage
+                    ? ByteString.Empty
+                    : ByteString.CopyFrom([.. page.Locks[^1].Key.Span, 0]);
+            start = after.IsEmpty ? region.Region.EndKey : RegionKeys.FromTxnKey(after);
+            if (start.IsEmpty)
+                break;
+        }
+
+        return [.. oldest.UnorderedItems.Select(i => i.Element).OrderBy(l => l.LockVersion).Select(Describe)];
+    }
+
+    /// <param name="regionKey">A key in the form that PD uses; empty for the first region.</param>
+    private async Task<CachedRegion> RegionAtAsync(Call call, ByteString regionKey)
+    {
+        while (true)
+        {
+            var response = await cluster
+                .AskPdAsync<ScanRegionsResponse>(call, () => new ScanRegionsRequest { StartKey = regionKey, Limit = 1 })
+                .ConfigureAwait(false);
+            if (
+                response.Regions is [var found]
+                && CachedRegion.Create(cluster.Keys, found.Region_, found.Leader) is { } region
+            )
+                return region;
+            call.Failed(Problem.Other, "PD does not know all regions yet");
+            await call.PauseAsync(BackoffKind.RegionMiss).ConfigureAwait(false);
+        }
+    }
+
+    private HeldLock Describe(LockInfo held)
+    {
+        var keys = cluster.TxnKeys;
+        return new HeldLock(
+            UserKey(held.Key),
+            UserKey(held.PrimaryLock),
+            held.LockVersion,
+            TimeSpan.FromMilliseconds(held.LockTtl),
+            held.LockType
+        )
+        {
+            RequestKey = held.Key,
+        };
+
+        byte[] UserKey(ByteString key) => keys.Contains(key) ? keys.ToUserKey(key).ToArray() : key.ToByteArray();
+    }
+}
+
+/// <summary>
+/// A lock that a transaction holds. The lock of the transaction's primary key decides whether the whole transaction is
+/// committed.
+/// </summary>
+/// <param name="Key">
+/// The locked key. It begins with the prefix of its keyspace, unless that is the client's own.
+/// </param>
+/// <param name="Primary">The primary key of the transaction, in the same form.</param>
+/// <param name="Transaction">The start timestamp of the transaction.</param>
+/// <param name="Ttl">
+/// The time from the transaction's start until the lock expires. Other clients may then roll the transaction back.
+/// Heartbeats prolong only the lock of the primary key.
+/// </param>
+/// <param name="Kind">The operation that the transaction is about to perform on the key.</param>
+internal sealed record HeldLock(byte[] Key, byte[] Primary, ulong Transaction, TimeSpan Ttl, Op Kind)
+{
+    /// <summary>The locked key as requests have it: always with the prefix of its keyspace.</summary>
+    public ByteString RequestKey { get; init; } = ByteString.Empty;
+}

@@ -1,0 +1,84 @@
+using TiKvActors.Client.Cluster;
+using TiKvActors.Protocol;
+
+namespace TiKvActors.Client.Admin;
+
+/// <summary>Manages the placement rules.</summary>
+internal sealed class PlacementRuleApi(ClusterConnection cluster, RegionBoundaries boundaries)
+{
+    /// <summary>
+    /// Lists the placement rules, which say how many replicas a key range has, and on which stores, in the order in
+    /// which they apply.
+    /// </summary>
+    public async Task<IReadOnlyList<PlacementRuleInfo>> ListAsync(CancellationToken cancellationToken = default)
+    {
+        var call = await boundaries
+            .StartReadAsync("listing the placement rules", cancellationToken)
+            .ConfigureAwait(false);
+        var response = await cluster
+            .AskPdAsync<ListPlacementRulesResponse>(call, () => new ListPlacementRulesRequest())
+            .ConfigureAwait(false);
+        return
+        [
+            .. response.Rules.Select(r => new PlacementRuleInfo(
+                r,
+                boundaries.Describe(
+                    new Protocol.Metapb.Region { StartKey = r.Rule.StartKey, EndKey = r.Rule.EndKey },
+                    null
+                )
+            )),
+        ];
+    }
+
+    /// <summary>Lists the groups of placement rules that have an index, or override others.</summary>
+    public async Task<IReadOnlyList<RuleGroup>> ListGroupsAsync(CancellationToken cancellationToken = default)
+    {
+        var response = await cluster
+            .AskPdAsync<ListPlacementRulesResponse>(
+                "listing the groups of rules",
+                () => new ListPlacementRulesRequest(),
+                cancellationToken
+            )
+            .ConfigureAwait(false);
+        return response.Groups;
+    }
+
+    /// <summary>
+    /// Adds, replaces and removes rules and groups, all at once or not at all. Removing a missing rule is no error.
+    /// </summary>
+    /// <exception cref="ServerErrorException">
+    /// A rule is not valid, contradicts another one, or there are not enough stores for it.
+    /// </exception>
+    public Task ChangeAsync(
+        IReadOnlyList<PlacementRuleChanged> changes,
+        CancellationToken cancellationToken = default
+    ) =>
+        cluster.ChangePdAsync<ChangePlacementRuleResponse>(
+            "change of placement rules",
+            () => new ChangePlacementRuleRequest { Changes = { changes }, IgnoresMissing = true },
+            cancellationToken
+        );
+
+    /// <summary>Removes a placement rule.</summary>
+    /// <param name="id">The rule's <see cref="PlacementRule.Name"/>.</param>
+    /// <exception cref="ServerErrorException">There is no such rule.</exception>
+    public Task RemoveAsync(string id, CancellationToken cancellationToken = default) =>
+        cluster.ChangePdAsync<ChangePlacementRuleResponse>(
+            $"removal of placement rule {id}",
+            () =>
+                new ChangePlacementRuleRequest
+                {
+                    Changes =
+                    {
+                        new PlacementRuleChanged { Rule = PlacementRule.Named(id), Removed = true },
+                    },
+                },
+            cancellationToken
+        );
+}
+
+/// <summary>A placement rule with its range as the caller's own keys.</summary>
+/// <param name="Range">
+/// The keys of the rule, in the form of <see cref="RegionInfo"/>. Its other properties are not set.
+/// </param>
+internal sealed record PlacementRuleInfo(PlacementRuleStatus Status, RegionInfo Range);
