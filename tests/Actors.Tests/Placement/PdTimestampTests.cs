@@ -4,7 +4,6 @@ using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Placement;
 using TiKvActors.Actors.Tests.Cluster;
 using TiKvActors.Actors.Tests.Meta;
-using TiKvActors.Client;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 
