@@ -150,7 +150,7 @@ public sealed class ConsoleSite(ConsoleOptions options)
             TikvException => StatusCodes.Status503ServiceUnavailable,
             _ => StatusCodes.Status500InternalServerError,
         };
-        var reason = Format.Sentence(options.Reword(failure.Message));
+        var reason = Format.Sentence(failure.Message);
         if (failure is not (RefusalException or TikvException))
         {
             options.ReportBug(failure);

@@ -250,11 +250,11 @@ public sealed class StoreRegistryTests
         Heartbeat(1);
         Heartbeat(2);
         Assert.Null(Remove(3).Error);
-        Assert.Contains("RemoveStoreAsync(3, physicallyDestroyed: true)", Register(4, "host:3").Error.Message);
+        Assert.Contains("tkv ctl store remove 3 --force", Register(4, "host:3").Error.Message);
         Assert.Null(Remove(3, destroyed: true).Error);
         Assert.Null(Register(4, "host:3").Error);
         Assert.Equal(ErrorType.StoreTombstone, Register(3).Error.Type);
-        Assert.Contains("with physicallyDestroyed", Cancel(3).Error.Message);
+        Assert.Contains("with --force", Cancel(3).Error.Message);
         Assert.Equal(StoreCondition.Removing, Status(3).Condition);
     }
 
@@ -382,7 +382,7 @@ public sealed class StoreRegistryTests
         Assert.Equal((StoreCondition.Removing, StoreCondition.Removing), (Status(4).Condition, Status(5).Condition));
         Assert.Contains(
             "its node is member 7 of the meta group: "
-                + "first use AdminApi.ReplaceMemberAsync(7, NEW-ID, HOST:PORT), or AdminApi.RemoveMemberAsync(7)",
+                + "first use tkv ctl member replace 7 NEW-ID HOST:PORT, or tkv ctl member remove 7",
             Status(4).WaitsFor
         );
 

@@ -199,7 +199,7 @@ public sealed class StoreEnginesTests : IDisposable
         _store.Reopen().SetMetaMembership(new MetaMembership { MemberId = 3 });
         _store.Close();
         Directory.Delete(Path.Combine(_store.Directory, lost), true);
-        Assert.Contains("ReplaceMemberAsync(3, ", Assert.Throws<CorruptionException>(() => _store.Reopen()).Message);
+        Assert.Contains("tkv ctl member replace 3 ", Assert.Throws<CorruptionException>(() => _store.Reopen()).Message);
     }
 
     [Fact]

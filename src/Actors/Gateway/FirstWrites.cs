@@ -82,7 +82,7 @@ internal sealed class FirstWrites(IActorRef gateway, GatewaySettings settings, T
             request.Scope.Fail(
                 request.Message,
                 $"this cluster of API mode v1 stores only {these} keys, because its first write was {these}, and refuses {others} requests. "
-                    + "Use another cluster for these, or one created with tikv.pd.api-version = v2, which stores both kinds"
+                    + "Use another cluster for these, or one created with tikv.pd.api-version = v2 (--api v2), which stores both kinds"
             )
         );
     }

@@ -107,7 +107,7 @@ internal sealed class IdentityCheck(string self, IReadOnlyList<string> listed)
     }
 
     private string WhyRefused(ClusterIdentity own, string other) =>
-        $"the data directory belongs to {Name(own)}, but {other}, which is listed in tikv.meta.members, "
+        $"the data directory belongs to {Name(own)}, but {other}, which is listed in --seed (tikv.meta.members), "
         + $"belongs to {Name(_answers[other])}. To join that cluster, start this node with an empty directory. "
         + "To keep its data, list the members of its own cluster there";
 

@@ -89,7 +89,7 @@ public sealed class PdReset
                 $"data directory {engines.Directory} has neither a store nor a copy of PD's state"
             );
         if (formerMembers.Count == 0)
-            throw new ArgumentException("this node has no copy of PD's state, so the former PD nodes must be given");
+            throw new ArgumentException("this node has no copy of PD's state, so give its former seeds with --seed");
         address ??= _stores.FirstOrDefault(s => s.Id == ident.StoreId)?.Address;
         var highest = Math.Max(formerMembers.Max(m => m.Id), membership?.MemberId ?? 0);
         Member = new MetaMember
@@ -100,7 +100,7 @@ public sealed class PdReset
         Others = formerMembers;
 
         static ArgumentException NoAddress() =>
-            new("the directory does not say at which address this node runs, so the address must be given");
+            new("the directory does not say at which address this node runs, so give it with --address");
     }
 
     /// <summary>This node as the only member.</summary>

@@ -214,7 +214,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
 
         var why =
             $"the data directory of {_settings.Config.Address} belongs to cluster {existing}, but this meta group has no state of that "
-            + "cluster's PD: check tikv.meta.members";
+            + "cluster's PD: check --seed (tikv.meta.members)";
         _state.RefuseRequests(why);
         _log.PdCannotStart(why);
     }

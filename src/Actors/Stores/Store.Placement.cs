@@ -425,7 +425,7 @@ internal sealed partial class Store
         var directory = _node.Engines.Directory;
         var member = _node.FindMemberAt(_address) is { } self
             ? $". The directory also contains member {self} of the meta group: replace it first, with "
-                + $"AdminApi.ReplaceMemberAsync({self}, NEW-ID, HOST:PORT)"
+                + $"tkv ctl member replace {self} NEW-ID HOST:PORT"
             : "";
         End(
             $"{why}. Its data directory {directory} cannot be used again: start the node with an empty directory, "

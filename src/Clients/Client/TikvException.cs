@@ -77,7 +77,8 @@ public sealed class HistoryLostException(string message) : TikvException(message
 
     internal static HistoryLostException After(ulong timestamp, string why) =>
         new(
-            $"the changes after timestamp {timestamp} are not all there any more: {why}. Begin again with the current values"
+            $"the changes after timestamp {timestamp} are not all there any more: {why}. "
+                + "Begin again with the current values (tkv watch: with --current, and without --from)"
         )
         {
             Reason = why,

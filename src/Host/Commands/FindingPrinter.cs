@@ -55,7 +55,7 @@ internal static class FindingPrinter
         void PrintWrapped(string text)
         {
             var lines = new List<string>();
-            foreach (var word in CommandHints.Apply(text).Split(' ', StringSplitOptions.RemoveEmptyEntries))
+            foreach (var word in text.Split(' ', StringSplitOptions.RemoveEmptyEntries))
             {
                 if (lines.Count > 0 && lines[^1].Length + 1 + word.Length <= screen.Profile.Width)
                     lines[^1] += $" {word}";
@@ -110,8 +110,8 @@ internal static class FindingPrinter
             json.WriteStartObject();
             json.WriteString("severity", Names.Of(finding.Severity));
             json.WriteString("check", finding.Check);
-            json.WriteString("problem", CommandHints.Apply(finding.Problem));
-            json.WriteString("remedy", CommandHints.Apply(finding.Remedy));
+            json.WriteString("problem", finding.Problem);
+            json.WriteString("remedy", finding.Remedy);
             json.WriteEndObject();
         }
 

@@ -277,7 +277,7 @@ internal static class StoreCommand
         if (store.Damage.Length > 0)
             output.Line($"damage    the store must be replaced: {store.Damage}");
         if (store.WaitsFor.Length > 0)
-            output.Line($"waits     {CommandHints.Apply(store.WaitsFor)}");
+            output.Line($"waits     {store.WaitsFor}");
     }
 
     private static void Json(Output output, StoreStatus store, Policy? policy = null) =>
@@ -311,7 +311,7 @@ internal static class StoreCommand
             if (store.Damage.Length > 0)
                 json.WriteString("damage", store.Damage);
             if (store.WaitsFor.Length > 0)
-                json.WriteString("waitsFor", CommandHints.Apply(store.WaitsFor));
+                json.WriteString("waitsFor", store.WaitsFor);
             json.WriteEndObject();
         });
 

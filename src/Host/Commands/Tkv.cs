@@ -74,7 +74,7 @@ internal static class Tkv
         catch (Exception e)
         {
             var (exitCode, message) = Failures.Describe(e);
-            io.Error.Write($"tkv: {CommandHints.Apply(message)}\n");
+            io.Error.Write($"tkv: {message}\n");
             return exitCode;
         }
     }

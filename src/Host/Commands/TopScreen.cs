@@ -1,7 +1,6 @@
 using System.Globalization;
 using Spectre.Console;
 using Spectre.Console.Rendering;
-using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
 using RegionInfo = TiKvActors.Client.Admin.RegionInfo;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
@@ -65,7 +64,7 @@ internal static class TopScreen
             yield return new Paragraph(
                 $"{Names.Of(finding.Severity)}: ",
                 FindingPrinter.StyleOf(finding.Severity)
-            ).Append(CommandHints.Apply(finding.Problem));
+            ).Append(finding.Problem);
         }
 
         if (report.Findings.Count > MaxFindings || FindingPrinter.Worst(report) > Severity.Note)

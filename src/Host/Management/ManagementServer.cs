@@ -28,14 +28,9 @@ internal sealed class ManagementServer : IAsyncDisposable
 
     private ManagementServer(WebApplication web) => _web = web;
 
-    /// <param name="reword">Replaces the calls that the cluster's messages recommend by commands.</param>
     /// <exception cref="Akka.Configuration.ConfigurationException">The host or port doesn't exist.</exception>
     /// <exception cref="IOException">The port cannot be used.</exception>
-    public static async Task<ManagementServer> StartAsync(
-        TikvHost host,
-        ManagementSettings settings,
-        Func<string, string>? reword = null
-    )
+    public static async Task<ManagementServer> StartAsync(TikvHost host, ManagementSettings settings)
     {
         var builder = NewBuilder();
         builder.Services.AddRoutingCore();
@@ -46,12 +41,11 @@ internal sealed class ManagementServer : IAsyncDisposable
         var web = builder.Build();
         web.Use(BrowserGuard.Of(host.System.Settings.Config).CheckUnlessProbeAsync);
         web.Use(new EndpointGuard(host.Access).CheckAsync);
-        reword ??= message => message;
-        var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings, reword));
+        var console = new Lazy<RequestDelegate>(() => NodeConsole.Create(host, settings));
         web.Use((http, next) => http.GetEndpoint() is null ? console.Value(http) : next(http));
         web.Use(ExplainWrongMethodAsync);
         web.Use(RefuseUnknownInputAsync);
-        Map(web, host, settings, reword);
+        Map(web, host, settings);
         await web.StartAsync(settings.Host, settings.Port, "tikv.management.port");
         return new ManagementServer(web);
     }
@@ -91,12 +85,12 @@ internal sealed class ManagementServer : IAsyncDisposable
         return Results.Text(reason + "\n", statusCode: StatusCodes.Status400BadRequest).ExecuteAsync(http);
     }
 
-    private static void Map(WebApplication web, TikvHost host, ManagementSettings settings, Func<string, string> reword)
+    private static void Map(WebApplication web, TikvHost host, ManagementSettings settings)
     {
         // These endpoints ignore parameters, because some load balancers and scrapers add their own.
         string[] getOrHead = [HttpMethods.Get, HttpMethods.Head];
         web.MapMethods("/alive", getOrHead, () => Results.Text("alive\n"));
-        web.MapMethods("/ready", getOrHead, () => ReadyAsync(host, reword));
+        web.MapMethods("/ready", getOrHead, () => ReadyAsync(host));
         MetricsEndpoint.Map(web);
 
         var strict = web.MapGroup("").WithMetadata(new KnownParameters());
@@ -115,7 +109,7 @@ internal sealed class ManagementServer : IAsyncDisposable
             .WithMetadata(new KnownParameters("operation"));
     }
 
-    private static async Task<IResult> ReadyAsync(TikvHost host, Func<string, string> reword)
+    private static async Task<IResult> ReadyAsync(TikvHost host)
     {
         var now = await NodeReadiness.OfAsync(host);
         var text = JsonSerializer.Serialize(
@@ -126,8 +120,8 @@ internal sealed class ManagementServer : IAsyncDisposable
                 memberUp = now.MemberUp,
                 pdKnown = now.PdKnown,
                 accepted = now.Accepted,
-                missing = reword(now.Missing),
-                warnings = now.Warnings.Select(reword),
+                missing = now.Missing,
+                warnings = now.Warnings,
             }
         );
         return Results.Text(

@@ -13,7 +13,7 @@ namespace TiKvActors.Host.Management;
 /// </summary>
 internal static class NodeConsole
 {
-    public static RequestDelegate Create(TikvHost host, ManagementSettings settings, Func<string, string> reword) =>
+    public static RequestDelegate Create(TikvHost host, ManagementSettings settings) =>
         new ConsoleSite(
             new()
             {
@@ -32,7 +32,6 @@ internal static class NodeConsole
                 UserOf = NodeAccess.UserOf,
                 ReportBug = bug =>
                     Logging.GetLogger(host.System, "console").Error(bug, "A page of the console has failed"),
-                Reword = reword,
                 AllowsChanges = settings.AllowsChanges,
                 ReadsData = settings.Data != DataAccess.Off,
                 WritesData = settings.Data == DataAccess.Write,

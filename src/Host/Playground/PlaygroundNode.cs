@@ -71,7 +71,7 @@ internal sealed class PlaygroundNode(int number, string root, PlaygroundOptions 
         {
             _traces = TraceExport.Start(_host.System.Settings.Config);
             if (PlaygroundAddress.ManagementOf(number, options) is { Enabled: true } management)
-                _web = await ManagementServer.StartAsync(_host, management, CommandHints.Apply);
+                _web = await ManagementServer.StartAsync(_host, management);
         }
         catch
         {

@@ -36,9 +36,7 @@ internal sealed class ServerRun(ServerOptions options, Output output)
         var management = options.Management(node);
         using var traces = TraceExport.Start(node.Config ?? Config.Empty);
         await using var host = await StartAsync(node, management);
-        await using var web = management.Enabled
-            ? await ManagementServer.StartAsync(host, management, CommandHints.Apply)
-            : null;
+        await using var web = management.Enabled ? await ManagementServer.StartAsync(host, management) : null;
         await using var probes = options.Probes is { } probe
             ? await ProbeServer.StartAsync(host, probe.Host, probe.Port + options.PortOffset)
             : null;

@@ -22,8 +22,8 @@ internal sealed class Output(TextWriter results, TextWriter messages, bool json)
     /// <summary>Prints a line of the result, for people.</summary>
     public void Line(string text) => results.Write(text + "\n");
 
-    /// <summary>Prints a line that is not part of the result, with <see cref="CommandHints"/>.</summary>
-    public void Message(string text) => messages.Write(CommandHints.Apply(text) + "\n");
+    /// <summary>Prints a line that is not part of the result.</summary>
+    public void Message(string text) => messages.Write(text + "\n");
 
     /// <summary>Prints a message that must not be overlooked: in red on a terminal.</summary>
     public void Alert(string text)

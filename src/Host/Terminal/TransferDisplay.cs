@@ -31,7 +31,7 @@ internal sealed class TransferDisplay(TextWriter messages, long? expectedBytes =
         lock (_gate)
         {
             _current?.Line.Done();
-            messages.Write(CommandHints.Apply(text) + "\n");
+            messages.Write(text + "\n");
         }
     }
 

@@ -97,7 +97,7 @@ internal sealed class AccessTable(
             return null;
         return requestedBy.Length > 0
             ? $"this would lock you out: while access control is on, user {requestedBy} needs the grant admin. "
-                + $"Give it with AccessApi.GrantAsync(\"{requestedBy}\", Admin), or let another administrator make the change"
+                + $"Give it with tkv ctl user grant {requestedBy} admin, or let another administrator make the change"
             : "while access control is on, at least one user needs the grant admin";
     }
 

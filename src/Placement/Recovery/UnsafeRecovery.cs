@@ -225,7 +225,7 @@ internal sealed class UnsafeRecovery(
         foreach (var id in request.StoreIds)
         {
             if (stores.Find(id) is not { } store)
-                return $"there is no store {id}: AdminApi.ListStoreStatusAsync() shows the stores";
+                return $"there is no store {id}: tkv ctl store list shows the stores";
             if (!StoreTable.IsGone(store) && stores.IsAlive(id, now))
             {
                 return $"store {id} may be alive: PD heard from it, or started, {stores.SilenceOf(id, now).TotalSeconds:0} s ago. "

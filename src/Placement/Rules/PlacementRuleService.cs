@@ -125,7 +125,7 @@ internal sealed class PlacementRuleService(
     {
         if (rule is { Group: "", Id: PlacementRule.DefaultId })
         {
-            return "the default rule has the number of voters that max-replicas says (AdminApi.ChangeSettingAsync(\"max-replicas\", N)). "
+            return "the default rule has the number of voters that max-replicas says (tkv ctl config set max-replicas N). "
                 + $"To replace the rule, name its group, {PlacementRule.DefaultGroup}";
         }
 
@@ -163,7 +163,7 @@ internal sealed class PlacementRuleService(
                 ? "the same range"
                 : "a part of this range";
         return $"rule {other.Name} has {overlap}, so it would not be clear which rule counts. Use a range inside or around "
-            + $"that of rule {other.Name}, change rule {other.Name}, or remove it: AdminApi.RemovePlacementRuleAsync(\"{other.Name}\")";
+            + $"that of rule {other.Name}, change rule {other.Name}, or remove it: tkv ctl placement remove {other.Name}";
     }
 
     private static string? WhyNoLeader(RegionRules rules)
@@ -224,7 +224,7 @@ internal sealed class PlacementRuleService(
         return $"placement rule {rule.Name} wants {Describe(rule)}, but {found}. "
             + (
                 rule.Constraints.Count > 0
-                    ? $"Label more stores: AdminApi.ChangeSettingAsync(\"label.{key}\", \"{value}\", ID)"
+                    ? $"Label more stores: tkv ctl store label ID {key}={value}"
                     : "Start more nodes, or let the rule want fewer replicas"
             );
     }

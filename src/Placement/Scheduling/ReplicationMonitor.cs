@@ -64,13 +64,13 @@ internal sealed class ReplicationMonitor(
                         ? "if a store is lost, so is its data"
                         : "a region stops serving if one of its stores is lost"
                 )
-                + $". {(up < safe ? $"Start {safe - up} more, then run" : "Run")} AdminApi.SetReplicasAsync({safe})";
+                + $". {(up < safe ? $"Start {safe - up} more, then run" : "Run")} tkv ctl region replicate {safe}";
         }
 
         if (up > 1 && members.Count <= 1)
         {
             yield return $"PD's state is stored on a single node, {members.OwnAddress}: if that node is lost, the cluster is lost. "
-                + "Store it on other nodes, too: AdminApi.AddMemberAsync(ID, HOST:PORT) (docs/operating/nodes.md)";
+                + "Store it on other nodes, too: tkv ctl member add ID HOST:PORT (docs/operating/nodes.md)";
         }
     }
 }

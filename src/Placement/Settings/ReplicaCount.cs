@@ -59,7 +59,7 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
             call.Fail(
                 ErrorType.InvalidValue,
                 $"{Describe(replicas)} need as many stores, but only {up} of {stores.All.Count(s => s.State == StoreState.Up)} are up: "
-                    + "start more nodes first (AdminApi.ListStoreStatusAsync())"
+                    + "start more nodes first (tkv ctl store list)"
             );
         }
         else if (replicas != Explicit)

@@ -164,7 +164,7 @@ internal sealed class StoreRegistry(
             ErrorType.DuplicatedEntry,
             $"duplicated store address {store.Address}: it belongs to store {other.Id}, this is store {store.Id}. "
                 + $"If the node's data directory was emptied or replaced, remove the old store: "
-                + $"AdminApi.RemoveStoreAsync({other.Id}, physicallyDestroyed: true)"
+                + $"tkv ctl store remove {other.Id} --force"
         );
         return false;
     }

@@ -72,7 +72,7 @@ internal sealed class StoreRemoval(
             call.Fail(
                 ErrorType.InvalidValue,
                 $"store {store.Id} cannot come back: "
-                    + $"it has been removed{(store.State == StoreState.Tombstone ? "" : " with physicallyDestroyed")}"
+                    + $"it has been removed{(store.State == StoreState.Tombstone ? "" : " with --force")}"
             );
             return;
         }
@@ -138,7 +138,7 @@ internal sealed class StoreRemoval(
             return "some regions have not reported since they were split, and may have a peer on this store";
         return MetaMemberOn(store) is { } member
             ? $"its node is member {member} of the meta group: first use "
-                + $"AdminApi.ReplaceMemberAsync({member}, NEW-ID, HOST:PORT), or AdminApi.RemoveMemberAsync({member})"
+                + $"tkv ctl member replace {member} NEW-ID HOST:PORT, or tkv ctl member remove {member}"
             : "";
     }
 
@@ -154,7 +154,7 @@ internal sealed class StoreRemoval(
         if (isAlive && isDestroyed)
         {
             return $"store {store.Id} is alive: its last heartbeat came {stores.SilenceOf(store.Id, now).TotalSeconds:0.#} s ago. "
-                + "If it has just died, wait until it is disconnected. Else stop it first, or remove it without physicallyDestroyed, "
+                + "If it has just died, wait until it is disconnected. Else stop it first, or remove it without --force, "
                 + "so that its regions move to other stores";
         }
 
@@ -172,7 +172,7 @@ internal sealed class StoreRemoval(
         {
             return $"without store {store.Id}, region {region.Id} would lose the majority of its voters for good. "
                 + $"If the store is only unreachable, start it again. If it is destroyed, too, use "
-                + $"AdminApi.RecoverRegionsAsync([{store.Id}], isConfirmed: true)";
+                + $"tkv ctl unsafe recover {store.Id}";
         }
 
         return null;

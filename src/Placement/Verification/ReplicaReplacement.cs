@@ -96,7 +96,7 @@ internal sealed class ReplicaReplacement(
         foreach (var warning in suspects.Take(MaxWarnings).SelectMany(info => WarningsOf(info, now)))
             yield return warning;
         if (suspects.Count > MaxWarnings)
-            yield return $"{suspects.Count - MaxWarnings} more regions have different or damaged replicas: AdminApi.CheckRegionsAsync()";
+            yield return $"{suspects.Count - MaxWarnings} more regions have different or damaged replicas: tkv ctl region check";
     }
 
     private IEnumerable<string> WarningsOf(RegionInfo info, TimeSpan now)
@@ -115,8 +115,8 @@ internal sealed class ReplicaReplacement(
     /// <summary>Returns what an administrator can do about a finding.</summary>
     public static string Remedy(ulong regionId, RegionVerification finding) =>
         finding.Verdict == Verdict.Different
-            ? $"Look at them with AdminApi.VerifyRegionAsync({regionId}), "
-                + $"then replace the wrong ones with AdminApi.ReplaceReplicasAsync({regionId}, [STORE])"
+            ? $"Look at them with tkv ctl region verify {regionId}, "
+                + $"then replace the wrong ones with tkv ctl region replace-replica {regionId} STORE"
             : "PD replaces it if a file is damaged. Otherwise check the disk, "
-                + $"or replace it with AdminApi.ReplaceReplicasAsync({regionId}, [STORE])";
+                + $"or replace it with tkv ctl region replace-replica {regionId} STORE";
 }

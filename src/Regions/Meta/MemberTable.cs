@@ -206,8 +206,8 @@ internal static class MemberTable
         {
             return new MemberAdmission(
                 null,
-                $"the meta group {Show(table)} has no member {id} yet. Add it: AdminApi.AddMemberAsync({id}, \"{address}\"). "
-                    + $"If it takes the place of a dead member, instead: AdminApi.ReplaceMemberAsync(OLD-ID, {id}, \"{address}\")",
+                $"the meta group {Show(table)} has no member {id} yet. Add it: tkv ctl member add {id} {address}. "
+                    + $"If it takes the place of a dead member, instead: tkv ctl member replace OLD-ID {id} {address}",
                 table
             );
         }
@@ -249,7 +249,7 @@ internal static class MemberTable
     /// <summary>Returns what an administrator has to do if a member's directory was lost.</summary>
     public static string Remedy(ulong id) =>
         "its votes are lost, too, and it must not return under this id. Replace it by a new member: "
-        + $"AdminApi.ReplaceMemberAsync({id}, NEW-ID, HOST:PORT)";
+        + $"tkv ctl member replace {id} NEW-ID HOST:PORT";
 
     /// <summary>Returns the table in which the new member has taken the old one's place.</summary>
     public static MetaMemberTable Replaced(MetaMemberTable table, ulong oldId, ulong newId)

@@ -346,7 +346,7 @@ public sealed class StoreEngines : IDisposable
                 directory.Root,
                 $"the directory belongs to member {member.MemberId} of the meta group, but {missing} is missing. The member's votes are "
                     + "lost, so it must not return under this id. Replace it by a new member: "
-                    + $"AdminApi.ReplaceMemberAsync({member.MemberId}, NEW-ID, HOST:PORT)"
+                    + $"tkv ctl member replace {member.MemberId} NEW-ID HOST:PORT"
             );
         return identity;
     }

@@ -66,6 +66,6 @@ internal static class MemberChanges
         var reasons = await visit.Admin.Nodes.WhyUnsafeToStopAsync(node, visit.Cancellation);
         string[] own =
             node == visit.Report.Cluster.Self.Address ? ["This node serves the console that you are using."] : [];
-        return [.. reasons.Select(visit.Explain), .. own];
+        return [.. reasons.Select(Format.Sentence), .. own];
     }
 }

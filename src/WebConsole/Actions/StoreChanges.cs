@@ -136,9 +136,9 @@ internal static class StoreChanges
             { } member
         )
         {
-            yield return visit.Explain(
+            yield return Format.Sentence(
                 $"its node is member {member.Id} of the meta group, in which PD persists. The removal won't finish until you use "
-                    + $"AdminApi.ReplaceMemberAsync({member.Id}, NEW-ID, HOST:PORT), or AdminApi.RemoveMemberAsync({member.Id})"
+                    + $"tkv ctl member replace {member.Id} NEW-ID HOST:PORT, or tkv ctl member remove {member.Id}"
             );
         }
     }

@@ -25,9 +25,6 @@ public sealed record ConsoleOptions
     /// <summary>Logs an error that is a bug of the console.</summary>
     public required Action<Exception> ReportBug { get; init; }
 
-    /// <summary>Replaces the calls that a message of the cluster recommends by commands.</summary>
-    public required Func<string, string> Reword { get; init; }
-
     /// <summary>Whether actions may change the cluster, apart from its keys.</summary>
     public bool AllowsChanges { get; init; }
 

@@ -111,7 +111,7 @@ public sealed class Visit : IAsyncDisposable
         }
         catch (TikvException e)
         {
-            return new(null, Explain(e.Message));
+            return new(null, Format.Sentence(e.Message));
         }
     }
 
@@ -147,7 +147,4 @@ public sealed class Visit : IAsyncDisposable
         var answer = await AskPdAsync(admin => RegionList.ReadAsync(admin, Cancellation));
         return answer with { Value = _cache.Regions = answer.Value ?? _cache.Regions };
     }
-
-    /// <summary>Makes a sentence for the console's user of a message from the cluster.</summary>
-    internal string Explain(string message) => Format.Sentence(Options.Reword(message));
 }

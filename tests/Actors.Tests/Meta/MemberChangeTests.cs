@@ -50,7 +50,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         four.Start();
         await Eventually.TrueAsync(() => four.Log.Of("TKA421").Count > 0, "the new node is told to wait");
         Assert.Contains(
-            $"AdminApi.AddMemberAsync(4, \"{four.Tikv.Address}\")",
+            $"tkv ctl member add 4 {four.Tikv.Address}",
             four.Log.Of("TKA421")[0],
             StringComparison.Ordinal
         );
@@ -167,7 +167,7 @@ public sealed class MemberChangeTests : IAsyncLifetime
         four.Config = list;
         four.Start();
         await Eventually.TrueAsync(() => four.Log.Of("TKA404").Count > 0, "the lost member hears that it is refused");
-        Assert.Contains("AdminApi.ReplaceMemberAsync(4,", four.Log.Of("TKA404")[0], StringComparison.Ordinal);
+        Assert.Contains("tkv ctl member replace 4 ", four.Log.Of("TKA404")[0], StringComparison.Ordinal);
         Assert.Null(State(four));
         await WriteAsync(_nodes[0], 1);
 

@@ -115,7 +115,7 @@ public sealed class UpgradeTests(ITestOutputHelper print) : IAsyncLifetime
         await VersionsAsync(status =>
             status is { Version: Old, IsHeld: true, Next: New } && !status.Nodes.Any(n => n.HoldsBack)
         );
-        Assert.Contains("./tkv ctl cluster release-version", await DiagnoseAsync(), StringComparison.Ordinal);
+        Assert.Contains("tkv ctl cluster release-version", await DiagnoseAsync(), StringComparison.Ordinal);
         await FeatureIsOffAsync(0, 1);
 
         await RestartAsync(1, null, "--role store");

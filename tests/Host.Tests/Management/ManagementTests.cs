@@ -159,7 +159,7 @@ public class ManagementTests
         await cluster.StartAsync();
         var refusal = await Assert.ThrowsAsync<StorageException>(() => ready.WaitAsync(TimeSpan.FromSeconds(60)));
         Assert.Contains(
-            $"127.0.0.1:{port}, which is listed in tikv.meta.members, belongs to",
+            $"127.0.0.1:{port}, which is listed in --seed (tikv.meta.members), belongs to",
             refusal.Message,
             StringComparison.Ordinal
         );

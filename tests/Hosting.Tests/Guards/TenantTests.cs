@@ -400,7 +400,7 @@ public sealed class TenantTests(SecuredCluster cluster)
         Assert.Contains("lock you out", await cluster.RunAsync("admin", 1, "ctl user revoke admin admin"));
         Assert.Contains("at least one user", await cluster.RunAsync("node", 1, "ctl user remove admin"));
         await cluster.RunAsync("admin", 0, "ctl access disable");
-        Assert.Contains("./tkv ctl user grant shop admin", await cluster.RunAsync("shop", 1, "ctl access enable"));
+        Assert.Contains("tkv ctl user grant shop admin", await cluster.RunAsync("shop", 1, "ctl access enable"));
         Assert.Contains("lock you out", await PostAsync("shop", "enable-access"));
         await cluster.RunAsync("node", 0, "ctl access enable");
         Assert.Contains("lock you out", await PostAsync("admin", "revoke?user=admin&privilege=admin"));

@@ -83,11 +83,7 @@ public sealed class RecoveryTests
                 PhysicallyDestroyed = true,
             }
         ).Header.Error;
-        Assert.Contains(
-            "AdminApi.RecoverRegionsAsync([5], isConfirmed: true)",
-            refused.Message,
-            StringComparison.Ordinal
-        );
+        Assert.Contains("tkv ctl unsafe recover 5", refused.Message, StringComparison.Ordinal);
         // Store 4 need not be named again.
         Assert.Equal(
             [_region.Id],

@@ -403,7 +403,7 @@ public sealed class PlacementRulesTests
         Assert.Contains("max-replicas", Set(cluster, Rule("default", "-", 3)));
         Assert.Equal(
             "placement rule x wants 3 voters on stores with zone=c, but there are only 2: 5, 6. Label more stores: "
-                + "AdminApi.ChangeSettingAsync(\"label.zone\", \"c\", ID)",
+                + "tkv ctl store label ID zone=c",
             Set(cluster, Rule("x", "-", 3, labels: "zone=c"))
         );
         Assert.Contains("there is no such store", Set(cluster, Rule("x", "-", labels: "zone=z9")));

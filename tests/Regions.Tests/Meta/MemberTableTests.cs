@@ -135,7 +135,7 @@ public sealed class MemberTableTests
     public void Added_member_is_admitted_only_with_the_directory_that_asked_first()
     {
         var waits = MemberTable.Admit(4, Token("a"), "host-4:1", _table);
-        Assert.Contains("AdminApi.AddMemberAsync(4, \"host-4:1\")", waits.Waits, StringComparison.Ordinal);
+        Assert.Contains("tkv ctl member add 4 host-4:1", waits.Waits, StringComparison.Ordinal);
         Accepted(MemberChanges.Add(4, "host-4:1"));
         Assert.Contains(
             "at host-5:1",
@@ -148,7 +148,7 @@ public sealed class MemberTableTests
         _table = admitted.Table;
         Assert.Same(_table, MemberTable.Admit(4, Token("a"), "host-4:1", _table).Table);
         var other = MemberTable.Admit(4, Token("b"), "host-4:1", _table);
-        Assert.Contains("AdminApi.ReplaceMemberAsync(4,", other.Refused, StringComparison.Ordinal);
+        Assert.Contains("tkv ctl member replace 4 ", other.Refused, StringComparison.Ordinal);
         Assert.Same(_table, other.Table);
         Assert.Contains(MemberTable.Present(_table), m => m.Id == 4);
     }

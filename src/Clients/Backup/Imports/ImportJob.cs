@@ -94,7 +94,7 @@ internal sealed class ImportJob(BulkClient cluster, TransferOptions options)
                 import.State == ImportState.Committed
                     ? "all keys are written and verified, and the cluster opens them to clients by itself"
                     : $"import {import.Id} is unfinished, and its keys are closed to clients. "
-                        + $"Run it again to resume it, or undo it by ImportApi.AbortAsync({import.Id})"
+                        + $"Run it again to resume it, or undo it with tkv ctl import abort {import.Id}"
             );
             throw;
         }

@@ -40,7 +40,7 @@ internal sealed class RestoreJob
             var own = $"{cluster.ApiVersion}".ToLowerInvariant();
             throw new BackupException(
                 $"backup {files} is of API mode {saved}, but this cluster has API mode {own}: "
-                    + $"use a cluster that was created with tikv.pd.api-version = {saved}"
+                    + $"use a cluster that was created with tikv.pd.api-version = {saved} (--api {saved})"
             );
         }
 
@@ -69,7 +69,7 @@ internal sealed class RestoreJob
             && _sections.Select(s => s.Range.Keyspace).Distinct().ToList() is not [not null]
         )
             throw new InvalidRequestException(
-                $"choose one keyspace by RestoreOptions.Keyspace: backup {files} has {names}"
+                $"choose one keyspace with RestoreOptions.Keyspace (tkv: --keyspace): backup {files} has {names}"
             );
     }
 

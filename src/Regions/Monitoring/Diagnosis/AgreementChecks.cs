@@ -91,7 +91,7 @@ internal static class AgreementChecks
                 Severity.Note,
                 Checks.Versions,
                 $"the cluster version is held at {status.Version}, although the nodes support {status.Next}",
-                "once no node has to go back to its former release, turn the new features on: AdminApi.ReleaseClusterVersionAsync()"
+                "once no node has to go back to its former release, turn the new features on: tkv ctl cluster release-version"
             );
     }
 

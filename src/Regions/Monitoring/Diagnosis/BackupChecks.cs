@@ -33,20 +33,20 @@ internal static class BackupChecks
                 Severity.Note,
                 Checks.Backups,
                 $"backup schedule {name} is paused, and {lastGood}",
-                $"resume it with BackupScheduleApi.ResumeAsync(\"{name}\")"
+                $"resume it with tkv backup schedule resume {name}"
             ),
             { Failures: > 0 } => Found(
                     Severity.Warning,
                     Checks.Backups,
                     $"backup schedule {name} has had {Count((ulong)schedule.Failures, "failed attempt")}, and {lastGood}",
-                    $"PD keeps trying. Remove the cause on all PD nodes, and try at once with BackupScheduleApi.RunAsync(\"{name}\")"
+                    $"PD keeps trying. Remove the cause on all PD nodes, and try at once with tkv backup schedule run {name}"
                 )
                 .Quoting(schedule.LastError),
             _ when status.IsOverdue => Found(
                 Severity.Warning,
                 Checks.Backups,
                 $"backup schedule {name} is overdue: {lastGood}",
-                "look at its progress with BackupScheduleApi.ListAsync(). If backups take too long, raise their rate or make fewer"
+                "look at its progress with tkv backup schedule list. If backups take too long, raise their rate or make fewer"
             ),
             { LastGood.Error.Length: > 0 } => Found(
                     Severity.Warning,
@@ -71,7 +71,7 @@ internal static class BackupChecks
                 minutes < MaxIdleMinutes ? Severity.Note : Severity.Warning,
                 Checks.Backups,
                 $"feed {name} is paused, and its log is {behind}",
-                $"it keeps old versions on the stores' disks, up to its limit. Resume it with FeedApi.ResumeAsync(\"{name}\")"
+                $"it keeps old versions on the stores' disks, up to its limit. Resume it with tkv ctl feed resume {name}"
             ),
             FeedStatus.Types.State.Failing => Found(
                     Severity.Warning,
@@ -116,7 +116,7 @@ internal static class BackupChecks
                 $"import {import.Id} has made no progress for {Count((ulong)minutes, "minute")}, and its keys are closed to clients",
                 import.State is ImportState.Committed or ImportState.Aborted
                     ? "PD keeps trying to open them. The log of its node says why it cannot (TKA465)"
-                    : $"run the same restore or bulk load again to resume it, or give it up with ImportApi.AbortAsync({import.Id})"
+                    : $"run the same restore or bulk load again to resume it, or give it up with tkv ctl import abort {import.Id}"
             );
     }
 }

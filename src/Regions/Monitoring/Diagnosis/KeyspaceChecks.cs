@@ -17,6 +17,6 @@ internal static class KeyspaceChecks
             size >= limit.MaxBytes
                 ? $"keyspace {limit.Keyspace} has reached its size limit, and refuses writes that add data"
                 : $"keyspace {limit.Keyspace} has used nine tenths of its size limit",
-            $"delete keys, or raise the limit with AccessApi.SetLimitsAsync(\"{limit.Keyspace}\", maxBytes: SIZE)"
+            $"delete keys, or raise the limit with tkv ctl keyspace limit {limit.Keyspace} --size SIZE"
         );
 }

@@ -32,8 +32,9 @@ internal static class RawKeys
             {
                 APIVersion.V1 or APIVersion.V1Ttl when cluster == APIVersion.V2 =>
                     "set context.api_version to V2 and begin keys with 'r' and the keyspace's three bytes. "
-                        + "A client without keyspaces needs a cluster that was created with tikv.pd.api-version = v1 (or v1ttl)",
-                APIVersion.V1Ttl => "TTLs need a cluster that was created with tikv.pd.api-version = v1ttl",
+                        + "A client without keyspaces needs a cluster that was created with tikv.pd.api-version = v1 or v1ttl (--api v1)",
+                APIVersion.V1Ttl =>
+                    "TTLs need a cluster that was created with tikv.pd.api-version = v1ttl (--api v1ttl)",
                 APIVersion.V2 =>
                     "keyspaces need a cluster that was created with tikv.pd.api-version = v2, which is the default. "
                         + "To use this cluster, set API V1 in the client",

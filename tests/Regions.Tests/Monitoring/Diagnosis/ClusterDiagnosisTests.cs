@@ -87,7 +87,7 @@ public class ClusterDiagnosisTests
         _report.Imports = new ListImportsResponse { NowMillis = 299_000, Imports = { new Import { Id = 7 } } };
         Assert.Empty(Diagnose());
         _report.Imports.NowMillis = 300_000;
-        Assert.Contains("AbortAsync(7)", Single(Severity.Warning, "backups").Remedy);
+        Assert.Contains("tkv ctl import abort 7", Single(Severity.Warning, "backups").Remedy);
     }
 
     [Fact]
