@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Backup;
 
@@ -15,7 +16,7 @@ internal sealed class TransferMeter(
 
     private readonly Lock _gate = new();
     private readonly Stopwatch _watch = Stopwatch.StartNew();
-    private TimeSpan _nextTurn;
+    private readonly TokenBucket _bucket = new(TimeSpan.FromMilliseconds(1));
     private long _keys;
     private long _bytes;
 
@@ -39,12 +40,8 @@ internal sealed class TransferMeter(
         Add(keys, bytes);
         if (bytesPerSecond == 0)
             return Task.CompletedTask;
-        lock (_gate)
-        {
-            var now = _watch.Elapsed;
-            var turn = _nextTurn > now ? _nextTurn : now;
-            _nextTurn = turn + TimeSpan.FromSeconds((double)bytes / bytesPerSecond);
-            return Task.Delay(turn - now, cancellation);
-        }
+        // A batch waits only for the bytes before it.
+        var earlierBytes = _bucket.Take(bytesPerSecond / 1000.0, _watch.Elapsed, bytes) - bytes;
+        return Task.Delay(TimeSpan.FromSeconds(Math.Max(0, earlierBytes) / bytesPerSecond), cancellation);
     }
 }

@@ -1,4 +1,5 @@
 using TiKvActors.Placement.Tables;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Placement.Operators;
 
@@ -11,22 +12,24 @@ internal sealed class StoreLimits
     /// <summary>A region below this size in bytes counts as a fifth of a peer.</summary>
     private const ulong SmallRegion = 20 << 20;
 
-    private readonly Dictionary<ulong, (double Left, TimeSpan At)> _stores = [];
+    private readonly Dictionary<ulong, TokenBucket> _stores = [];
 
     /// <param name="perMinute">The store's limit.</param>
     public bool Allows(ulong storeId, double perMinute, ulong regionSize, TimeSpan now)
     {
         var cost = CostOf(regionSize);
-        return (cost == 0 || LeftOf(storeId, perMinute, now) >= Math.Min(cost, perMinute));
+        return cost == 0 || BucketOf(storeId).Available(perMinute, now) >= Math.Min(cost, perMinute);
     }
 
     public void Take(ulong storeId, double perMinute, ulong regionSize, TimeSpan now) =>
-        _stores[storeId] = (LeftOf(storeId, perMinute, now) - CostOf(regionSize), now);
+        BucketOf(storeId).Take(perMinute, now, CostOf(regionSize));
 
-    private double LeftOf(ulong storeId, double perMinute, TimeSpan now) =>
-        _stores.TryGetValue(storeId, out var known)
-            ? Math.Min(perMinute, known.Left + (now - known.At).TotalMinutes * perMinute)
-            : perMinute;
+    private TokenBucket BucketOf(ulong storeId)
+    {
+        if (!_stores.ContainsKey(storeId))
+            _stores[storeId] = new TokenBucket(TimeSpan.FromMinutes(1));
+        return _stores[storeId];
+    }
 
     /// <summary>Returns how many peers the region counts for.</summary>
     public static double CostOf(ulong regionSize)

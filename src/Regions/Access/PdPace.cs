@@ -1,5 +1,6 @@
 using System.Collections.Concurrent;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Regions.Access;
@@ -39,5 +40,5 @@ internal sealed class PdPace
         };
 
     private bool TryTake(Caller caller, int perSecond, double count, TimeSpan now) =>
-        _buckets.GetOrAdd((caller.Name, perSecond), _ => new TokenBucket()).TryTake(perSecond, now, count: count);
+        _buckets.GetOrAdd((caller.Name, perSecond), _ => TokenBucket.PerSecond()).TryTake(perSecond, now, count: count);
 }

@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using Google.Protobuf;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
@@ -36,7 +37,7 @@ internal sealed class ReaderLocks(IGuardedStore store)
                 or CheckTxnStatusRequest { RollbackIfNotExist: true };
         if (
             isResolution
-            && !_resolutions.GetOrAdd(keyspace, _ => new TokenBucket()).TryTake(MaxResolutionsPerSecond, now)
+            && !_resolutions.GetOrAdd(keyspace, _ => TokenBucket.PerSecond()).TryTake(MaxResolutionsPerSecond, now)
         )
             return Verdict.Busy(
                 request,

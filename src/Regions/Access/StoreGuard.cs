@@ -1,6 +1,7 @@
 using System.Collections.Concurrent;
 using System.Collections.ObjectModel;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 
@@ -97,7 +98,7 @@ internal sealed class StoreGuard(IGuardedStore store)
         return
             limit.RequestsPerSecond == 0
             || _buckets
-                .GetOrAdd(limit.KeyspaceId, _ => new TokenBucket())
+                .GetOrAdd(limit.KeyspaceId, _ => TokenBucket.PerSecond())
                 .TryTake(limit.RequestsPerSecond, now, mayBorrow: StoreRequest.FinishesTransaction(request))
             ? default
             : Verdict.Busy(

@@ -1,3 +1,5 @@
+using TiKvActors.Protocol.Common;
+
 namespace TiKvActors.Regions.Snapshots;
 
 /// <summary>
@@ -11,10 +13,7 @@ internal sealed class SnapshotRate(SnapshotSettings settings)
     /// </summary>
     private static readonly TimeSpan _maxCredit = TimeSpan.FromMilliseconds(30);
 
-    private readonly Lock _lock = new();
-
-    /// <summary>The time at which all chunks so far would be through at the allowed rate.</summary>
-    private TimeSpan _freeAt;
+    private readonly TokenBucket _bucket = new(_maxCredit);
 
     /// <summary>Counts a chunk.</summary>
     /// <returns>
@@ -23,13 +22,8 @@ internal sealed class SnapshotRate(SnapshotSettings settings)
     /// </returns>
     public TimeSpan Add(int bytes, TimeSpan now)
     {
-        lock (_lock)
-        {
-            var start = _freeAt > now - _maxCredit ? _freeAt : now - _maxCredit;
-            var end = start + TimeSpan.FromSeconds((double)bytes / settings.MaxRate);
-            var latest = now + settings.ChunkTimeout / 4;
-            _freeAt = end < latest ? end : latest;
-            return _freeAt > now ? _freeAt - now : TimeSpan.Zero;
-        }
+        var maxDebt = settings.MaxRate * settings.ChunkTimeout.TotalSeconds / 4;
+        var debt = _bucket.Take(settings.MaxRate * _maxCredit.TotalSeconds, now, bytes, maxDebt);
+        return TimeSpan.FromSeconds(debt / settings.MaxRate);
     }
 }

@@ -80,7 +80,9 @@ internal sealed partial class AuditLog(Func<ActorSystem> system, string director
         int leftOut;
         lock (_refused)
         {
-            (var bucket, leftOut) = _refused.TryGetValue(caller.Name, out var known) ? known : (new TokenBucket(), 0);
+            (var bucket, leftOut) = _refused.TryGetValue(caller.Name, out var known)
+                ? known
+                : (TokenBucket.PerSecond(), 0);
             var isRecorded = bucket.TryTake(MaxRefusalsPerSecond, time.GetElapsedTime(_origin));
             _refused[caller.Name] = (bucket, isRecorded ? 0 : leftOut + 1);
             if (!isRecorded)
