@@ -1,4 +1,5 @@
 using System.Buffers;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Protocol.Rows;
 
@@ -54,9 +55,9 @@ public readonly ref struct PackedRow
     {
         var row = rows.GetSpan(MaxHeaderBytes + key.Length + value.Length);
         var at = 0;
-        WriteVarint(row, ref at, key.Length);
-        WriteVarint(row, ref at, value.Length);
-        WriteVarint(row, ref at, livesUntil);
+        at += Varint.Write(row[at..], (ulong)key.Length);
+        at += Varint.Write(row[at..], (ulong)value.Length);
+        at += Varint.Write(row[at..], (ulong)livesUntil);
         key.CopyTo(row[at..]);
         value.CopyTo(row[(at + key.Length)..]);
         rows.Advance(at + key.Length + value.Length);
@@ -65,23 +66,11 @@ public readonly ref struct PackedRow
 
     private static long ReadVarint(ReadOnlySpan<byte> bytes, ref int at)
     {
-        var number = 0L;
-        for (var shift = 0; shift < 63 && at < bytes.Length; shift += 7)
-        {
-            var next = bytes[at++];
-            number |= (long)(next & 0x7F) << shift;
-            if (next < 0x80)
-                return number;
-        }
-
-        throw new InvalidDataException("a packed row has a malformed header");
-    }
-
-    private static void WriteVarint(Span<byte> bytes, ref int at, long number)
-    {
-        for (; number >= 0x80; number >>= 7)
-            bytes[at++] = (byte)(number | 0x80);
-        bytes[at++] = (byte)number;
+        var length = Varint.Read(bytes[at..], out var value);
+        if (length == 0 || value > long.MaxValue)
+            throw new InvalidDataException("a packed row has a malformed header");
+        at += length;
+        return (long)value;
     }
 
     /// <summary>The result of <see cref="All"/>.</summary>

@@ -1,6 +1,7 @@
 using System.Buffers;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Protocol.Serialization;
 
@@ -118,17 +119,17 @@ internal static class ProtobufLengths
             throw new InvalidDataException($"messages are nested more than {MaximumDepth} levels deep");
         while (!bytes.IsEmpty)
         {
-            var tag = Varint(ref bytes);
+            var tag = ReadVarint(ref bytes);
             switch (tag & 7)
             {
                 case 0:
-                    Varint(ref bytes);
+                    ReadVarint(ref bytes);
                     break;
                 case 1:
                     Take(ref bytes, 8);
                     break;
                 case 2:
-                    var content = Take(ref bytes, Varint(ref bytes));
+                    var content = Take(ref bytes, ReadVarint(ref bytes));
                     if (
                         tag >> 3 <= int.MaxValue
                         && message.FindFieldByNumber((int)(tag >> 3)) is { FieldType: FieldType.Message } field
@@ -157,18 +158,12 @@ internal static class ProtobufLengths
         return taken;
     }
 
-    private static ulong Varint(ref ReadOnlySpan<byte> bytes)
+    private static ulong ReadVarint(ref ReadOnlySpan<byte> bytes)
     {
-        ulong value = 0;
-        for (var i = 0; i < 10 && i < bytes.Length; i++)
-        {
-            value |= (ulong)(bytes[i] & 0x7F) << (7 * i);
-            if (bytes[i] >= 0x80)
-                continue;
-            bytes = bytes[(i + 1)..];
-            return value;
-        }
-
-        throw new InvalidDataException("an integer has more than 10 bytes, or its end is missing");
+        var length = Varint.Read(bytes, out var value);
+        if (length == 0)
+            throw new InvalidDataException("an integer has more than 10 bytes, or its end is missing");
+        bytes = bytes[length..];
+        return value;
     }
 }

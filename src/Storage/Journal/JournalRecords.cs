@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Numerics;
 using System.Text;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Storage.Journal;
 
@@ -159,7 +160,7 @@ internal static class JournalRecords
                 $"{record.Length} bytes cannot be decoded as the number of a persistence id"
             );
 
-    private static int SizeOf(ulong number) => (BitOperations.Log2(number | 1) / 7) + 1;
+    private static int SizeOf(ulong number) => Varint.SizeOf(number);
 
     private static int SizeOf(string text)
     {
@@ -180,14 +181,7 @@ internal static class JournalRecords
             _left = _record.AsSpan(1);
         }
 
-        public void Number(ulong number)
-        {
-            var length = 0;
-            for (; number >= 0x80; number >>= 7)
-                _left[length++] = (byte)(number | 0x80);
-            _left[length++] = (byte)number;
-            _left = _left[length..];
-        }
+        public void Number(ulong number) => _left = _left[Varint.Write(_left, number)..];
 
         public void Text(string text)
         {
@@ -225,18 +219,11 @@ internal static class JournalRecords
 
         public ulong Number()
         {
-            ulong number = 0;
-            for (var shift = 0; shift < 64; shift += 7)
-            {
-                if (_left.IsEmpty)
-                    break;
-                var b = _left[0];
-                _left = _left[1..];
-                number |= (ulong)(b & 0x7F) << shift;
-                if (b < 0x80)
-                    return number;
-            }
-            throw new CorruptionException(_file, _key, "a number in the record is incomplete");
+            var length = Varint.Read(_left, out var value);
+            if (length == 0)
+                throw new CorruptionException(_file, _key, "a number in the record is incomplete");
+            _left = _left[length..];
+            return value;
         }
 
         public string Text()

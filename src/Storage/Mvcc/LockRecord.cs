@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using Google.Protobuf;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
@@ -195,7 +196,7 @@ public sealed record LockRecord
     {
         var bytes = MaxFixedBytes + Primary.Length + (RollbackTs.Count * sizeof(ulong));
         for (var i = 0; i < Secondaries.Count; i++)
-            bytes += RecordWriter.MaxVarintBytes + Secondaries[i].Length;
+            bytes += Varint.MaxBytes + Secondaries[i].Length;
         return bytes;
     }
 

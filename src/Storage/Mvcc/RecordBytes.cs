@@ -1,13 +1,12 @@
 using System.Buffers.Binary;
 using Google.Protobuf;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Storage.Mvcc;
 
 /// <summary>Writes the elements of TiKV's lock and write records to a buffer, which must be long enough.</summary>
 internal ref struct RecordWriter(Span<byte> buffer)
 {
-    public const int MaxVarintBytes = 10;
-
     private readonly Span<byte> _buffer = buffer;
     private int _length;
 
@@ -15,13 +14,7 @@ internal ref struct RecordWriter(Span<byte> buffer)
 
     public void WriteByte(byte value) => _buffer[_length++] = value;
 
-    /// <summary>Writes a number as unsigned LEB128.</summary>
-    public void WriteVarint(ulong value)
-    {
-        for (; value >= 0x80; value >>= 7)
-            WriteByte((byte)(value | 0x80));
-        WriteByte((byte)value);
-    }
+    public void WriteVarint(ulong value) => _length += Varint.Write(_buffer[_length..], value);
 
     public void WriteUInt64(ulong value)
     {
@@ -64,18 +57,11 @@ internal ref struct RecordParser(ReadOnlySpan<byte> record, string file, ReadOnl
 
     public ulong ReadVarint()
     {
-        ulong value = 0;
-        var bytes = _rest;
-        for (var i = 0; i < bytes.Length && 7 * i < 64; i++)
-        {
-            value |= (ulong)(bytes[i] & 0x7F) << 7 * i;
-            if (bytes[i] < 0x80)
-            {
-                _rest = bytes[(i + 1)..];
-                return value;
-            }
-        }
-        throw Damaged("a number is cut off, or has more than 64 bits");
+        var length = Varint.Read(_rest, out var value);
+        if (length == 0)
+            throw Damaged("a number is cut off, or has more than 64 bits");
+        _rest = _rest[length..];
+        return value;
     }
 
     public ulong ReadUInt64() => BinaryPrimitives.ReadUInt64BigEndian(Take(sizeof(ulong)));

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Regions.Coprocessor.Types;
 
@@ -39,16 +40,11 @@ internal struct ByteReader(ReadOnlyMemory<byte> bytes)
 
     public long ReadVarint()
     {
-        var value = 0L;
-        for (var shift = 0; shift < 64; shift += 7)
-        {
-            var next = ReadByte();
-            value |= (long)(next & 0x7F) << shift;
-            if (next < 0x80)
-                return value;
-        }
-
-        throw RefusalException.Malformed("a number is too long");
+        var length = Varint.Read(Rest.Span, out var value);
+        if (length == 0)
+            throw RefusalException.Malformed("a number is cut short or too long");
+        Rest = Rest[length..];
+        return (long)value;
     }
 
     public long ReadZigZag()

@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.Numerics;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Regions.Coprocessor.Types;
 
@@ -30,12 +31,8 @@ internal static class ByteWriter
             output.Advance(count);
         }
 
-        public void WriteVarint(long value)
-        {
-            for (; (ulong)value >= 0x80; value >>>= 7)
-                output.WriteByte((byte)(value | 0x80));
-            output.WriteByte((byte)value);
-        }
+        public void WriteVarint(long value) =>
+            output.Advance(Varint.Write(output.GetSpan(Varint.MaxBytes), (ulong)value));
 
         public void WriteZigZag(long value) => output.WriteVarint(value << 1 ^ value >> 63);
     }
