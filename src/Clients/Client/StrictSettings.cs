@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Reflection;
-using System.Text.RegularExpressions;
 using Microsoft.Extensions.Configuration;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Client;
 
@@ -16,7 +16,7 @@ internal sealed record Setting(string[] Path, string? Value);
 /// list's default, and read the time "5" as five days. Errors never quote the value of an unknown setting, because it
 /// may be a password.
 /// </summary>
-internal static partial class StrictSettings
+internal static class StrictSettings
 {
     /// <exception cref="InvalidRequestException">
     /// A setting is unknown or given twice, or its value is malformed.
@@ -121,18 +121,9 @@ internal static partial class StrictSettings
 
     private static TimeSpan? ParseTime(string text)
     {
-        if (TimeWithUnit().Match(text) is not { Success: true, Groups: var parts })
-            return text.Count(':') == 2 && TimeSpan.TryParse(text, CultureInfo.InvariantCulture, out var time)
-                ? time
-                : null;
-        var unit = parts[2].Value switch
-        {
-            "ms" => 1,
-            "s" => 1000,
-            "m" => 60_000,
-            _ => 3_600_000,
-        };
-        return TimeSpan.FromMilliseconds(double.Parse(parts[1].Value, CultureInfo.InvariantCulture) * unit);
+        if (text.Count(':') == 2 && TimeSpan.TryParse(text, CultureInfo.InvariantCulture, out var time))
+            return time;
+        return Durations.TryParse(text);
     }
 
     private static bool CanBind(Type type)
@@ -154,7 +145,4 @@ internal static partial class StrictSettings
         type == typeof(IReadOnlyList<string>) || type == typeof(IReadOnlyCollection<string>);
 
     private static bool IsOptions(Type type) => type.IsClass && type.Name.EndsWith("Options", StringComparison.Ordinal);
-
-    [GeneratedRegex(@"^([0-9]{1,8}(?:\.[0-9]+)?) ?(ms|s|m|h)$")]
-    private static partial Regex TimeWithUnit();
 }

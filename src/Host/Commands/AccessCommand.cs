@@ -3,7 +3,7 @@ using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Regions.Monitoring;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Commands;
 
@@ -200,7 +200,7 @@ internal sealed class AccessCommand(CommonOptions common)
         {
             null => null,
             Unlimited => 0,
-            _ when ByteSizes.TryParse(text) is >= 1 << 20 and var bytes => bytes,
+            _ when Sizes.TryParse(text) is >= 1 << 20 and var bytes => bytes,
             _ => throw new CommandException(
                 ExitCode.BadUsage,
                 $"--size {text}: must be '{Unlimited}', or 1MiB or more, such as 10GiB"

@@ -2,6 +2,7 @@ using System.CommandLine;
 using TiKvActors.Backup;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Commands;
 
@@ -114,7 +115,7 @@ internal sealed class BackupFlags
         {
             null => null,
             "unlimited" => 0,
-            var text when ByteSizes.TryParse(text) is >= 1024 and var bytes => bytes,
+            var text when Sizes.TryParse(text) is >= 1024 and var bytes => bytes,
             var text => throw new CommandException(
                 ExitCode.BadUsage,
                 $"--rate {text}: must be 'unlimited', or 1KiB or more, such as 50MiB"

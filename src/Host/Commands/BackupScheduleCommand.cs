@@ -99,7 +99,7 @@ internal static class BackupScheduleCommand
                 Cron = parsed.GetRequiredValue(cron),
                 Keyspace = parsed.GetValue(flags.Keyspace),
                 KeepCount = parsed.GetValue(keep),
-                KeepFor = parsed.GetValue(keepFor) is { } time ? Durations.Parse(keepFor.Name, time) : null,
+                KeepFor = parsed.GetValue(keepFor) is { } time ? DurationOption.Parse(keepFor.Name, time) : null,
                 BytesPerSecond = flags.ReadRate(parsed),
                 KeyFile = parsed.GetValue(flags.KeyFile),
                 KeyVariable = parsed.GetValue(flags.KeyVariable),

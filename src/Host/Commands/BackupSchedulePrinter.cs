@@ -2,7 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Regions.Monitoring;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Commands;
 

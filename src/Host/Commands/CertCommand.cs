@@ -130,7 +130,7 @@ internal static class CertCommand
 
     private static TimeSpan Read(ParseResult parsed, Option<string> validFor)
     {
-        var time = Durations.Parse(validFor.Name, parsed.GetRequiredValue(validFor));
+        var time = DurationOption.Parse(validFor.Name, parsed.GetRequiredValue(validFor));
         return time > TimeSpan.Zero && time <= _maxValidity
             ? time
             : throw new CommandException(ExitCode.BadUsage, $"{validFor.Name} must be from 1s to {_maxValidity.Days}d");

@@ -5,7 +5,7 @@ using TiKvActors.Client;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Monitoring;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Commands;
 

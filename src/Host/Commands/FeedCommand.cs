@@ -80,8 +80,8 @@ internal sealed class FeedCommand(CommonOptions common)
                 Name = parsed.GetRequiredValue(name),
                 Location = parsed.GetRequiredValue(flags.Location),
                 Keyspace = parsed.GetValue(flags.Keyspace),
-                KeepFor = Durations.Parse(keepFor.Name, parsed.GetRequiredValue(keepFor)),
-                MaxGcLag = Durations.Parse(maxLag.Name, parsed.GetRequiredValue(maxLag)),
+                KeepFor = DurationOption.Parse(keepFor.Name, parsed.GetRequiredValue(keepFor)),
+                MaxGcLag = DurationOption.Parse(maxLag.Name, parsed.GetRequiredValue(maxLag)),
                 KeyFile = parsed.GetValue(flags.KeyFile),
                 KeyVariable = parsed.GetValue(flags.KeyVariable),
             };

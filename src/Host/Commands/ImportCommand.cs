@@ -1,7 +1,7 @@
 using System.CommandLine;
 using TiKvActors.Backup;
 using TiKvActors.Host.Terminal;
-using TiKvActors.Regions.Monitoring;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Commands;
 

@@ -1,6 +1,7 @@
 using System.Globalization;
 using TiKvActors.Client;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Commands;
 

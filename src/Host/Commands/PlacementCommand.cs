@@ -2,6 +2,7 @@ using System.CommandLine;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Commands;
 
@@ -228,7 +229,7 @@ internal sealed class PlacementCommand(CommonOptions common, KeyNotation keys)
         };
 
     private static string Replicas(PlacementRuleStatus status) =>
-        $"{status.Replicas} {status.Rule.RoleName}{(status.Replicas == 1 ? "" : "s")}"
+        Words.Count(status.Replicas, status.Rule.RoleName)
         + (status.Rule.IsolationLevel is { Length: > 0 } level ? $", one per {level}" : "");
 
     private static void Json(Output output, PlacementRuleInfo info, RegionPrinter.KeyFormat format) =>

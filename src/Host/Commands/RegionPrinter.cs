@@ -2,8 +2,8 @@ using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Metapb;
-using TiKvActors.Regions.Monitoring;
 using RegionInfo = TiKvActors.Client.Admin.RegionInfo;
 
 namespace TiKvActors.Host.Commands;

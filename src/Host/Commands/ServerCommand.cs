@@ -202,7 +202,7 @@ internal static class ServerCommand
             || (parsed.GetValue(_stopWait) ?? SystemText.Variable("TKV_STOP_WAIT")) is not { } text
         )
             return TimeSpan.Zero;
-        var wait = Durations.Parse(_stopWait.Name, text);
+        var wait = DurationOption.Parse(_stopWait.Name, text);
         return wait.TotalDays <= 1
             ? wait
             : throw new CommandException(ExitCode.BadUsage, $"{_stopWait.Name} {text}: must be at most 1d");

@@ -3,7 +3,7 @@ using System.Globalization;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
-using TiKvActors.Regions.Monitoring;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Commands;
 

@@ -2,6 +2,7 @@ using System.Globalization;
 using Spectre.Console;
 using Spectre.Console.Rendering;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using RegionInfo = TiKvActors.Client.Admin.RegionInfo;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
@@ -225,9 +226,8 @@ internal static class TopScreen
     {
         if (bytes is not { } size)
             return "-";
-        var unit = size == 0 ? 0 : (int)Math.Log(size, 1024);
-        var scaled = size / Math.Pow(1024, unit);
-        return Format($"{Math.Round(scaled, scaled < 10 ? 1 : 0)}{"BKMGTPE"[unit]}");
+        var (scaled, unit) = Sizes.Scale(size);
+        return Format($"{Math.Round(scaled, scaled < 10 ? 1 : 0)}{unit[0]}");
     }
 
     private static string Format(FormattableString text) => FormattableString.Invariant(text);

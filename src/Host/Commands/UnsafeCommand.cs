@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Globalization;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
+using TiKvActors.Protocol.Common;
 using RegionInfo = TiKvActors.Client.Admin.RegionInfo;
 
 namespace TiKvActors.Host.Commands;
@@ -92,7 +93,7 @@ internal static class UnsafeCommand
 
         public async Task RunAsync(Func<string, Task> confirm, RegionPrinter.KeyFormat format)
         {
-            var stores = $"{(storeIds.Length == 1 ? "store" : "stores")} {string.Join(", ", storeIds)}";
+            var stores = $"{Words.Plural(storeIds.Length, "store")} {string.Join(", ", storeIds)}";
             var found = await UntilAsync(isConfirmed: false, fills: false, now => now.WaitsForStores.Count == 0);
             Show(found, format);
             if (found.Regions.Count + found.LostRanges.Count == 0)
@@ -119,7 +120,9 @@ internal static class UnsafeCommand
                 // The recovered regions may have covered some of the ranges.
                 if (lost.Count != told)
                     Show(found, format);
-                await confirm($"{Count(lost.Count, "empty region")} will be created for the keys without any replica.");
+                await confirm(
+                    $"{Words.Count(lost.Count, "empty region")} will be created for the keys without any replica."
+                );
                 await UntilAsync(isConfirmed: true, fills: true, now =>
                     now is { WaitsForStores.Count: 0, Regions.Count: 0, WithoutLeader: 0, LostRanges.Count: 0 }
                 );
@@ -167,15 +170,15 @@ internal static class UnsafeCommand
         private static string Describe(RegionRecovery now, bool fills) =>
             now.WaitsForStores.Count > 0
                 ? $"waiting for the regions of store {string.Join(", ", now.WaitsForStores)}"
-                : $"{Count(now.Regions.Count, "region")} without a majority, {now.WithoutLeader} more without a leader"
-                    + (fills ? $", {Count(now.LostRanges.Count, "empty region")} to create" : "");
+                : $"{Words.Count(now.Regions.Count, "region")} without a majority, {now.WithoutLeader} more without a leader"
+                    + (fills ? $", {Words.Count(now.LostRanges.Count, "empty region")} to create" : "");
 
         private void Show(RegionRecovery found, RegionPrinter.KeyFormat format)
         {
             if (found.Regions.Count > 0)
             {
                 output.Message(
-                    $"{Count(found.Regions.Count, "region")} lost the majority of the replicas, and can go on without them. "
+                    $"{Words.Count(found.Regions.Count, "region")} lost the majority of the replicas, and can go on without them. "
                         + "The last writes may be lost:"
                 );
                 Show(found.Regions, format);
@@ -185,7 +188,7 @@ internal static class UnsafeCommand
             if (found.LostRanges.Count > 0)
             {
                 output.Message(
-                    $"{Count(found.LostRanges.Count, "key range")} without any replica. The data is lost. "
+                    $"{Words.Count(found.LostRanges.Count, "key range")} without any replica. The data is lost. "
                         + "The keys can't be used until they have new regions:"
                 );
                 Show(found.LostRanges, format);
@@ -201,7 +204,7 @@ internal static class UnsafeCommand
             );
             if (inherited > 0)
                 output.Message(
-                    $"A learner's copy takes over in {Count(inherited, "region")}, because no voter is left."
+                    $"A learner's copy takes over in {Words.Count(inherited, "region")}, because no voter is left."
                 );
             output.Message(
                 "Writes are lost from about a second before the remaining replicas last heard from their leader's store, "
@@ -224,8 +227,8 @@ internal static class UnsafeCommand
                 Json(lost, format);
             else
                 output.Line(
-                    $"all regions have leaders: {Count(_recovered.Count, "region")} recovered, "
-                        + $"{Count(lost.Count, "empty region")} created"
+                    $"all regions have leaders: {Words.Count(_recovered.Count, "region")} recovered, "
+                        + $"{Words.Count(lost.Count, "empty region")} created"
                 );
         }
 
@@ -252,7 +255,4 @@ internal static class UnsafeCommand
                 json.WriteEndObject();
             });
     }
-
-    private static string Count(int count, string what) =>
-        string.Create(CultureInfo.InvariantCulture, $"{count} {what}{(count == 1 ? "" : "s")}");
 }

@@ -4,6 +4,7 @@ using Google.Protobuf;
 using TiKvActors.Client.Admin;
 using TiKvActors.Host.Terminal;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
 
 namespace TiKvActors.Host.Commands;
@@ -157,7 +158,7 @@ internal static class VerifyCommands
             : await admin.Regions.VerifyAsync(id, cancellation);
 
     private static string Summary(List<Verdict> verdicts) =>
-        $"{verdicts.Count} {(verdicts.Count == 1 ? "region" : "regions")} verified: "
+        $"{Words.Count(verdicts.Count, "region")} verified: "
         + string.Join(", ", verdicts.CountBy(v => v).OrderBy(c => c.Key).Select(c => $"{c.Value} {Names.Of(c.Key)}"));
 
     private static void Print(Output output, RegionVerification result)

@@ -1,4 +1,5 @@
 using System.Globalization;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Playground;
 
@@ -37,7 +38,7 @@ internal static class Welcome
         rows.Add(("Data", options.DataDirectory is null ? $"{root} (removed at the end)" : root));
         var stores = running.Count == options.Stores ? $"{running.Count}" : $"{running.Count} of {options.Stores}";
         return string.Create(CultureInfo.InvariantCulture, $"ready in {startTime.TotalSeconds:0.0} s: {stores} ")
-            + $"{(options.Stores == 1 ? "store" : "stores")}{(options.IsDemo ? " under a demo load" : "")}\n\n"
+            + $"{Words.Plural(options.Stores, "store")}{(options.IsDemo ? " under a demo load" : "")}\n\n"
             + string.Concat(rows.Select(row => $"  {row.Name, -8} {row.Text}\n"));
     }
 
@@ -75,7 +76,7 @@ internal static class Welcome
         );
 
     private static string Describe(string site, SiteLayout sites) =>
-        $"node{(sites.NodesIn(site).Count == 1 ? "" : "s")} {string.Join(", ", sites.NodesIn(site))}"
+        $"{Words.Plural(sites.NodesIn(site).Count, "node")} {string.Join(", ", sites.NodesIn(site))}"
         + string.Concat(
             sites
                 .Names.Except([site])

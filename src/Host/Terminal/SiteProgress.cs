@@ -1,5 +1,6 @@
 using TiKvActors.Client.Admin;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Host.Terminal;
 
@@ -91,6 +92,6 @@ internal sealed record SiteProgress(long Replicas, long Leaders, string PdSite, 
         return $"still to move: {string.Join(", ", parts.OfType<string>())}";
 
         static string? Of(string what, long regions) =>
-            regions == 0 ? null : $"the {what} of {regions} region{(regions == 1 ? "" : "s")}";
+            regions == 0 ? null : $"the {what} of {Words.Count(regions, "region")}";
     }
 }

@@ -2,6 +2,7 @@ using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Settings;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
@@ -40,7 +41,7 @@ internal sealed class PlacementRuleService(
 
     /// <summary>Returns for example <c>5 voters on stores with disk=ssd</c>.</summary>
     public string Describe(PlacementRule rule) =>
-        $"{CountOf(rule)} {rule.RoleName}{(CountOf(rule) == 1 ? "" : "s")}"
+        Words.Count(CountOf(rule), rule.RoleName)
         + (rule.Constraints.Count == 0 ? "" : $" on stores with {RuleFit.Describe(rule)}")
         + (rule.IsolationLevel.Length == 0 ? "" : $", each in another {rule.IsolationLevel}");
 

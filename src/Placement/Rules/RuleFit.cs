@@ -1,5 +1,6 @@
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Placement.Rules;
 
@@ -29,7 +30,7 @@ internal readonly struct RuleFit(PlacementRule[] rules, StoreTable stores, Sched
 
     /// <summary>A text such as "placement rules a, b".</summary>
     public string Names =>
-        $"placement rule{(rules.Length == 1 ? "" : "s")} {string.Join(", ", rules.Select(r => r.Name))}";
+        $"placement {Words.Plural(rules.Length, "rule")} {string.Join(", ", rules.Select(r => r.Name))}";
 
     public bool HasConstraints => Array.Exists(rules, r => r.Constraints.Count > 0);
 

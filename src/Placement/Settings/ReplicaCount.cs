@@ -3,6 +3,7 @@ using TiKvActors.Placement.Identity;
 using TiKvActors.Placement.Requests;
 using TiKvActors.Placement.Tables;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
 
@@ -33,7 +34,7 @@ internal sealed class ReplicaCount(ClusterInfo cluster, StoreTable stores)
     /// </summary>
     public uint Enforced => Explicit != 0 || Current >= Safe ? Current : 0;
 
-    public static string Describe(uint replicas) => replicas == 1 ? "1 replica" : $"{replicas} replicas";
+    public static string Describe(uint replicas) => Words.Count(replicas, "replica");
 
     /// <summary>
     /// Adds the event that sets the current number, unless one is set already. PD enforces it from then on.

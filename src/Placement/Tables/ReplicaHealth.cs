@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Metapb;
 using Verdict = TiKvActors.Protocol.RegionVerification.Types.Verdict;
@@ -93,7 +94,7 @@ internal sealed class ReplicaHealth
         return $"its replicas differ: {string.Join(" against ", groups.Select(Stores))}";
 
         static string Stores(IEnumerable<ReplicaHash> replicas) =>
-            $"{(replicas.Count() == 1 ? "store" : "stores")} {string.Join(", ", replicas.Select(r => r.Peer.StoreId))}";
+            $"{Words.Plural(replicas.Count(), "store")} {string.Join(", ", replicas.Select(r => r.Peer.StoreId))}";
     }
 
     // ---- Unfit replicas

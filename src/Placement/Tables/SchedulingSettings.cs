@@ -1,5 +1,5 @@
 using System.Globalization;
-using System.Text.RegularExpressions;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Placement.Tables;
 
@@ -15,7 +15,7 @@ internal sealed record SchedulingSetting<T>(
 /// <summary>
 /// The settings that can be changed at run time. Names and values are those of the configuration file.
 /// </summary>
-internal static partial class SchedulingSettings
+internal static class SchedulingSettings
 {
     public const string MaxReplicas = "max-replicas";
     private const string LabelPrefix = "label.";
@@ -225,75 +225,12 @@ internal static partial class SchedulingSettings
     private static string[] List(string value) =>
         value.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries);
 
-    private static readonly (string Unit, long Bytes)[] _sizes =
-    [
-        ("GiB", 1L << 30),
-        ("MiB", 1L << 20),
-        ("KiB", 1L << 10),
-        ("B", 1),
-    ];
+    private static string Size(long bytes) => Sizes.ExactText(bytes);
 
-    private static string Size(long bytes)
-    {
-        var (unit, size) = _sizes.First(u => bytes % u.Bytes == 0 && (bytes > 0 || u.Bytes == 1));
-        return $"{bytes / size}{unit}";
-    }
+    private static long Size(string value) => Sizes.TryParse(value) ?? throw Invalid(value, "a size such as 20MiB");
 
-    private static long Size(string value)
-    {
-        var (unit, size) = _sizes.FirstOrDefault(u => value.EndsWith(u.Unit, StringComparison.Ordinal));
-        return
-            unit is not null
-            && uint.TryParse(
-                value[..^unit.Length].TrimEnd(),
-                NumberStyles.None,
-                CultureInfo.InvariantCulture,
-                out var count
-            )
-            ? size * count
-            : throw Invalid(value, "a size such as 20MiB");
-    }
+    private static string Text(TimeSpan time) => Durations.Text(time);
 
-    private static readonly (string Unit, TimeSpan Length)[] _units =
-    [
-        ("ms", TimeSpan.FromMilliseconds(1)),
-        ("s", TimeSpan.FromSeconds(1)),
-        ("m", TimeSpan.FromMinutes(1)),
-        ("h", TimeSpan.FromHours(1)),
-        ("d", TimeSpan.FromDays(1)),
-    ];
-
-    private static string Text(TimeSpan time)
-    {
-        if (time == TimeSpan.Zero)
-            return "0s";
-        var (unit, length) = _units.Last(u => u.Unit == "ms" || time.Ticks % u.Length.Ticks == 0);
-        return $"{time.Ticks / length.Ticks}{unit}";
-    }
-
-    /// <summary>Reads a time such as 30m, or a sum of several as Go writes it: 1h30m0s.</summary>
-    private static TimeSpan Time(string value)
-    {
-        if (value == "0")
-            return TimeSpan.Zero;
-        var match = Duration().Match(value);
-        var ticks = match
-            .Groups["count"]
-            .Captures.Zip(match.Groups["unit"].Captures)
-            .Sum(part => double.Parse(part.First.ValueSpan, CultureInfo.InvariantCulture) * TicksOf(part.Second.Value));
-        return match.Success && ticks < 1e6 * TimeSpan.TicksPerDay
-            ? TimeSpan.FromTicks((long)Math.Round(ticks))
-            : throw Invalid(value, "a time such as 30m or 1h30m");
-
-        static double TicksOf(string unit) =>
-            unit switch
-            {
-                "ns" => 1.0 / TimeSpan.NanosecondsPerTick,
-                "us" or "µs" => TimeSpan.TicksPerMicrosecond,
-                _ => _units.Single(u => u.Unit == unit).Length.Ticks,
-            };
-    }
-
-    [GeneratedRegex(@"\A((?<count>[0-9]+(\.[0-9]*)?|\.[0-9]+)\s*(?<unit>ns|us|µs|ms|s|m|h|d))+\z")]
-    private static partial Regex Duration();
+    private static TimeSpan Time(string value) =>
+        Durations.TryParse(value == "0" ? "0s" : value) ?? throw Invalid(value, "a time such as 30m or 1h30m");
 }

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol.Common;
 
 namespace TiKvActors.Protocol.Routing;
 
@@ -228,8 +229,7 @@ internal sealed class Call
             );
     }
 
-    private string FailedAttemptsText =>
-        _shared.FailedAttempts == 1 ? "1 failed attempt" : $"{_shared.FailedAttempts} failed attempts";
+    private string FailedAttemptsText => Words.Count(_shared.FailedAttempts, "failed attempt");
 
     private sealed class Shared(
         Operation operation,

@@ -1,3 +1,4 @@
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Protocol.Routing;
@@ -11,7 +12,7 @@ internal readonly record struct Operation(string What, ReadOnlyMemory<byte>? Key
         if (Key is { } key)
             return $"{What} {KeyText.Brief(key.Span)}";
         if (Count is { } count)
-            return $"{What} {count} key{(count == 1 ? "" : "s")}";
+            return $"{What} {Words.Count(count, "key")}";
         return What;
     }
 }

@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using static TiKvActors.Regions.Monitoring.Diagnosis.Wording;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
@@ -130,7 +131,7 @@ internal static class RegionChecks
             return null;
         if (report.Stores.Where(s => s.Damage.Length > 0).ToList() is [_, ..] stores)
         {
-            var names = $"{(stores.Count == 1 ? "store" : "stores")} {List(stores.Select(s => $"{s.Store.Id}"))}";
+            var names = $"{Words.Plural(stores.Count, "store")} {List(stores.Select(s => $"{s.Store.Id}"))}";
             return Found(
                     Severity.Warning,
                     Checks.Disks,

@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using static TiKvActors.Regions.Monitoring.Diagnosis.Wording;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 

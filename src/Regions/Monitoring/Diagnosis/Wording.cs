@@ -1,5 +1,6 @@
 using System.Globalization;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using Severity = TiKvActors.Protocol.Finding.Types.Severity;
 
 namespace TiKvActors.Regions.Monitoring.Diagnosis;
@@ -51,7 +52,7 @@ internal static class Wording
 
     /// <summary>Returns "1 region", or "2 regions".</summary>
     public static string Count(ulong count, string noun) =>
-        string.Create(CultureInfo.InvariantCulture, $"{count:N0} {noun}{(count == 1 ? "" : "s")}");
+        string.Create(CultureInfo.InvariantCulture, $"{count:N0} {Words.Plural(count, noun)}");
 
     /// <summary>Returns "1 region has", or "2 regions have".</summary>
     public static string RegionsHave(ulong count) => $"{Count(count, "region")} {(count == 1 ? "has" : "have")}";

@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text.Json;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using static TiKvActors.Hosting.Grpc.Endpoints.Pd.EndpointErrors;
 
 namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
@@ -13,14 +14,6 @@ internal static class SettingEndpoints
 
     /// <summary>The settings of the section "replication". All others belong to "schedule".</summary>
     private static readonly string[] _replication = ["max-replicas", "location-labels", "isolation-level"];
-
-    private static readonly (string Unit, double Mebibytes)[] _sizeUnits =
-    [
-        ("GiB", 1024),
-        ("MiB", 1),
-        ("KiB", 1.0 / 1024),
-        ("B", 1.0 / (1 << 20)),
-    ];
 
     public static void Map(PdEndpoints endpoints)
     {
@@ -107,11 +100,7 @@ internal static class SettingEndpoints
             var name => [(name, setting.Setting())],
         };
 
-    private static double Mebibytes(string size)
-    {
-        var (unit, mebibytes) = _sizeUnits.First(u => size.EndsWith(u.Unit, StringComparison.Ordinal));
-        return Math.Ceiling(ParseDouble(size[..^unit.Length]) * mebibytes);
-    }
+    private static double Mebibytes(string size) => Math.Ceiling((double)Sizes.TryParse(size)!.Value / (1 << 20));
 
     private static double ParseDouble(string number) => double.Parse(number, CultureInfo.InvariantCulture);
 

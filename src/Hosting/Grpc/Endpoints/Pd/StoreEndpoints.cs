@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.RegularExpressions;
 using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Common;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Pdpb;
 using static TiKvActors.Hosting.Grpc.Endpoints.Pd.EndpointErrors;
@@ -13,8 +14,6 @@ namespace TiKvActors.Hosting.Grpc.Endpoints.Pd;
 /// </summary>
 internal static class StoreEndpoints
 {
-    private static readonly string[] _sizeUnits = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-
     public static void Map(PdEndpoints endpoints)
     {
         endpoints.Get("v1/stores", WithStatesAsync);
@@ -209,7 +208,7 @@ internal static class StoreEndpoints
     {
         if (bytes is not { } known)
             return null;
-        var unit = (int)(ulong.Log2(known) / 10);
-        return string.Create(CultureInfo.InvariantCulture, $"{known / Math.Pow(1024, unit):G4}{_sizeUnits[unit]}");
+        var (count, unit) = Sizes.Scale(known);
+        return string.Create(CultureInfo.InvariantCulture, $"{count:G4}{unit}");
     }
 }
