@@ -6,6 +6,7 @@ using Akka.Hosting;
 using Akka.Serialization;
 using TiKvActors.Actors;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Workarounds;
 
 namespace TiKvActors.Hosting;
 

@@ -8,6 +8,7 @@ using Akka.Configuration;
 using TiKvActors.Actors.Backups;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Client;
 using TiKvActors.Hosting.Grpc;
 using TiKvActors.Hosting.Grpc.Guards;

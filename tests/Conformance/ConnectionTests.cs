@@ -80,6 +80,26 @@ public sealed class ConnectionTests : IAsyncLifetime
         Assert.StartsWith("HTTP/1.1 405", Encoding.ASCII.GetString(await ReceiveAsync(http1, 12)));
     }
 
+    /// <summary>gRPC's C core sends this reset if a call is cancelled before its headers have left.</summary>
+    [Fact]
+    public async Task Connection_survives_the_reset_of_a_stream_that_was_never_opened()
+    {
+        const byte Ping = 6;
+        const byte GoAway = 7;
+        byte[] cancelStream1 = [0, 0, 4, 3, 0, 0, 0, 0, 1, 0, 0, 0, 8];
+        byte[] ping = [0, 0, 8, Ping, 0, 0, 0, 0, 0, .. "12345678"u8];
+        using var http2 = await ConnectAsync();
+        await http2.SendAsync((byte[])[.. _preface, .. _noSettings, .. cancelStream1, .. ping]);
+
+        byte[] header;
+        do
+        {
+            header = await ReceiveAsync(http2, 9);
+            await ReceiveAsync(http2, header[2]);
+        } while (header[3] is not (Ping or GoAway));
+        Assert.Equal(Ping, header[3]);
+    }
+
     [Fact]
     public async Task Invalid_bytes_are_refused_and_abandoned_connections_are_closed()
     {

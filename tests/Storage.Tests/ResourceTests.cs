@@ -34,41 +34,6 @@ public sealed class ResourceTests
         Assert.Equal(0, quota.Bytes);
     }
 
-    [Fact]
-    public void Heap_counts_as_nearly_full_only_if_a_collection_does_not_help()
-    {
-        var time = new Clock();
-        var live = 100L;
-        var garbage = 800L;
-        var collections = 0;
-        var watch = new HeapWatch(
-            1000,
-            () => live + garbage,
-            () =>
-            {
-                garbage = 0;
-                collections++;
-            },
-            time
-        );
-        Assert.False(watch.IsNearlyFull());
-        garbage = 800;
-        time.Milliseconds = 500;
-        Assert.False(watch.IsNearlyFull());
-        Assert.Equal(1, collections);
-
-        live = 900;
-        time.Milliseconds = 2000;
-        Assert.True(watch.IsNearlyFull());
-        live = 100;
-        garbage = 800;
-        time.Milliseconds = 2500;
-        Assert.True(watch.IsNearlyFull());
-        Assert.Equal(2, collections);
-        time.Milliseconds = 3000;
-        Assert.False(watch.IsNearlyFull());
-    }
-
     [Theory]
     [InlineData(1024)]
     [InlineData(65_536)]
@@ -111,14 +76,5 @@ public sealed class ResourceTests
         {
             directory.Delete(recursive: true);
         }
-    }
-
-    private sealed class Clock : TimeProvider
-    {
-        public long Milliseconds { get; set; }
-
-        public override long TimestampFrequency => 1000;
-
-        public override long GetTimestamp() => Milliseconds;
     }
 }

@@ -4,6 +4,7 @@ using Google.Protobuf;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Routing;
 using TiKvActors.Actors.Stores;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Tikvpb;

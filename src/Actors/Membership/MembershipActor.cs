@@ -6,6 +6,7 @@ using Akka.Event;
 using Akka.Remote;
 using Google.Protobuf;
 using TiKvActors.Actors.Meta;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Peers;
@@ -152,7 +153,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                         _isLeader
                     );
                 break;
-            case AssociationErrorEvent error when IsQuarantineOfOther(error):
+            case AssociationErrorEvent error when QuarantineErrors.IsQuarantineOfOther(error):
                 _formation.ConnectionRefused(HostAndPort(error.RemoteAddress), View(), now);
                 break;
             case AssociationEvent connection:
@@ -467,13 +468,6 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         var ids = _group.Members.Where(m => addresses.Contains(m.Address)).Select(m => m.Id).ToHashSet();
         return region.IsMajority(p => ids.Contains(p.Id));
     }
-
-    /// <summary>
-    /// Returns whether a handshake has failed because this system has quarantined the one that answered. Akka reports
-    /// that only by the text of the error.
-    /// </summary>
-    private static bool IsQuarantineOfOther(AssociationErrorEvent error) =>
-        error.Cause.GetBaseException().Message.Contains("that has been quarantined", StringComparison.Ordinal);
 
     private static ClusterIncarnation? IncarnationOf(MetaRecord? record) =>
         record is null ? null : ClusterIncarnation.Parser.ParseFrom(record.Value);

@@ -3,6 +3,7 @@ using Akka.Cluster;
 using Akka.Configuration;
 using TiKvActors.Actors.Meta;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Workarounds;
 
 namespace TiKvActors.Actors.Membership;
 

@@ -1,3 +1,4 @@
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors.Nodes;

@@ -1,5 +1,6 @@
 using Akka.Actor;
 using Akka.Event;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Actors.Nodes;

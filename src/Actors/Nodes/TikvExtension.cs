@@ -9,6 +9,7 @@ using TiKvActors.Actors.Metrics;
 using TiKvActors.Actors.Regions;
 using TiKvActors.Actors.Stores;
 using TiKvActors.Actors.Tls;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Regions;
 using TiKvActors.Regions.Monitoring.History;

@@ -5,7 +5,7 @@ using Akka.Actor;
 using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.ActorProtocol;
-using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.RaftServerpb;
 using TiKvActors.Protocol.Serialization;

@@ -2,6 +2,7 @@ using Akka.Actor;
 using Akka.Actor.Setup;
 using Akka.Configuration;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Regions.Peers;
 using TiKvActors.Storage;
 using TiKvActors.Storage.Data;

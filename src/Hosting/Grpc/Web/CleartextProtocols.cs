@@ -5,6 +5,7 @@ using System.Threading.Channels;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Http.Features;
+using TiKvActors.Actors.Workarounds;
 
 namespace TiKvActors.Hosting.Grpc.Web;
 
@@ -51,11 +52,11 @@ internal sealed class CleartextProtocols(TimeSpan firstBytesTimeout)
             switch (await BeginsAsHttp2Async(connection))
             {
                 case true:
-                    IdleResets.Ignore(connection);
+                    connection.Transport = IdleResets.Ignore(connection.Transport);
                     await http2(connection);
                     break;
                 case false:
-                    ZeroEscapes.Allow(connection);
+                    connection.Transport = ZeroEscapes.Allow(connection.Transport);
                     var http1 = new Http1Connection(connection);
                     if (_http1.Writer.TryWrite(http1))
                         await http1.Disposed;

@@ -10,6 +10,7 @@ using Microsoft.AspNetCore.Server.Kestrel.Https;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using TiKvActors.Actors.Tls;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Hosting.Grpc.Guards;
 using TiKvActors.Storage.Resources;
 
@@ -72,9 +73,9 @@ internal static class WebServer
                             .Features.Get<ITlsApplicationProtocolFeature>()
                             ?.ApplicationProtocol.Span.SequenceEqual("h2"u8) == true
                     )
-                        IdleResets.Ignore(connection);
+                        connection.Transport = IdleResets.Ignore(connection.Transport);
                     else
-                        ZeroEscapes.Allow(connection);
+                        connection.Transport = ZeroEscapes.Allow(connection.Transport);
                     var serving = next(connection);
                     _ = connection
                         .Features.Get<PeerCertificate>()

@@ -4,8 +4,8 @@ using Google.Protobuf;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
+using TiKvActors.Actors.Workarounds;
 using TiKvActors.Hosting.Grpc.Services;
-using TiKvActors.Hosting.Grpc.Web;
 using TiKvActors.Protocol.Pdpb;
 using static TiKvActors.Hosting.Grpc.Endpoints.Pd.EndpointErrors;
 

@@ -1,21 +1,21 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using System.Runtime.InteropServices;
-using Microsoft.AspNetCore.Connections;
 
-namespace TiKvActors.Hosting.Grpc.Web;
+namespace TiKvActors.Actors.Workarounds;
 
 /// <summary>
 /// Lets HTTP/1.1 requests for the region of a key contain <c>%00</c>, as TiDB's keys do. Kestrel refuses such a path,
 /// and has no setting for it. So this reader turns the escape into an invalid one of the same length, which Kestrel
 /// leaves alone.
+/// It can go when Kestrel has such a setting.
 /// </summary>
-internal sealed class ZeroEscapes(PipeReader inner) : PipeReader
+public sealed class ZeroEscapes(PipeReader inner) : PipeReader
 {
     private const string Masked = "%_0";
 
-    public static void Allow(ConnectionContext connection) =>
-        connection.Transport = new Pipes(new ZeroEscapes(connection.Transport.Input), connection.Transport.Output);
+    public static IDuplexPipe Allow(IDuplexPipe transport) =>
+        new DuplexPipe(new ZeroEscapes(transport.Input), transport.Output);
 
     /// <summary>Returns a path as the client has sent it.</summary>
     public static string Unmask(string path) => path.Replace(Masked, "%00", StringComparison.Ordinal);
@@ -57,6 +57,4 @@ internal sealed class ZeroEscapes(PipeReader inner) : PipeReader
                 MemoryMarshal.AsMemory(reader.UnreadSequence.First).Span[0] = (byte)Masked[1];
         }
     }
-
-    private sealed record Pipes(PipeReader Input, PipeWriter Output) : IDuplexPipe;
 }

@@ -1,8 +1,8 @@
 using System.Runtime.CompilerServices;
 using Akka.Actor;
-using TiKvActors.Actors.Nodes;
+using TiKvActors.Actors.Workarounds;
 
-namespace TiKvActors.Actors.Tests.Nodes;
+namespace TiKvActors.Actors.Tests.Workarounds;
 
 [Collection(AloneCollection.Name)]
 public sealed class ResolveCachesTests

@@ -8,7 +8,7 @@ using DotNetty.Transport.Channels.Sockets;
 using TiKvActors.Actors.Tls;
 using TiKvActors.Storage.Resources;
 
-namespace TiKvActors.Actors.Nodes;
+namespace TiKvActors.Actors.Workarounds;
 
 /// <summary>
 /// An adapter for Akka.Remote's TCP transport that closes incoming connections when file descriptors are short
@@ -16,6 +16,7 @@ namespace TiKvActors.Actors.Nodes;
 /// thread. So this one reaches the listening channel by reflection, and checks each connection before the next is
 /// accepted. As the only adapter that gets the transport itself, it also installs <see cref="OutgoingHandshakes"/> and
 /// <see cref="ActorHandshake"/>.
+/// It can go with those two, when Akka.Remote can refuse a connection as it accepts it.
 /// </summary>
 public sealed class NodeConnectionLimit : ITransportAdapterProvider
 {

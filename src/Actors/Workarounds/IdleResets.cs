@@ -2,16 +2,16 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Pipelines;
 using System.Runtime.InteropServices;
-using Microsoft.AspNetCore.Connections;
 
-namespace TiKvActors.Hosting.Grpc.Web;
+namespace TiKvActors.Actors.Workarounds;
 
 /// <summary>
 /// Turns an RST_STREAM frame for a stream that an HTTP/2 client has not opened into a frame of an unknown type, which
 /// servers ignore. gRPC's C core sends such frames for calls that are cancelled before their headers have left. Kestrel
 /// would close the connection, and with it end every other call.
+/// The fault is the client's (grpc/grpc#19655, grpc/grpc#38758). This class can go when clients with it are out of use.
 /// </summary>
-internal sealed class IdleResets(PipeReader inner) : PipeReader
+public sealed class IdleResets(PipeReader inner) : PipeReader
 {
     private const int HeaderBytes = 9;
     private const int PrefaceBytes = 24;
@@ -25,8 +25,8 @@ internal sealed class IdleResets(PipeReader inner) : PipeReader
     private uint _lastStream;
 
     /// <summary>Ignores such frames on a connection that speaks HTTP/2.</summary>
-    public static void Ignore(ConnectionContext connection) =>
-        connection.Transport = new Pipes(new IdleResets(connection.Transport.Input), connection.Transport.Output);
+    public static IDuplexPipe Ignore(IDuplexPipe transport) =>
+        new DuplexPipe(new IdleResets(transport.Input), transport.Output);
 
     public override async ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
     {
@@ -80,6 +80,4 @@ internal sealed class IdleResets(PipeReader inner) : PipeReader
             MemoryMarshal.AsMemory(frame.Slice(3).First).Span[0] = Unknown;
         _nextFrame += HeaderBytes + ((header[0] << 16) | BinaryPrimitives.ReadUInt16BigEndian(header[1..]));
     }
-
-    private sealed record Pipes(PipeReader Input, PipeWriter Output) : IDuplexPipe;
 }

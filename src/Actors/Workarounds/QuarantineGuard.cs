@@ -3,11 +3,12 @@ using Akka.Cluster;
 using Akka.Event;
 using Akka.Remote;
 
-namespace TiKvActors.Actors.Membership;
+namespace TiKvActors.Actors.Workarounds;
 
 /// <summary>
 /// Keeps nodes that were downed together from quarantining each other, so that they can go on serving the regions whose
 /// majority they hold.
+/// It can go when Akka.Cluster no longer quarantines members because of its own shutdown.
 /// </summary>
 /// <remarks>
 /// When a node's membership ends, Akka publishes <see cref="ClusterEvent.ClusterShuttingDown"/>, and then reports every

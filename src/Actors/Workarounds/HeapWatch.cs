@@ -1,12 +1,19 @@
-namespace TiKvActors.Storage.Resources;
+using TiKvActors.Storage.Resources;
+
+namespace TiKvActors.Actors.Workarounds;
 
 /// <summary>
 /// Tells whether .NET's heap is nearly full. Quotas keep a node's own data far below that. This catches what they don't
 /// count: the application's objects, other nodes of the process, and messages for nodes that hang. Thread-safe.
 /// </summary>
+/// <remarks>
+/// .NET tells how much of the heap is live only after a collection, and collects only when something is allocated. So
+/// this class forces collections, even in an application's process, but only while the heap seems nearly full. That can
+/// end when .NET collects by itself in an idle process that is near its heap limit.
+/// </remarks>
 /// <param name="usedBytes">Returns the size of all objects, including garbage.</param>
 /// <param name="collect">Collects all garbage.</param>
-public sealed class HeapWatch(long limitBytes, Func<long> usedBytes, Action collect, TimeProvider time)
+internal sealed class HeapWatch(long limitBytes, Func<long> usedBytes, Action collect, TimeProvider time)
 {
     private const double NearlyFull = 0.85;
 
