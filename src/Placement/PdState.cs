@@ -18,6 +18,7 @@ using TiKvActors.Placement.Tables;
 using TiKvActors.Placement.Verification;
 using TiKvActors.Placement.Versions;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keyspacepb;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
@@ -335,7 +336,10 @@ internal sealed class PdState
             return _cluster.ErrorHeader(ErrorType.NotBootstrapped, why);
         var claimed = header?.ClusterId ?? 0;
         if (needs >= Needs.ClusterId && claimed != ClusterId)
-            return _cluster.ErrorHeader(ErrorType.Unknown, $"mismatch cluster id, need {ClusterId} but got {claimed}");
+            return _cluster.ErrorHeader(
+                ErrorType.Unknown,
+                $"{ErrorTexts.ClusterIdMismatch}, need {ClusterId} but got {claimed}"
+            );
         if (needs >= Needs.Bootstrap && !_cluster.IsBootstrapped)
         {
             return _cluster.ErrorHeader(

@@ -244,7 +244,10 @@ internal sealed class RequestGateway : UntypedActor
         if (context is { ClusterId: not 0 } && context.ClusterId != services.ClusterId)
         {
             responder.Respond(
-                scope.Fail(message, $"mismatch cluster id, need {services.ClusterId} but got {context.ClusterId}")
+                scope.Fail(
+                    message,
+                    $"{ErrorTexts.ClusterIdMismatch}, need {services.ClusterId} but got {context.ClusterId}"
+                )
             );
             return;
         }

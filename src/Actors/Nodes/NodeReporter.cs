@@ -5,6 +5,7 @@ using Akka.Event;
 using Google.Protobuf;
 using TiKvActors.Actors.Gateway;
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Errors;
 using TiKvActors.Regions.Monitoring.History;
 using TiKvActors.Storage.Resources;
 
@@ -107,7 +108,7 @@ internal sealed class NodeReporter(ActorSystem system, TikvExtension tikv, Round
         foreach (var refusal in tikv.Refusals)
             yield return refusal;
         if (tikv.Membership?.Obstacle is { Length: > 0 } obstacle)
-            yield return $"the node is not a member of the cluster: {obstacle}";
+            yield return $"{ErrorTexts.NotClusterMember}: {obstacle}";
         if (tikv.Disk.Full is { } full)
             yield return $"the store refuses new data, because {full}. Free some space, or add a store";
         if (tikv.Engines?.Data.Damage is { } damage)

@@ -142,7 +142,8 @@ internal sealed class ActorTransport(
     {
         public override double NextRandom() => Random.Shared.NextDouble();
 
-        public override Exception Refused(Operation operation, string text) => new RegionCallException(text);
+        public override Exception Refused(Operation operation, string text, ulong? closedBy) =>
+            new RegionCallException(text);
 
         public override Exception Invalid(Operation operation, string text) => new RegionCallException(text);
 

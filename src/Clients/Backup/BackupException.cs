@@ -15,11 +15,5 @@ public sealed class BackupUnreadableException(string message, Exception? inner =
 /// <summary>A restore or bulk load was refused because its range has keys or locks. No key was written.</summary>
 public sealed class TargetNotEmptyException(string message) : BackupException(message);
 
-/// <summary>An import or a flashback has closed a region that a job has to read.</summary>
-internal sealed class RegionClosedException(ulong closedBy, string message) : ServerErrorException(message)
-{
-    public ulong ClosedBy => closedBy;
-}
-
 /// <summary>A job has failed, and there is nothing left to resume.</summary>
 internal sealed class JobEndedException(string message) : BackupException(message);

@@ -78,16 +78,16 @@ internal sealed class ClientEnvironment(TikvClientOptions options)
             pairs.Select(p => p.Error?.Abort).FirstOrDefault(abort => !string.IsNullOrEmpty(abort));
     }
 
-    public override Exception Refused(Operation operation, string text)
+    public override Exception Refused(Operation operation, string text, ulong? closedBy)
     {
         if (PermissionDenied.Is(text))
             return new PermissionDeniedException($"{operation} failed: {text}");
-        if (text.Contains("mismatch cluster id", StringComparison.Ordinal))
+        if (text.Contains(ErrorTexts.ClusterIdMismatch, StringComparison.Ordinal))
             return new ServerErrorException(
                 $"{operation} failed: {text}. The endpoints now belong to another cluster, so this client's data is not there: "
                     + "if that is intended, create a new client or restart the application"
             );
-        return new ServerErrorException($"{operation} failed: {text}");
+        return new ServerErrorException($"{operation} failed: {text}") { ClosedBy = closedBy };
     }
 
     public override Exception Invalid(Operation operation, string text) =>

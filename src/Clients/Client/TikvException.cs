@@ -20,7 +20,11 @@ public sealed class InvalidRequestException(string message) : TikvException(mess
 public sealed class ConnectionFailedException(string message, Exception? inner = null) : TikvException(message, inner);
 
 /// <summary>The cluster answered with an error that a retry would not change.</summary>
-public class ServerErrorException(string message) : TikvException(message);
+public class ServerErrorException(string message) : TikvException(message)
+{
+    /// <summary>The import or flashback that has closed the region; null for other errors.</summary>
+    internal ulong? ClosedBy { get; init; }
+}
 
 /// <summary>The user that the client's certificate names lacks a grant. The message says which one.</summary>
 public sealed class PermissionDeniedException(string message) : ServerErrorException(message);

@@ -135,11 +135,6 @@ internal sealed class Call
     /// </summary>
     public bool FailedOnBusyStore => _shared.Last.Problem == Problem.ServerIsBusy;
 
-    /// <summary>
-    /// The import or flashback that had closed the region of the last attempt; null if it failed for another reason.
-    /// </summary>
-    public ulong? ClosedBy => _shared.Last.Error?.FlashbackInProgress?.FlashbackStartTs;
-
     public ReplicaAnswers ReplicaAnswers => LazyInitializer.EnsureInitialized(ref _shared.ReplicaAnswers);
 
     /// <summary>Records that the answer to a request was lost.</summary>
@@ -192,8 +187,8 @@ internal sealed class Call
     }
 
     /// <summary>Returns the exception for an error that a retry would not change.</summary>
-    public Exception Refused(string text) =>
-        _shared.MayHaveHappened ? Undetermined(text) : _shared.Environment.Refused(_shared.Operation, text);
+    public Exception Refused(string text, ulong? closedBy = null) =>
+        _shared.MayHaveHappened ? Undetermined(text) : _shared.Environment.Refused(_shared.Operation, text, closedBy);
 
     public Exception Invalid(string text) =>
         _shared.MayHaveHappened ? Undetermined(text) : _shared.Environment.Invalid(_shared.Operation, text);

@@ -46,7 +46,8 @@ internal abstract class CallEnvironment(TimeProvider time, RoutingLimits limits)
     public virtual string? RefusalIn(IRegionResponse response) => null;
 
     /// <summary>Creates the exception for an error that a retry would not change.</summary>
-    public abstract Exception Refused(Operation operation, string text);
+    /// <param name="closedBy">The import or flashback that has closed the region, if that is the reason.</param>
+    public abstract Exception Refused(Operation operation, string text, ulong? closedBy);
 
     /// <summary>Creates the exception for an invalid request.</summary>
     public abstract Exception Invalid(Operation operation, string text);

@@ -283,7 +283,7 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
             case RegionVerdict.Invalid:
                 throw call.Invalid(text);
             case RegionVerdict.Refused:
-                throw call.Refused(text);
+                throw call.Refused(text, error.FlashbackInProgress?.FlashbackStartTs);
         }
         if (reaction.Pause is { } pause)
             await call.PauseAsync(pause, reaction.AtLeast).ConfigureAwait(false);

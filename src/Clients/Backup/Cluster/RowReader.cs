@@ -1,5 +1,4 @@
 using TiKvActors.Backup.Format;
-using TiKvActors.Client;
 using TiKvActors.Client.Transactions;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Routing;
@@ -97,22 +96,8 @@ internal sealed class RowReader(
         }
     }
 
-    private async Task<ExportRowsResponse> SendAsync(Call call, RegionRouter router, RowRange rest)
-    {
-        try
-        {
-            return await router.SendAsync<ExportRowsResponse>(
-                call,
-                rest.Start,
-                () => NewRequest(router, rest),
-                _followers
-            );
-        }
-        catch (ServerErrorException e) when (call.ClosedBy is { } closedBy)
-        {
-            throw new RegionClosedException(closedBy, e.Message);
-        }
-    }
+    private Task<ExportRowsResponse> SendAsync(Call call, RegionRouter router, RowRange rest) =>
+        router.SendAsync<ExportRowsResponse>(call, rest.Start, () => NewRequest(router, rest), _followers);
 
     private ExportRowsRequest NewRequest(RegionRouter router, RowRange rest)
     {

@@ -84,10 +84,10 @@ internal sealed class BackupJob(BulkClient cluster, BackupFiles files, BackupOpt
                     await CopyGapsAsync(progress, aliveAt, meter, stop);
                     return;
                 }
-                catch (RegionClosedException e) when (!met.Contains(e.ClosedBy))
+                catch (ServerErrorException e) when (e.ClosedBy is { } closedBy && !met.Contains(closedBy))
                 {
                     // An import may have begun meanwhile.
-                    met.Add(e.ClosedBy);
+                    met.Add(closedBy);
                 }
             }
         }

@@ -128,7 +128,7 @@ internal sealed class FlashbackJob(BulkClient cluster, RowRange range, ulong ver
         {
             await cluster.ClearLocksAsync(range, startTs, cancellation);
         }
-        catch (ServerErrorException e) when (e.Message.Contains("is in flashback progress", StringComparison.Ordinal))
+        catch (ServerErrorException e) when (e.ClosedBy is not null)
         {
             // An interrupted flashback has closed a region, and has done this before.
         }

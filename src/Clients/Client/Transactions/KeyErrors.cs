@@ -46,8 +46,7 @@ internal static class KeyErrors
                 [.. deadlock.WaitChain.Select(wait => new LockWait(wait.Txn, wait.WaitForTxn, UserKey(wait.Key, keys)))]
             ),
             { TxnLockNotFound: not null } or { TxnNotFound: not null } => new TxnAbortedException(RolledBack),
-            // TiKV has no field for this error. Its text contains PessimisticLockNotFound or PessimisticLockRolledBack.
-            _ when error.Abort.Contains("PessimisticLock", StringComparison.Ordinal) => new TxnAbortedException(
+            _ when IsLostLock(error.Abort) => new TxnAbortedException(
                 "a lock of the transaction has expired, and another client removed it: run the transaction again"
             ),
             _ when BelowSafePoint.Is(error.Abort) => new SnapshotTooOldException(
@@ -77,6 +76,10 @@ internal static class KeyErrors
 
     public static string Describe(LockInfo held, KeySpace keys) =>
         $"key {Text(held.Key, keys)} is locked by transaction {held.LockVersion}";
+
+    private static bool IsLostLock(string abort) =>
+        abort.Contains(ErrorTexts.PessimisticLockNotFound, StringComparison.Ordinal)
+        || abort.Contains(ErrorTexts.PessimisticLockRolledBack, StringComparison.Ordinal);
 
     private static string Text(Google.Protobuf.ByteString requestKey, KeySpace keys) =>
         KeyText.Brief(UserKey(requestKey, keys));

@@ -1,6 +1,7 @@
 using Akka.Actor;
 using Grpc.Core;
 using TiKvActors.Actors.Nodes;
+using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Hosting.Grpc.Services;
@@ -57,7 +58,7 @@ internal sealed class NodeActors(Func<ActorSystem> system)
         var response = await AskAsync<T>(Local("pd"), request, time).ConfigureAwait(false);
         if (
             response.Header.Error is { Type: ErrorType.Unknown, Message: var message }
-            && message.StartsWith("mismatch cluster id", StringComparison.Ordinal)
+            && message.StartsWith(ErrorTexts.ClusterIdMismatch, StringComparison.Ordinal)
         )
             throw RpcErrors.Of(StatusCode.FailedPrecondition, message);
         return response;

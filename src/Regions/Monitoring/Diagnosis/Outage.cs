@@ -1,4 +1,5 @@
 using TiKvActors.Protocol;
+using TiKvActors.Protocol.Errors;
 
 namespace TiKvActors.Regions.Monitoring.Diagnosis;
 
@@ -69,7 +70,7 @@ internal sealed class Outage
         || (
             PdLacksMajority
             && node.Problems is [var only]
-            && only.Contains("not a member of the cluster", StringComparison.Ordinal)
+            && only.StartsWith(ErrorTexts.NotClusterMember, StringComparison.Ordinal)
         );
 
     /// <summary>

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Metapb;
@@ -117,7 +118,7 @@ internal sealed class PessimisticLock : TxnCommand
             if (own.Fate == TxnFate.Committed)
                 return Conflict(key, newest.Value);
             if (own.Fate == TxnFate.RolledBack)
-                return Result.Fail(KeyErrors.Abort(key, _request.StartVersion, "PessimisticLockRolledBack"));
+                return Result.Fail(KeyErrors.Abort(key, _request.StartVersion, ErrorTexts.PessimisticLockRolledBack));
         }
 
         var put =

@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using TiKvActors.Protocol.Errors;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Storage.Mvcc;
 using PessimisticAction = TiKvActors.Protocol.Kvrpcpb.PrewriteRequest.Types.PessimisticAction;
@@ -296,7 +297,7 @@ internal sealed class PrewriteChecks(PrewriteRequest request, MvccReader reader,
     }
 
     private PrewriteFinding LostLock(ByteString key, string why) =>
-        Refused(KeyErrors.Abort(key, _startTs, $"PessimisticLockNotFound: {why}"));
+        Refused(KeyErrors.Abort(key, _startTs, $"{ErrorTexts.PessimisticLockNotFound}: {why}"));
 
     private PrewriteFinding Conflict(ByteString key, CommittedWrite found, Reason reason) =>
         Refused(KeyErrors.Conflict(key, _startTs, found, request.PrimaryLock, reason));
