@@ -65,28 +65,48 @@ internal sealed class RegionRouter(KeySpace keys, IPdCalls pd, IStoreTransport t
     /// <param name="end">The exclusive end of the range; empty for the end of all keys.</param>
     /// <param name="build">Creates the request for a part of the range.</param>
     /// <param name="take">Processes the response about a part.</param>
-    public async Task ForEachRegionAsync<TResponse>(
+    public Task ForEachRegionAsync<TResponse>(
         Call call,
         ByteString start,
         ByteString end,
         Func<ByteString, ByteString, IRegionRequest> build,
         Action<TResponse> take
     )
-        where TResponse : class, IRegionResponse
+        where TResponse : class, IRegionResponse =>
+        WalkAsync(
+            () => call,
+            start,
+            end,
+            async (_, region, from, to) =>
+            {
+                var response = await TryAsync<TResponse>(call, region, () => build(from, to)).ConfigureAwait(false);
+                if (response is null)
+                    return null;
+                take(response);
+                return to;
+            }
+        );
+
+    /// <summary>Works on the part of a range that is in one region.</summary>
+    /// <returns>The key up to which the work is done; null to locate the region again and repeat the step.</returns>
+    public delegate Task<ByteString?> Step(Call call, CachedRegion region, ByteString start, ByteString end);
+
+    /// <summary>Goes through a range region by region, even if regions split and merge meanwhile.</summary>
+    /// <param name="nextCall">Returns the call for a step and its repetitions, and so its time limit.</param>
+    public async Task WalkAsync(Func<Call> nextCall, ByteString start, ByteString end, Step step)
     {
+        Call? call = null;
         while (end.IsEmpty || start.Span.SequenceCompareTo(end.Span) < 0)
         {
+            call ??= nextCall();
             var region = await LocateAsync(call, start).ConfigureAwait(false);
-            var to = RegionKeys.CompareEnds(end.Span, region.End.Span) <= 0 ? end : region.End;
-            if (
-                await TryAsync<TResponse>(call, region, () => build(start, to)).ConfigureAwait(false)
-                is not { } response
-            )
+            var reached = await step(call, region, start, KeyRanges.MinEnd(end, region.End)).ConfigureAwait(false);
+            if (reached is null)
                 continue;
-            take(response);
-            if (to.IsEmpty)
+            if (reached.IsEmpty)
                 return;
-            start = to;
+            start = reached;
+            call = null;
         }
     }
 

@@ -146,28 +146,27 @@ internal sealed class BulkClient
         Concurrently.ForEachAsync(
             DivideAsync(ranges, cancellation),
             RegionsAtATime,
-            async (range, token) =>
-            {
-                var router = RouterOf(range);
-                var call = Start(what, token);
-                for (var rest = range; rest is not null; )
-                {
-                    var region = await router.LocateAsync(call, rest.Start);
-                    var part = rest with { End = KeyRanges.MinEnd(rest.End, region.End) };
-                    if (isExclusive && (part.Start != region.Start || part.End != region.End))
-                        await TrySplitAsync(
-                            call,
-                            range,
-                            region,
-                            new[] { part.Start, part.End }.Except([region.Start, region.End])
-                        );
-                    else if (await router.TryAsync<IRegionResponse>(call, region, () => build(part)) is not null)
-                    {
-                        rest = rest.After(part.End);
-                        call = Start(what, token);
-                    }
-                }
-            },
+            (range, token) =>
+                RouterOf(range)
+                    .WalkAsync(
+                        () => Start(what, token),
+                        range.Start,
+                        range.End,
+                        async (call, region, start, end) =>
+                        {
+                            if (isExclusive && (start != region.Start || end != region.End))
+                            {
+                                var borders = new[] { start, end }.Except([region.Start, region.End]);
+                                await TrySplitAsync(call, range, region, borders);
+                                return null;
+                            }
+
+                            var part = range with { Start = start, End = end };
+                            var response = await RouterOf(range)
+                                .TryAsync<IRegionResponse>(call, region, () => build(part));
+                            return response is null ? null : end;
+                        }
+                    ),
             cancellation
         );
 
@@ -197,35 +196,32 @@ internal sealed class BulkClient
         Concurrently.ForEachAsync(
             DivideAsync([range], cancellation),
             RegionsAtATime,
-            async (part, token) =>
-            {
-                var call = Start("looking for locks", token);
-                for (var rest = part; rest is not null; )
-                {
-                    var region = await Connection.TxnRouter.LocateAsync(call, rest.Start);
-                    var request = new ScanLockRequest
+            (part, token) =>
+                Connection.TxnRouter.WalkAsync(
+                    () => Start("looking for locks", token),
+                    part.Start,
+                    part.End,
+                    async (call, region, start, end) =>
                     {
-                        MaxVersion = timestamp,
-                        Limit = LocksPerPage,
-                        AllKeyspaces = true,
-                    };
-                    request.StartKey = rest.Start;
-                    request.EndKey = KeyRanges.MinEnd(rest.End, region.End);
-                    if (
-                        await Connection.TxnRouter.TryAsync<ScanLockResponse>(call, region, request.Clone)
-                        is not { } page
-                    )
-                        continue;
-                    if (page.Error is not null)
-                        throw KeyErrors.ToException(page.Error, call, Connection.Keys);
-                    if (page.Locks.Count > 0)
-                        await take(page.Locks, token);
-                    // The next page begins with the last lock again, because the key after it may be too long for a
-                    // request.
-                    rest = rest.After(page.Locks.Count == LocksPerPage ? page.Locks[^1].Key : request.EndKey);
-                    call = Start("looking for locks", token);
-                }
-            },
+                        var request = new ScanLockRequest
+                        {
+                            StartKey = start,
+                            EndKey = end,
+                            MaxVersion = timestamp,
+                            Limit = LocksPerPage,
+                            AllKeyspaces = true,
+                        };
+                        var page = await Connection.TxnRouter.TryAsync<ScanLockResponse>(call, region, request.Clone);
+                        if (page is null)
+                            return null;
+                        if (page.Error is not null)
+                            throw KeyErrors.ToException(page.Error, call, Connection.Keys);
+                        if (page.Locks.Count > 0)
+                            await take(page.Locks, token);
+                        // The next page begins with the last lock again: the key after it may be too long.
+                        return page.Locks.Count == LocksPerPage ? page.Locks[^1].Key : end;
+                    }
+                ),
             cancellation
         );
 
