@@ -4,7 +4,7 @@ using Akka.Actor;
 namespace TiKvActors.Actors.Journal;
 
 /// <summary>
-/// Serializes and deserializes payloads. Uses Akka's transport information, because an event may hold actor references.
+/// Converts the events and snapshots of a node's journals with Akka's serializers.
 /// </summary>
 public sealed class PayloadCodec(ExtendedActorSystem system)
 {
@@ -13,9 +13,7 @@ public sealed class PayloadCodec(ExtendedActorSystem system)
     public (int SerializerId, string Manifest, byte[] Bytes) Encode(object payload)
     {
         var serializer = _serialization.FindSerializerFor(payload);
-        var bytes = Akka.Serialization.Serialization.WithTransport(system, (serializer, payload), static s =>
-            s.serializer.ToBinary(s.payload)
-        );
+        var bytes = _serialization.Serialize(payload);
         // The serializer returns a byte array as it is, and the array's owner may change it later: copy it.
         return (
             serializer.Identifier,
@@ -33,10 +31,6 @@ public sealed class PayloadCodec(ExtendedActorSystem system)
             && segment.Count == segment.Array!.Length
                 ? segment.Array
                 : bytes.ToArray();
-        return Akka.Serialization.Serialization.WithTransport(
-            system,
-            (_serialization, array, serializerId, manifest),
-            static s => s._serialization.Deserialize(s.array, s.serializerId, s.manifest)
-        );
+        return _serialization.Deserialize(array, serializerId, manifest);
     }
 }

@@ -44,7 +44,7 @@ internal sealed class PluginStore
         Indexes = new EventIndexes(_transactions, keys);
         Writer = new EventWriter(_transactions, keys, Indexes, ListsAllEvents);
         Snapshots = new SnapshotTable(_transactions, keys);
-        Codec = new PayloadCodec((ExtendedActorSystem)system);
+        Codec = new RowCodec((ExtendedActorSystem)system);
     }
 
     public bool ListsAllEvents { get; }
@@ -57,7 +57,7 @@ internal sealed class PluginStore
 
     public SnapshotTable Snapshots { get; }
 
-    public PayloadCodec Codec { get; }
+    public RowCodec Codec { get; }
 
     /// <exception cref="ConfigurationException">
     /// The actor system has no such plugin, or the plugin has no cluster.

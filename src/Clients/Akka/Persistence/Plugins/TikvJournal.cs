@@ -127,7 +127,7 @@ internal sealed class TikvJournal(Config config) : AsyncWriteJournal
         }
     }
 
-    private static Converted Convert(AtomicWrite write, PayloadCodec codec)
+    private static Converted Convert(AtomicWrite write, RowCodec codec)
     {
         try
         {

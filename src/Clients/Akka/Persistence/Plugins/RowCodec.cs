@@ -9,9 +9,10 @@ using TiKvActors.Protocol;
 namespace TiKvActors.Persistence.Plugins;
 
 /// <summary>
-/// Converts events and snapshots with the application's serializers, whose exceptions reach the caller. Thread-safe.
+/// Converts events and snapshots to rows with the application's serializers, whose exceptions reach the caller.
+/// Thread-safe.
 /// </summary>
-internal sealed class PayloadCodec(ExtendedActorSystem system)
+internal sealed class RowCodec(ExtendedActorSystem system)
 {
     private const int MaxEventBytes = RequestLimits.MaxEntryBytes - RequestLimits.MaxKeyBytes;
 
