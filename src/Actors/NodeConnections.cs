@@ -100,26 +100,24 @@ internal sealed class NodeConnections : IExtension
             switch (message)
             {
                 case AssociatedEvent associated:
-                    connections.MarkReachable(HostAndPort(associated.RemoteAddress));
+                    connections.MarkReachable(associated.RemoteAddress.HostAndPort());
                     if (_failures.Remove(associated.RemoteAddress, out var before) && before >= FailuresToLog)
-                        _log.NodeReached(HostAndPort(associated.RemoteAddress));
+                        _log.NodeReached(associated.RemoteAddress.HostAndPort());
                     break;
                 case DisassociatedEvent ended:
-                    connections.MarkUnreachable(HostAndPort(ended.RemoteAddress));
+                    connections.MarkUnreachable(ended.RemoteAddress.HostAndPort());
                     break;
                 case AssociationErrorEvent { IsInbound: false } error:
-                    connections.MarkUnreachable(HostAndPort(error.RemoteAddress));
+                    connections.MarkUnreachable(error.RemoteAddress.HostAndPort());
                     if (_failures.Count == MaxUnreachable)
                         _failures.Clear();
                     var failures = _failures[error.RemoteAddress] =
                         _failures.GetValueOrDefault(error.RemoteAddress) + 1;
                     // During its own shutdown, the node doesn't report others that stop at the same time.
                     if (failures == FailuresToLog && CoordinatedShutdown.Get(Context.System).ShutdownReason is null)
-                        _log.NodeUnreachable(HostAndPort(error.RemoteAddress), error.Cause.GetBaseException().Message);
+                        _log.NodeUnreachable(error.RemoteAddress.HostAndPort(), error.Cause.GetBaseException().Message);
                     break;
             }
         }
-
-        private static string HostAndPort(Address address) => $"{address.Host}:{address.Port}";
     }
 }

@@ -38,4 +38,7 @@ internal static class NodePaths
 
     public static string Root(ActorSystem system, string address) =>
         $"{((ExtendedActorSystem)system).Provider.DefaultAddress.Protocol}://{system.Name}@{address}";
+
+    /// <summary>Returns an address in the form in which nodes store and compare it.</summary>
+    public static string HostAndPort(this Address address) => $"{address.Host}:{address.Port}";
 }

@@ -26,7 +26,7 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
             case ClusterChangeRequest request:
                 Sender.Tell(new ClusterChangeResponse { Error = Change(_cluster, request) });
                 break;
-            case SafeToStopRequest request when request.Address == HostAndPort(_cluster.SelfAddress):
+            case SafeToStopRequest request when request.Address == _cluster.SelfAddress.HostAndPort():
                 whyUnsafeToStop().PipeTo(Sender, success: reasons => new SafeToStopResponse { Reasons = { reasons } });
                 break;
             case SafeToStopRequest request:
@@ -61,8 +61,8 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
         {
             Self = Describe(cluster.SelfMember, state),
             Members = { state.Members.Select(m => Describe(m, state)).OrderBy(m => m.Address, StringComparer.Ordinal) },
-            Leader = state.Leader is { } leader ? HostAndPort(leader) : "",
-            Pd = pd is null ? "" : HostAndPort(pd.Address),
+            Leader = state.Leader is { } leader ? leader.HostAndPort() : "",
+            Pd = pd is null ? "" : pd.Address.HostAndPort(),
             Versions = ClusterVersionGate.Get(cluster.System).Status,
         };
     }
@@ -71,10 +71,10 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
     public static string Change(Cluster cluster, ClusterChangeRequest request)
     {
         var address = NetworkAddress.Normalize(request.Address);
-        if (cluster.State.Members.FirstOrDefault(m => HostAndPort(m.Address) == address) is not { } member)
+        if (cluster.State.Members.FirstOrDefault(m => m.Address.HostAndPort() == address) is not { } member)
         {
-            return $"{request.Address} is not a member of the cluster. The members known to {HostAndPort(cluster.SelfAddress)} are "
-                + $"[{string.Join(", ", cluster.State.Members.Select(m => HostAndPort(m.Address)))}]";
+            return $"{request.Address} is not a member of the cluster. The members known to {cluster.SelfAddress.HostAndPort()} are "
+                + $"[{string.Join(", ", cluster.State.Members.Select(m => m.Address.HostAndPort()))}]";
         }
 
         switch (request.Change)
@@ -93,12 +93,10 @@ public sealed class ClusterAdministration(Func<Task<IReadOnlyList<string>>> whyU
     private static ClusterMember Describe(Member member, ClusterEvent.CurrentClusterState state) =>
         new()
         {
-            Address = HostAndPort(member.Address),
+            Address = member.Address.HostAndPort(),
             Uid = member.UniqueAddress.Uid,
             Status = member.Status.ToString(),
             Roles = { member.Roles.Order(StringComparer.Ordinal) },
             Unreachable = state.Unreachable.Contains(member),
         };
-
-    private static string HostAndPort(Address address) => $"{address.Host}:{address.Port}";
 }

@@ -90,7 +90,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         _settings = settings;
         _group = group;
         _membership = membership;
-        _identities = new IdentityCheck(HostAndPort(cluster.SelfAddress), VotersOf(listed));
+        _identities = new IdentityCheck(cluster.SelfAddress.HostAndPort(), VotersOf(listed));
         _formation = new ClusterFormation(settings, Convert(cluster.SelfUniqueAddress), VotersOf(group.Members), () =>
             (ulong)Random.Shared.NextInt64()
         );
@@ -154,7 +154,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                     );
                 break;
             case AssociationErrorEvent error when QuarantineErrors.IsQuarantineOfOther(error):
-                _formation.ConnectionRefused(HostAndPort(error.RemoteAddress), View(), now);
+                _formation.ConnectionRefused(error.RemoteAddress.HostAndPort(), View(), now);
                 break;
             case AssociationEvent connection:
                 if (connection is DisassociatedEvent or AssociationErrorEvent)
@@ -202,7 +202,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
                 Sender.Tell(new Status(_formation.Current, View().Phase, _formation.Incarnation));
                 break;
             case ThisActorSystemQuarantinedEvent quarantined:
-                _formation.Quarantined(HostAndPort(quarantined.RemoteAddress), View());
+                _formation.Quarantined(quarantined.RemoteAddress.HostAndPort(), View());
                 break;
             case ClusterEvent.MemberRemoved removed:
                 if (removed.Member.UniqueAddress == _cluster.SelfUniqueAddress)
@@ -323,7 +323,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
     {
         if (!IsClient(member) || IsClient(_cluster.SelfMember))
             return;
-        _log.ClientRemoved(HostAndPort(member.Address));
+        _log.ClientRemoved(member.Address.HostAndPort());
         _cluster.Down(member.Address);
     }
 
@@ -368,7 +368,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
 
     private void Join(string address)
     {
-        if (address == HostAndPort(_cluster.SelfAddress))
+        if (address == _cluster.SelfAddress.HostAndPort())
         {
             _log.FormingCluster();
             _cluster.Join(_cluster.SelfAddress);
@@ -388,7 +388,7 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         // Only a member of the meta group can become its leader. A member that is exiting ends its process in order,
         // and is removed anyway.
         if (
-            _group.MemberAt(HostAndPort(_cluster.SelfAddress)) is not null
+            _group.MemberAt(_cluster.SelfAddress.HostAndPort()) is not null
             && _cluster.State.Members.FirstOrDefault(m => m.Address == address && m.Status != MemberStatus.Exiting)
                 is { } member
         )
@@ -498,7 +498,5 @@ internal sealed class MembershipActor : UntypedActor, IWithTimers
         };
 
     private static SystemAddress Convert(UniqueAddress node) =>
-        new() { Address = HostAndPort(node.Address), Uid = node.Uid };
-
-    private static string HostAndPort(Address address) => $"{address.Host}:{address.Port}";
+        new() { Address = node.Address.HostAndPort(), Uid = node.Uid };
 }

@@ -23,7 +23,7 @@ internal sealed class MetaClient : IExtension
         var settings = TikvSettings.ReadMeta(system.Settings.Config);
         if (settings.Members.Count == 0)
             throw new ArgumentException("tikv.meta.members is empty: a replicated journal needs a meta group");
-        var self = $"{system.Provider.DefaultAddress.Host}:{system.Provider.DefaultAddress.Port}";
+        var self = system.Provider.DefaultAddress.HostAndPort();
         // The Caller actor normally ends each call in time. This timeout applies if that actor has stopped.
         _askTimeout = settings.Calls.Deadline + settings.Calls.AttemptTimeout;
         Clock = new MonotonicClock(NodeRecords.Get(system).Time);
@@ -231,10 +231,10 @@ internal sealed class MetaClient : IExtension
                     _calls.Opened(_address, now);
                     break;
                 case AssociatedEvent e:
-                    _calls.Found(HostAndPort(e.RemoteAddress));
+                    _calls.Found(e.RemoteAddress.HostAndPort());
                     break;
                 case AssociationEvent e and (DisassociatedEvent or AssociationErrorEvent):
-                    _calls.Lost(HostAndPort(e.RemoteAddress), now);
+                    _calls.Lost(e.RemoteAddress.HostAndPort(), now);
                     break;
                 case RemotingLifecycleEvent:
                     return;
@@ -263,8 +263,6 @@ internal sealed class MetaClient : IExtension
             _calls.Outcomes.Clear();
             Schedule(now);
         }
-
-        private static string HostAndPort(Address address) => $"{address.Host}:{address.Port}";
 
         private void Schedule(TimeSpan now)
         {

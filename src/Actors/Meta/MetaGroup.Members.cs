@@ -248,7 +248,7 @@ internal sealed partial class MetaGroup
     private void StopAsDuplicate(Address other)
     {
         var why =
-            $"member {_self} of the meta group runs at {other.Host}:{other.Port}. The directory {_node.Engines.Directory} of this node "
+            $"member {_self} of the meta group runs at {other.HostAndPort()}. The directory {_node.Engines.Directory} of this node "
             + $"at {_address} has the same identity, so it may be a copy. For a new node, start it with an empty directory. "
             + "To move the member, stop the other process first";
         _log.MetaMemberRefused(_self, why);
@@ -304,7 +304,7 @@ internal sealed partial class MetaGroup
         if (!isAccepted)
             return;
         var from = Sender.Path.Address;
-        var address = $"{from.Host}:{from.Port}";
+        var address = from.HostAndPort();
         if (_listed.Any(m => m.Id == storeId && m.Address == address) && _client.RecordAddress(storeId, address))
             FollowAddresses();
     }

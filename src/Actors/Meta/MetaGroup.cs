@@ -401,7 +401,7 @@ internal sealed partial class MetaGroup : PeerSupervisor
             case MetaGroupSuperseded notice when _admission.IsSupersededBy(notice, ClusterId):
                 throw new StaleDirectoryException(
                     $"data directory {_node.Engines.Directory} belongs to member {_self} of a meta group that was given up for lost. "
-                        + $"Member {notice.FounderId} at {Sender.Path.Address.Host}:{Sender.Path.Address.Port} has founded a new one. "
+                        + $"Member {notice.FounderId} at {Sender.Path.Address.HostAndPort()} has founded a new one. "
                         + "To join the cluster, start this node with an empty directory and the new seeds"
                 );
             case MetaGroupSuperseded notice when _admission.GivesWayTo(notice):

@@ -68,5 +68,5 @@ internal sealed class PdSiteAnnouncer(ActorSystem system, MetaClient group)
             : MemberPlan.TransferTo(view.Voters.Where(id => sites.GetValueOrDefault(id) == chosen), view);
     }
 
-    private static string AddressOf(Member member) => $"{member.Address.Host}:{member.Address.Port}";
+    private static string AddressOf(Member member) => member.Address.HostAndPort();
 }

@@ -76,7 +76,7 @@ internal sealed class NodeEventWatch : UntypedActor
     }
 
     private void Record(Member member, string what) =>
-        _events.Record(Kind.Membership, $"Node {member.Address.Host}:{member.Address.Port} {what}");
+        _events.Record(Kind.Membership, $"Node {member.Address.HostAndPort()} {what}");
 
     private void Record(LogEvent entry)
     {

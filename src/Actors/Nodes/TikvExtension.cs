@@ -70,7 +70,7 @@ public sealed class TikvExtension : IExtension
         Settings = SettingsOf(system);
         AkkaSettingsCheck.Run(system, Settings);
         var address = system.Provider.DefaultAddress;
-        Address = $"{address.Host}:{address.Port}";
+        Address = address.HostAndPort();
         Clients = system.Settings.Setup.Get<ClientAddresses>() is { HasValue: true } setup
             ? setup.Value
             : ClientAddresses.None;

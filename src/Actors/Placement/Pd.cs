@@ -300,11 +300,7 @@ internal sealed class Pd : UntypedPersistentActor, IWithTimers
                 NoteTidb(tidb.IsPresent);
                 break;
             case StoreStatistics answer:
-                _state.StoreAnswered(
-                    answer.StoreId,
-                    $"{Sender.Path.Address.Host}:{Sender.Path.Address.Port}",
-                    _clock.Now
-                );
+                _state.StoreAnswered(answer.StoreId, Sender.Path.Address.HostAndPort(), _clock.Now);
                 break;
             case Schedule:
                 NoteClock();

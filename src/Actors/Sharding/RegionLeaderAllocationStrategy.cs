@@ -39,7 +39,7 @@ public sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSyst
         var cluster = Cluster.Get(system);
         Start(
             system,
-            HostAndPort(cluster.SelfAddress),
+            cluster.SelfAddress.HostAndPort(),
             () => MembersOf(cluster.State),
             system.ActorSelection("/user/tikv/pd"),
             TikvSettings.ReadSharding(system.Settings.Config)
@@ -141,7 +141,7 @@ public sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSyst
     private static IReadOnlyList<ShardMember> MembersOf(ClusterEvent.CurrentClusterState state) =>
         [
             .. state.Members.Select(m => new ShardMember(
-                HostAndPort(m.Address),
+                m.Address.HostAndPort(),
                 m.Status,
                 !state.Unreachable.Contains(m)
             )),
@@ -154,10 +154,8 @@ public sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSyst
         [
             .. allocations.Select(r => new ShardHost<IActorRef>(
                 r.Key,
-                r.Key.Path.Address.HasLocalScope ? self : HostAndPort(r.Key.Path.Address),
+                r.Key.Path.Address.HasLocalScope ? self : r.Key.Path.Address.HostAndPort(),
                 r.Value.Count
             )),
         ];
-
-    private static string HostAndPort(Address address) => $"{address.Host}:{address.Port}";
 }

@@ -32,7 +32,7 @@ internal sealed class KnownSenders(TimeSpan timeout)
         // comparison.
         if (known is null || !ReferenceEquals(known.Registered, registered) || !known.From.Equals(from))
         {
-            if (registered is not null && registered != $"{from.Host}:{from.Port}")
+            if (registered is not null && registered != from.HostAndPort())
                 return known is null || now - known.HeardAt >= timeout;
             _stores[storeId] = known = new Known(from, registered);
         }

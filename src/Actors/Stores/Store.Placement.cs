@@ -494,7 +494,7 @@ internal sealed partial class Store
         var from = Sender.Path.Address;
         if (_senderAddresses.TryGetValue(storeId, out var last) && last.Equals(from))
             return;
-        if (_services.Addresses.TryGetValue(storeId, out var told) && told == $"{from.Host}:{from.Port}")
+        if (_services.Addresses.TryGetValue(storeId, out var told) && told == from.HostAndPort())
         {
             _senderAddresses[storeId] = from;
             return;
@@ -543,7 +543,7 @@ internal sealed partial class Store
     {
         foreach (var (storeId, address) in _services.Addresses)
         {
-            if (address == $"{node.Host}:{node.Port}")
+            if (address == node.HostAndPort())
                 _hibernated.Lost(storeId, WakeReason.Membership);
         }
     }
