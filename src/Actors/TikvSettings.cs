@@ -88,322 +88,320 @@ public sealed partial record TikvSettings
             .WithFallback(ClusterSingleton.DefaultConfig())
             .WithFallback(DistributedPubSub.DefaultConfig());
 
-    /// <exception cref="ArgumentException">
+    /// <exception cref="ConfigurationException">
     /// A value is missing or out of its range; the message names the key.
     /// </exception>
     public static TikvSettings From(Config system)
     {
-        var config = system.WithFallback(Reference()).GetConfig("tikv");
-        var pd = config.GetConfig("pd");
-        var store = config.GetConfig("store");
-        var raft = config.GetConfig("raft");
-        var region = config.GetConfig("region");
-        var tick = Positive(store, "tick-interval");
+        var config = new SettingsSection(system.WithFallback(Reference()), "tikv");
+        var pd = config.Section("pd");
+        var store = config.Section("store");
+        var raft = config.Section("raft");
+        var region = config.Section("region");
+        var tick = store.PositiveTime("tick-interval");
         var meta = ReadMeta(system);
         var budget = ResourceBudget.From(system);
-        if (pd.ReadBoolean("enabled") && meta.Members.Count == 0)
-            throw new ArgumentException(
+        if (pd.Switch("enabled") && meta.Members.Count == 0)
+            throw new ConfigurationException(
                 "tikv.meta.members is empty: a node that runs PD needs a meta group, of which it can be the only member"
             );
-        APIVersion? apiVersion = pd.GetString("api-version") is { Length: > 0 } mode ? ParseApiVersion(mode) : null;
-        var directory = config.GetString("data-directory");
-        if (directory.Length == 0 && config.ReadBoolean("store.enabled"))
-            throw new ArgumentException("tikv.data-directory is not set: a node needs a directory for its store");
+        APIVersion? apiVersion = pd.Text("api-version") is { Length: > 0 } mode ? ParseApiVersion(mode) : null;
+        var directory = config.Text("data-directory");
+        if (directory.Length == 0 && config.Switch("store.enabled"))
+            throw new ConfigurationException("tikv.data-directory is not set: a node needs a directory for its store");
         return new TikvSettings
         {
             DataDirectory = directory,
-            PdEnabled = pd.ReadBoolean("enabled"),
-            StoreEnabled = config.ReadBoolean("store.enabled"),
-            PdEndpoint = NetworkAddress.Normalize(pd.GetString("endpoint")),
-            InitialStores = Count(pd, "initial-stores"),
+            PdEnabled = pd.Switch("enabled"),
+            StoreEnabled = config.Switch("store.enabled"),
+            PdEndpoint = NetworkAddress.Normalize(pd.Text("endpoint")),
+            InitialStores = pd.Count("initial-stores"),
             ApiVersion = apiVersion,
             Storage = StorageSettings.From(system, budget),
             Budget = budget,
-            Feeds = new FeedSettings(SizeOrAuto(config, "store.max-feeds-size", budget.FeedBytes)),
+            Feeds = new FeedSettings(config.Size("store.max-feeds-size", auto: budget.FeedBytes)),
             Pd = new PdSettings(
-                new PdConfig(Count(pd, "initial-stores"), apiVersion, (uint)Count(pd, "id-window"))
+                new PdConfig(pd.Count("initial-stores"), apiVersion, (uint)pd.Count("id-window"))
                 {
-                    StoreDisconnectTime = Positive(pd, "store-disconnect-time"),
+                    StoreDisconnectTime = pd.PositiveTime("store-disconnect-time"),
                     Scheduling = ReadScheduling(pd),
                     Schedulers = ReadSchedulers(pd),
                     SplitBytes = ReadSplit(region).Bytes,
                     SplitRows = ReadSplit(region).Rows,
-                    SplitsKeyspaces = pd.ReadBoolean("split-keyspaces"),
-                    Gc = config.ReadBoolean("gc.enabled")
-                        ? new GcPolicy(Positive(config, "gc.life-time"), Positive(config, "gc.run-interval"))
+                    SplitsKeyspaces = pd.Switch("split-keyspaces"),
+                    Gc = config.Switch("gc.enabled")
+                        ? new GcPolicy(config.PositiveTime("gc.life-time"), config.PositiveTime("gc.run-interval"))
                         : null,
                 },
-                Count(pd, "snapshot-interval"),
+                pd.Count("snapshot-interval"),
                 ReadTimestamps(pd),
-                Positive(pd, "release-timeout"),
-                Positive(pd, "restart-backoff"),
-                Positive(pd, "restart-backoff-max")
+                pd.PositiveTime("release-timeout"),
+                pd.PositiveTime("restart-backoff"),
+                pd.PositiveTime("restart-backoff-max")
             )
             {
-                ScheduleInterval = Positive(pd, "schedule-interval"),
+                ScheduleInterval = pd.PositiveTime("schedule-interval"),
                 Etcd = ReadEtcd(pd),
             },
             Store = new StoreSettings(
                 tick,
-                Positive(store, "pd-heartbeat-interval"),
-                Positive(store, "region-heartbeat-interval"),
-                Positive(store, "pd-retry-interval"),
-                Count(store, "appliers"),
-                Bytes(store, "apply-batch-size"),
-                Count(store, "point-readers"),
-                Count(store, "scan-readers"),
-                Positive(store, "peer-restart-backoff"),
-                Positive(store, "peer-restart-backoff-max"),
-                Positive(store, "engine-restart-backoff")
+                store.PositiveTime("pd-heartbeat-interval"),
+                store.PositiveTime("region-heartbeat-interval"),
+                store.PositiveTime("pd-retry-interval"),
+                store.Count("appliers"),
+                store.Size32("apply-batch-size"),
+                store.Count("point-readers"),
+                store.Count("scan-readers"),
+                store.PositiveTime("peer-restart-backoff"),
+                store.PositiveTime("peer-restart-backoff-max"),
+                store.PositiveTime("engine-restart-backoff")
             )
             {
                 Labels = ReadLabels(config),
-                HibernateCheckInterval = Positive(region, "hibernate-check-interval"),
-                SafeTsInterval = Positive(store, "safe-ts-interval"),
-                ApplyGatherTime = NotNegative(store, "apply-gather-time"),
+                HibernateCheckInterval = region.PositiveTime("hibernate-check-interval"),
+                SafeTsInterval = store.PositiveTime("safe-ts-interval"),
+                ApplyGatherTime = store.TimeOrZero("apply-gather-time"),
             },
             Collector = new CollectorSettings(
-                Count(config, "gc.records-per-second"),
-                Positive(config, "gc.lock-check-interval")
+                config.Count("gc.records-per-second"),
+                config.PositiveTime("gc.lock-check-interval")
             ),
-            HandOverTimeout = NotNegative(store, "hand-over-timeout"),
+            HandOverTimeout = store.TimeOrZero("hand-over-timeout"),
             Disk = new DiskSettings(
-                config.ReadByteSize("disk.reserve") is { } reserve and > 0
-                    ? reserve
-                    : throw Invalid("disk.reserve", config.GetString("disk.reserve"), "a positive size"),
-                Positive(config, "disk.check-interval"),
-                Positive(config, "disk.reclaim-interval")
+                config.Size("disk.reserve"),
+                config.PositiveTime("disk.check-interval"),
+                config.PositiveTime("disk.reclaim-interval")
             ),
             Link = new LinkSettings(
-                Bytes(config, "link.batch-size"),
-                Count(config, "link.max-waiting"),
-                config.ReadBoolean("link.compress")
+                config.Size32("link.batch-size"),
+                config.Count("link.max-waiting"),
+                config.Switch("link.compress")
             ),
             Peer = ReadPeer(region, raft, tick) with { LockMemory = new MemoryQuota(budget.LockBytes) },
             Snapshot = new SnapshotSettings(
-                Count(config, "snapshot.max-receiving"),
-                Positive(config, "snapshot.chunk-timeout"),
+                config.Count("snapshot.max-receiving"),
+                config.PositiveTime("snapshot.chunk-timeout"),
                 ReadSnapshotRate(config)
             ),
             RequestMonitor = new RequestMonitorSettings(
-                NotNegative(config, "monitoring.slow-threshold"),
+                config.TimeOrZero("monitoring.slow-threshold"),
                 Ratio(config, "monitoring.trace-sample-ratio")
             ),
             Gateway = new GatewaySettings(
-                Count(config, "gateway.max-requests"),
-                SizeOrAuto(config, "gateway.max-requests-size", budget.RequestBytes),
-                Count(config, "gateway.max-routed-requests"),
-                Bytes(config, "gateway.batch-response-size"),
-                Bytes(config, "gateway.max-response-size"),
-                Positive(config, "gateway.default-deadline"),
-                Positive(config, "gateway.attempt-timeout")
+                config.Count("gateway.max-requests"),
+                config.Size("gateway.max-requests-size", auto: budget.RequestBytes),
+                config.Count("gateway.max-routed-requests"),
+                config.Size32("gateway.batch-response-size"),
+                config.Size32("gateway.max-response-size"),
+                config.PositiveTime("gateway.default-deadline"),
+                config.PositiveTime("gateway.attempt-timeout")
             )
             {
-                MaxResponsesBytes = SizeOrAuto(config, "gateway.max-responses-size", budget.ResponseBytes),
+                MaxResponsesBytes = config.Size("gateway.max-responses-size", auto: budget.ResponseBytes),
             },
             Meta = meta,
         };
     }
 
     /// <summary>Reads only <c>tikv.meta</c>, for a system that may have no store.</summary>
-    /// <exception cref="ArgumentException">A value is out of its range; the message names the key.</exception>
+    /// <exception cref="ConfigurationException">A value is out of its range; the message names the key.</exception>
     internal static MetaSettings ReadMeta(Config system)
     {
-        var config = system.WithFallback(Reference()).GetConfig("tikv");
+        var config = new SettingsSection(system.WithFallback(Reference()), "tikv");
         var calls = new MetaCallSettings(
-            Positive(config, "meta.call-deadline"),
-            Positive(config, "meta.attempt-timeout"),
-            Positive(config, "meta.retry-backoff")
+            config.PositiveTime("meta.call-deadline"),
+            config.PositiveTime("meta.attempt-timeout"),
+            config.PositiveTime("meta.retry-backoff")
         );
         return new MetaSettings(
             ReadMembers(config),
             calls,
-            config.GetString("data-directory"),
-            Positive(config, "meta.member-check-interval")
+            config.Text("data-directory"),
+            config.PositiveTime("meta.member-check-interval")
         );
     }
 
     /// <summary>Reads only <c>tikv.cluster</c>.</summary>
-    /// <exception cref="ArgumentException">A value is out of its range; the message names the key.</exception>
+    /// <exception cref="ConfigurationException">A value is out of its range; the message names the key.</exception>
     internal static FormationSettings ReadCluster(Config system)
     {
-        var config = system.WithFallback(Reference()).GetConfig("tikv");
+        var config = new SettingsSection(system.WithFallback(Reference()), "tikv");
         return new FormationSettings(
-            Positive(config, "cluster.retry-interval"),
-            Positive(config, "cluster.check-interval"),
-            Positive(config, "cluster.answer-timeout"),
-            Positive(config, "cluster.join-timeout"),
-            Positive(config, "cluster.forgotten-timeout"),
-            Positive(config, "cluster.quarantine-timeout")
+            config.PositiveTime("cluster.retry-interval"),
+            config.PositiveTime("cluster.check-interval"),
+            config.PositiveTime("cluster.answer-timeout"),
+            config.PositiveTime("cluster.join-timeout"),
+            config.PositiveTime("cluster.forgotten-timeout"),
+            config.PositiveTime("cluster.quarantine-timeout")
         );
     }
 
     /// <summary>Reads only <c>tikv.sharding</c>, for a system that may have no store.</summary>
-    /// <exception cref="ArgumentException">A value is out of its range; the message names the key.</exception>
+    /// <exception cref="ConfigurationException">A value is out of its range; the message names the key.</exception>
     internal static ShardingSettings ReadSharding(Config system)
     {
-        var config = system.WithFallback(Reference()).GetConfig("tikv");
+        var config = new SettingsSection(system.WithFallback(Reference()), "tikv");
         return new ShardingSettings(
-            Positive(config, "sharding.leader-timeout"),
-            Positive(config, "sharding.retry-interval"),
-            Positive(config, "sharding.move-timeout"),
-            Count(config, "sharding.max-moving"),
-            NotNegative(config, "sharding.passivate-idle-after")
+            config.PositiveTime("sharding.leader-timeout"),
+            config.PositiveTime("sharding.retry-interval"),
+            config.PositiveTime("sharding.move-timeout"),
+            config.Count("sharding.max-moving"),
+            config.TimeOrZero("sharding.passivate-idle-after")
         );
     }
 
-    /// <exception cref="ArgumentException">The text is none of the three modes.</exception>
+    /// <exception cref="ConfigurationException">The text is none of the three modes.</exception>
     public static APIVersion ParseApiVersion(string text) =>
         text switch
         {
             "v2" => APIVersion.V2,
             "v1" => APIVersion.V1,
             "v1ttl" => APIVersion.V1Ttl,
-            _ => throw new ArgumentException(
+            _ => throw new ConfigurationException(
                 $"tikv.pd.api-version = \"{text}\" is unknown: it must be v2, v1 or v1ttl"
             ),
         };
 
-    private static SchedulingConfig ReadScheduling(Config pd)
+    private static SchedulingConfig ReadScheduling(SettingsSection pd)
     {
         var scheduling = new SchedulingConfig
         {
-            LeaderScheduleLimit = pd.ReadInt("leader-schedule-limit"),
-            RegionScheduleLimit = pd.ReadInt("region-schedule-limit"),
-            ReplicaScheduleLimit = pd.ReadInt("replica-schedule-limit"),
-            HotRegionScheduleLimit = pd.ReadInt("hot-region-schedule-limit"),
-            MergeScheduleLimit = pd.ReadInt("merge-schedule-limit"),
-            MaxMergeRegionSize = NotNegativeBytes(pd, "max-merge-region-size"),
-            MaxMergeRegionKeys = pd.ReadInt("max-merge-region-keys"),
-            SplitMergeInterval = NotNegative(pd, "split-merge-interval"),
-            StoreLimit = pd.GetDouble("store-limit"),
-            MaxStoreDownTime = Positive(pd, "max-store-down-time"),
-            LocationLabels = [.. pd.GetStringList("location-labels")],
-            IsolationLevel = pd.GetString("isolation-level"),
-            LowSpaceRatio = pd.GetDouble("low-space-ratio"),
-            VerifyInterval = NotNegative(pd, "verify-interval"),
-            RemoveExtraReplica = pd.ReadBoolean("remove-extra-replica"),
+            LeaderScheduleLimit = pd.WholeNumber("leader-schedule-limit"),
+            RegionScheduleLimit = pd.WholeNumber("region-schedule-limit"),
+            ReplicaScheduleLimit = pd.WholeNumber("replica-schedule-limit"),
+            HotRegionScheduleLimit = pd.WholeNumber("hot-region-schedule-limit"),
+            MergeScheduleLimit = pd.WholeNumber("merge-schedule-limit"),
+            MaxMergeRegionSize = pd.Size32("max-merge-region-size", min: 0),
+            MaxMergeRegionKeys = pd.WholeNumber("max-merge-region-keys"),
+            SplitMergeInterval = pd.TimeOrZero("split-merge-interval"),
+            StoreLimit = pd.Number("store-limit"),
+            MaxStoreDownTime = pd.PositiveTime("max-store-down-time"),
+            LocationLabels = [.. pd.List("location-labels")],
+            IsolationLevel = pd.Text("isolation-level"),
+            LowSpaceRatio = pd.Number("low-space-ratio"),
+            VerifyInterval = pd.TimeOrZero("verify-interval"),
+            RemoveExtraReplica = pd.Switch("remove-extra-replica"),
         };
         try
         {
-            return SchedulingSettings.Check(scheduling, Positive(pd, "store-disconnect-time"));
+            return SchedulingSettings.Check(scheduling, pd.PositiveTime("store-disconnect-time"));
         }
         catch (ArgumentException e)
         {
-            throw new ArgumentException($"tikv.pd: {e.Message}", e);
+            throw new ConfigurationException($"tikv.pd: {e.Message}", e);
         }
     }
 
-    private static IReadOnlyList<string> ReadSchedulers(Config pd)
+    private static IReadOnlyList<string> ReadSchedulers(SettingsSection pd)
     {
-        var names = pd.GetStringList("schedulers");
+        var names = pd.List("schedulers");
         var unknown = names.FirstOrDefault(n => !SchedulerTable.Initial.Contains(n));
         return unknown is null
             ? [.. names]
-            : throw new ArgumentException(
+            : throw new ConfigurationException(
                 $"tikv.pd.schedulers has {unknown}: use {string.Join(", ", SchedulerTable.Initial)}"
             );
     }
 
-    private static SplitSettings ReadSplit(Config region) =>
+    private static SplitSettings ReadSplit(SettingsSection region) =>
         new()
         {
-            Bytes = Bytes(region, "split-size"),
-            Rows = Count(region, "split-keys"),
-            ReadsPerSecond = Count(region, "split-qps"),
-            ReadBytesPerSecond = Bytes(region, "split-bytes"),
-            ScanTimePerSecond = Positive(region, "split-scan-time"),
+            Bytes = region.Size32("split-size"),
+            Rows = region.Count("split-keys"),
+            ReadsPerSecond = region.Count("split-qps"),
+            ReadBytesPerSecond = region.Size32("split-bytes"),
+            ScanTimePerSecond = region.PositiveTime("split-scan-time"),
         };
 
     /// <summary>
     /// Snapshots delay clients mostly by the CPU time that they take, so the default depends on the number of cores
     /// (bench/README.md).
     /// </summary>
-    private static int ReadSnapshotRate(Config config) =>
-        NotNegativeBytes(config, "snapshot.max-rate") is > 0 and var rate
-            ? rate
-            : Environment.ProcessorCount * (2 << 20);
+    private static int ReadSnapshotRate(SettingsSection config) =>
+        config.Size32("snapshot.max-rate", min: 0) is > 0 and var rate ? rate : Environment.ProcessorCount * (2 << 20);
 
-    private static PeerConfig ReadPeer(Config region, Config raft, TimeSpan tick)
+    private static PeerConfig ReadPeer(SettingsSection region, SettingsSection raft, TimeSpan tick)
     {
-        var maxEntry = Bytes(region, "max-entry-size");
+        var maxEntry = region.Size32("max-entry-size");
         return new PeerConfig
         {
             StoreId = 0,
             Raft = new RaftConfig
             {
                 Id = 0,
-                ElectionTimeoutTicks = Count(raft, "election-timeout-ticks"),
-                HeartbeatTicks = Count(raft, "heartbeat-ticks"),
+                ElectionTimeoutTicks = raft.Count("election-timeout-ticks"),
+                HeartbeatTicks = raft.Count("heartbeat-ticks"),
                 TickInterval = tick,
-                ClockDriftBound = raft.GetDouble("clock-drift-bound"),
-                MaxMessageBytes = Bytes(raft, "max-message-size"),
-                MaxInflightMessages = Count(raft, "max-inflight-messages"),
-                MaxInflightBytes = Bytes(raft, "max-inflight-size"),
-                MaxDeferredBytes = NotNegativeBytes(raft, "max-deferred-size"),
-                MaxCachedLogBytes = Bytes(raft, "cached-log-size"),
+                ClockDriftBound = raft.Number("clock-drift-bound"),
+                MaxMessageBytes = raft.Size32("max-message-size"),
+                MaxInflightMessages = raft.Count("max-inflight-messages"),
+                MaxInflightBytes = raft.Size32("max-inflight-size"),
+                MaxDeferredBytes = raft.Size32("max-deferred-size", min: 0),
+                MaxCachedLogBytes = raft.Size32("cached-log-size"),
                 // The configured limit applies to keys and values. Leave room for their encoding and for the command
                 // around them.
                 MaxEntryBytes = maxEntry + (maxEntry / 8) + Protocol.RequestLimits.MaxEntryOverheadBytes,
-                MaxPendingBytes = 2L * Bytes(region, "max-pending-size"),
+                MaxPendingBytes = 2L * region.Size32("max-pending-size"),
             },
             // This counts encoded keys. The length of the user's own keys and values has been checked before.
             MaxEntryBytes = maxEntry + Protocol.RequestLimits.MaxEntryOverheadBytes,
-            MaxPendingRequests = Count(region, "max-pending-requests"),
-            MaxPendingBytes = Bytes(region, "max-pending-size"),
-            MaxProposalBytes = Bytes(region, "max-proposal-size"),
-            LogCompactionThresholdBytes = Bytes(region, "log-compaction-threshold"),
-            LogLimitBytes = Bytes(region, "log-limit"),
-            CatchUpLogLimitBytes = Bytes(region, "catch-up-log-limit"),
+            MaxPendingRequests = region.Count("max-pending-requests"),
+            MaxPendingBytes = region.Size32("max-pending-size"),
+            MaxProposalBytes = region.Size32("max-proposal-size"),
+            LogCompactionThresholdBytes = region.Size32("log-compaction-threshold"),
+            LogLimitBytes = region.Size32("log-limit"),
+            CatchUpLogLimitBytes = region.Size32("catch-up-log-limit"),
             IdleCompactionTicks = Ticks(region, "idle-compaction-interval", tick),
-            IdleLogEntries = (ulong)Count(region, "idle-log-entries"),
+            IdleLogEntries = (ulong)region.Count("idle-log-entries"),
             UndeterminedAfterTicks = Ticks(region, "undetermined-after", tick),
             HibernateAfterTicks =
-                NotNegative(region, "hibernate-after") > TimeSpan.Zero ? Ticks(region, "hibernate-after", tick) : 0,
-            LockWaitLimit = Positive(region, "max-lock-wait"),
+                region.TimeOrZero("hibernate-after") > TimeSpan.Zero ? Ticks(region, "hibernate-after", tick) : 0,
+            LockWaitLimit = region.PositiveTime("max-lock-wait"),
             // In-memory locks are persisted in one entry, so together they must fit into it.
-            MaxLockBytes = Math.Min(NotNegativeBytes(region, "max-lock-memory"), maxEntry),
+            MaxLockBytes = Math.Min(region.Size32("max-lock-memory", min: 0), maxEntry),
             LastingLockTicks = Ticks(region, "lasting-lock-time", tick),
-            BusyBackoff = Positive(region, "busy-backoff"),
+            BusyBackoff = region.PositiveTime("busy-backoff"),
             Split = ReadSplit(region),
             // These take 512 KiB. The writes during one transaction should not fill them.
             ProposedWrites = new ProposedWrites(1 << 16),
         };
     }
 
-    private static EtcdConfig ReadEtcd(Config pd)
+    private static EtcdConfig ReadEtcd(SettingsSection pd)
     {
-        var quota = Bytes(pd, "etcd.quota");
+        var quota = pd.Size32("etcd.quota");
         return quota <= EtcdConfig.MaxQuotaBytes
-            ? new EtcdConfig(quota, Bytes(pd, "etcd.history-size"))
-            : throw Invalid("etcd.quota", pd.GetString("etcd.quota"), $"at most {EtcdConfig.MaxQuotaBytes >> 20} MiB");
+            ? new EtcdConfig(quota, pd.Size32("etcd.history-size"))
+            : throw pd.Invalid("etcd.quota", $"at most {EtcdConfig.MaxQuotaBytes >> 20} MiB");
     }
 
-    private static TimestampOracleConfig ReadTimestamps(Config pd)
+    private static TimestampOracleConfig ReadTimestamps(SettingsSection pd)
     {
-        var drift = pd.GetDouble("tso.clock-drift-bound");
+        var drift = pd.Number("tso.clock-drift-bound");
         return new TimestampOracleConfig(
-            Positive(pd, "tso.window"),
-            Positive(pd, "tso.lease"),
-            drift is >= 0 and < 1
-                ? drift
-                : throw Invalid("pd.tso.clock-drift-bound", drift, "at least 0 and less than 1"),
-            Count(pd, "tso.max-waiting")
+            pd.PositiveTime("tso.window"),
+            pd.PositiveTime("tso.lease"),
+            drift is >= 0 and < 1 ? drift : throw pd.Invalid("tso.clock-drift-bound", "at least 0 and less than 1"),
+            pd.Count("tso.max-waiting")
         );
     }
 
-    private static IReadOnlyList<MetaMember> ReadMembers(Config config)
+    private static IReadOnlyList<MetaMember> ReadMembers(SettingsSection config)
     {
-        var members = config.GetStringList("meta.members").Select(ParseMember).ToList();
+        var members = config.List("meta.members").Select(text => ParseMember(config, text)).ToList();
         if (
             members.DistinctBy(m => m.Id).Count() < members.Count
             || members.DistinctBy(m => m.Address).Count() < members.Count
         )
-            throw Invalid("meta.members", string.Join(", ", members), "a list without duplicate ids and addresses");
+            throw config.Invalid(
+                "meta.members",
+                "a list without duplicate ids and addresses",
+                string.Join(", ", members)
+            );
         return members;
     }
 
-    private static MetaMember ParseMember(string text)
+    private static MetaMember ParseMember(SettingsSection config, string text)
     {
         var at = text.IndexOf('@', StringComparison.Ordinal);
         if (
@@ -413,80 +411,37 @@ public sealed partial record TikvSettings
             || id == 0
         )
         {
-            throw Invalid("meta.members", text, "of the form 1@host:port, with an id above 0");
+            throw config.Invalid("meta.members", "of the form 1@host:port, with an id above 0", text);
         }
 
         return new MetaMember { Id = id, Address = NetworkAddress.Normalize(text[(at + 1)..]) };
     }
 
-    private static IReadOnlyList<StoreLabel> ReadLabels(Config config)
+    private static IReadOnlyList<StoreLabel> ReadLabels(SettingsSection config)
     {
-        var labels = config.GetStringList("store.labels").Select(ParseLabel).ToList();
+        var labels = config.List("store.labels").Select(text => ParseLabel(config, text)).ToList();
         if (labels.DistinctBy(l => l.Key).Count() < labels.Count)
-            throw Invalid(
+            throw config.Invalid(
                 "store.labels",
-                string.Join(", ", labels.Select(l => l.Key)),
-                "a list without duplicate keys"
+                "a list without duplicate keys",
+                string.Join(", ", labels.Select(l => l.Key))
             );
         return labels;
     }
 
-    private static StoreLabel ParseLabel(string text) =>
+    private static StoreLabel ParseLabel(SettingsSection config, string text) =>
         LabelForm().Match(text) is { Success: true } label
             ? new StoreLabel { Key = label.Groups[1].Value, Value = label.Groups[2].Value }
-            : throw Invalid("store.labels", text, "of the form zone=z1, with only letters, digits and -_./");
+            : throw config.Invalid("store.labels", "of the form zone=z1, with only letters, digits and -_./", text);
 
     [GeneratedRegex(@"^([A-Za-z0-9][-A-Za-z0-9_./]*)=([-A-Za-z0-9_./]+)$")]
     private static partial Regex LabelForm();
 
-    private static int Ticks(Config config, string key, TimeSpan tick) =>
-        Math.Max(1, (int)(Positive(config, key) / tick));
+    private static int Ticks(SettingsSection config, string key, TimeSpan tick) =>
+        Math.Max(1, (int)(config.PositiveTime(key) / tick));
 
-    private static int Count(Config config, string key)
-    {
-        var count = config.ReadInt(key);
-        return count > 0 ? count : throw Invalid(key, count, "positive");
-    }
-
-    private static double Ratio(Config config, string key) =>
-        double.TryParse(config.GetString(key), NumberStyles.Float, CultureInfo.InvariantCulture, out var ratio)
-        && ratio is >= 0 and <= 1
-            ? ratio
-            : throw Invalid(key, config.GetString(key), "a number from 0 to 1");
-
-    private static int Bytes(Config config, string key) =>
-        config.ReadByteSize(key) is { } bytes and > 0 and <= int.MaxValue
-            ? (int)bytes
-            : throw Invalid(key, config.GetString(key), "a positive size below 2 GiB");
-
-    private static long SizeOrAuto(Config config, string key, long auto)
-    {
-        if (config.IsAuto(key))
-            return auto;
-        if (config.ReadByteSize(key) is { } bytes and > 0)
-            return bytes;
-        throw Invalid(key, config.GetString(key), "auto, or a positive size");
-    }
-
-    private static int NotNegativeBytes(Config config, string key) =>
-        config.ReadByteSize(key) is { } bytes and >= 0 and <= int.MaxValue
-            ? (int)bytes
-            : throw Invalid(key, config.GetString(key), "a size below 2 GiB");
-
-    private static TimeSpan Positive(Config config, string key)
-    {
-        var time = config.ReadTimeSpan(key);
-        return time > TimeSpan.Zero ? time : throw Invalid(key, time, "positive");
-    }
-
-    private static TimeSpan NotNegative(Config config, string key)
-    {
-        var time = config.ReadTimeSpan(key);
-        return time >= TimeSpan.Zero ? time : throw Invalid(key, time, "a time, or 0");
-    }
-
-    private static ArgumentException Invalid(string key, object value, string allowed) =>
-        new($"tikv: {key} = {value} is not allowed, it must be {allowed}");
+    private static double Ratio(SettingsSection config, string key) =>
+        config.Number(key) is >= 0 and <= 1 ? config.Number(key) : throw config.Invalid(key, "a number from 0 to 1");
 }
 
 /// <param name="Members">

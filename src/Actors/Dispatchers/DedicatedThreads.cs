@@ -1,6 +1,5 @@
 using Akka.Configuration;
 using Akka.Dispatch;
-using TiKvActors.Actors.Journal;
 
 namespace TiKvActors.Actors.Dispatchers;
 
@@ -13,7 +12,7 @@ namespace TiKvActors.Actors.Dispatchers;
 public sealed class DedicatedThreads(Config config, IDispatcherPrerequisites prerequisites)
     : ExecutorServiceConfigurator(config, prerequisites)
 {
-    public override ExecutorService Produce(string id) => new Executor(id, Config.ReadInt("threads"));
+    public override ExecutorService Produce(string id) => new Executor(id, Config.GetInt("threads"));
 
     private sealed class Executor(string id, int threads) : ExecutorService(id)
     {

@@ -16,26 +16,17 @@ public static class ResourceBudgetReader
         /// <param name="config">
         /// The configuration of an actor system; missing settings come from reference.conf.
         /// </param>
-        /// <exception cref="ArgumentException">
+        /// <exception cref="ConfigurationException">
         /// A value is out of range; the message names the setting and the value.
         /// </exception>
         public static ResourceBudget From(Config config)
         {
-            var resources = config.WithFallback(StorageHocon.Reference()).GetConfig("tikv.resources");
-            var share = resources.ReadDouble("share");
+            var resources = new SettingsSection(config.WithFallback(StorageHocon.Reference()), "tikv.resources");
+            var share = resources.Number("share");
             if (share is not (> 0 and <= 1))
-                throw Invalid(resources, "share", "above 0 and at most 1");
-            long? memory = null;
-            if (!resources.IsAuto("memory"))
-            {
-                memory = resources.ReadByteSize("memory");
-                if (memory is null or < MinMemoryBytes)
-                    throw Invalid(resources, "memory", $"auto, or at least {MinMemoryBytes >> 20} MiB");
-            }
+                throw resources.Invalid("share", "above 0 and at most 1");
+            long? memory = resources.IsAuto("memory") ? null : resources.Size("memory", MinMemoryBytes);
             return ResourceBudget.Of(ProcessLimits.Read(), share, memory);
         }
     }
-
-    private static ArgumentException Invalid(Config resources, string key, string allowed) =>
-        new($"tikv.resources.{key} = {resources.GetString(key)} is not allowed, it must be {allowed}");
 }

@@ -42,23 +42,21 @@ internal sealed record ManagementSettings(bool Enabled, string Host, int Port, b
     /// </exception>
     public static ManagementSettings From(Config system)
     {
-        var config = system.WithFallback(Reference()).GetConfig("tikv.management");
+        var config = new SettingsSection(system.WithFallback(Reference()), "tikv.management");
         var settings = new ManagementSettings(
-            config.ReadBoolean("enabled"),
-            config.GetString("host"),
-            config.ReadInt("port"),
-            config.ReadBoolean("allow-changes")
+            config.Switch("enabled"),
+            config.Text("host"),
+            config.WholeNumber("port"),
+            config.Switch("allow-changes")
         )
         {
             Tls = TlsSettings.From(system),
-            Data = config.GetString("data") switch
+            Data = config.Text("data") switch
             {
                 "off" => DataAccess.Off,
                 "read" => DataAccess.Read,
                 "write" => DataAccess.Write,
-                var other => throw new ConfigurationException(
-                    $"tikv.management.data = {other} is not allowed: use off, read or write"
-                ),
+                _ => throw config.Invalid("data", "off, read or write"),
             },
         };
         if (settings is { Enabled: true, Tls: null })

@@ -88,9 +88,10 @@ internal sealed record ServerOptions
             _defaults,
         ];
         var config = UserSettings.Combine(sources);
-        var given = Port ?? (config.HasPath(PortKey) ? config.ReadInt(PortKey) : DefaultPort);
+        var tcp = new SettingsSection(config, Tcp);
+        var given = Port ?? (config.HasPath(PortKey) ? tcp.WholeNumber("port") : DefaultPort);
         var host = Host ?? (config.HasPath(HostKey) ? config.GetString(HostKey) : new TikvNodeOptions().Host);
-        int? publicPort = config.HasPath(PublicPortKey) ? config.ReadInt(PublicPortKey) + PortOffset : null;
+        int? publicPort = config.HasPath(PublicPortKey) ? tcp.WholeNumber("public-port") + PortOffset : null;
         var roles =
             Roles == AutoRoles
                 ? RolesBySeeds(

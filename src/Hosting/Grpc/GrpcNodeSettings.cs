@@ -60,7 +60,7 @@ internal sealed record GrpcNodeSettings(
     /// <exception cref="ConfigurationException">A value is out of its range; the message names the key.</exception>
     public static GrpcNodeSettings From(Config system)
     {
-        var config = system.WithFallback(Reference).GetConfig("tikv.grpc");
+        var config = new SettingsSection(system.WithFallback(Reference), "tikv.grpc");
         // Read the host names as Akka.Remote does.
         var actorHost = system.GetString($"{Tcp}.hostname", "") is { Length: > 0 } name
             ? name
@@ -68,28 +68,24 @@ internal sealed record GrpcNodeSettings(
         var publicHost = system.GetString($"{Tcp}.public-hostname", "") is { Length: > 0 } publicName
             ? publicName
             : actorHost;
-        var host = config.GetString("host");
-        var receiving = config.IsAuto("max-receiving-size")
-            ? ResourceBudget.From(system).ReceivingBytes
-            : Positive("max-receiving-size", config.ReadByteSize("max-receiving-size") ?? 0);
-        var staleness = system.WithFallback(Reference).ReadTimeSpan("tikv.access.max-staleness");
+        var host = config.Text("host");
+        var receiving = config.Size("max-receiving-size", auto: ResourceBudget.From(system).ReceivingBytes);
+        var access = new SettingsSection(system.WithFallback(Reference), "tikv.access");
+        var staleness = access.Time("max-staleness");
         if (staleness < _minStaleness)
-            throw new ConfigurationException("tikv.access.max-staleness must be a time of at least 10s");
+            throw access.Invalid("max-staleness", "at least 10s");
         return new GrpcNodeSettings(
-            config.ReadBoolean("enabled"),
-            config.ReadInt("pd-port"),
-            config.ReadInt("port"),
-            config.ReadInt("status-port"),
+            config.Switch("enabled"),
+            config.WholeNumber("pd-port"),
+            config.WholeNumber("port"),
+            config.WholeNumber("status-port"),
             (uint)Bytes("max-response-size"),
             new GrpcSettings(host.Length > 0 ? host : actorHost, 0)
             {
                 MaxReceiveBytes = (int)Math.Min(Bytes("max-receive-size"), receiving),
                 ReceiveMemory = new MemoryQuota(receiving),
-                MaxStreamsPerConnection = (int)Positive(
-                    "max-streams-per-connection",
-                    config.ReadInt("max-streams-per-connection")
-                ),
-                CompressesResponses = config.ReadBoolean("compress-responses"),
+                MaxStreamsPerConnection = config.Count("max-streams-per-connection"),
+                CompressesResponses = config.Switch("compress-responses"),
                 KeepAliveTime = Time("keep-alive-time"),
                 KeepAliveTimeout = Time("keep-alive-timeout"),
                 IdleTimeout = Time("idle-timeout"),
@@ -98,7 +94,7 @@ internal sealed record GrpcNodeSettings(
             }
         )
         {
-            AdvertisedHost = config.GetString("advertised-host") switch
+            AdvertisedHost = config.Text("advertised-host") switch
             {
                 { Length: > 0 } advertised => advertised,
                 _ when host.Length == 0 || WebServer.IsAnyAddress(host) || Path.IsPathRooted(host) => publicHost,
@@ -110,30 +106,25 @@ internal sealed record GrpcNodeSettings(
             AdvertisedStatusPort = Port("advertised-status-port"),
         };
 
-        int Bytes(string key) => (int)Math.Min(Positive(key, config.ReadByteSize(key) ?? 0), int.MaxValue);
-
-        long Positive(string key, long value) => value > 0 ? value : throw NotAllowed(key, "positive");
+        int Bytes(string key) => (int)Math.Min(config.Size(key), int.MaxValue);
 
         int? Port(string key) =>
-            config.ReadInt(key) switch
+            config.WholeNumber(key) switch
             {
                 0 => null,
                 > 0 and <= IPEndPoint.MaxPort and var port => port,
-                _ => throw NotAllowed(key, "a port, or 0"),
+                _ => throw config.Invalid(key, "a port, or 0"),
             };
 
         TimeSpan Time(string key)
         {
-            var time = config.ReadTimeSpan(key);
+            var time = config.Time(key);
             if (time == Timeout.InfiniteTimeSpan)
                 return TimeSpan.MaxValue;
             if (time >= _minTime)
                 return time;
-            throw NotAllowed(key, "at least 1s");
+            throw config.Invalid(key, "at least 1s");
         }
-
-        ConfigurationException NotAllowed(string key, string range) =>
-            new($"tikv.grpc.{key} = {config.GetString(key)} is not allowed, it must be {range}");
     }
 
     public GrpcNodeSettings Shifted(int by) =>

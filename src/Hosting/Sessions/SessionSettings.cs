@@ -28,40 +28,21 @@ internal sealed record SessionSettings
     public static Config Reference { get; } =
         ConfigurationFactory.FromResource("TiKvActors.Hosting.reference.conf", typeof(SessionSettings).Assembly);
 
-    /// <exception cref="ArgumentException">A value is out of range; the message names the setting.</exception>
+    /// <exception cref="ConfigurationException">A value is out of range; the message names the setting.</exception>
     public static SessionSettings Read(Config system)
     {
-        var txn = system.WithFallback(Reference).GetConfig("tikv.txn");
+        var txn = new SettingsSection(system.WithFallback(Reference), "tikv.txn");
         return new SessionSettings
         {
-            MaxSessions = (int)Positive("max-sessions", txn.ReadInt("max-sessions")),
-            MaxSessionBytes = Positive("max-session-size", txn.ReadByteSize("max-session-size")),
-            MaxSessionsBytes = txn.IsAuto("max-sessions-size")
-                ? ResourceBudget.From(system).SessionBytes
-                : Positive("max-sessions-size", txn.ReadByteSize("max-sessions-size")),
-            MaxWaiting = (int)Positive("max-waiting", txn.ReadInt("max-waiting")),
-            MaxResponseBytes = (int)Positive("max-response-size", txn.ReadByteSize("max-response-size")),
-            OwnerLease = Time("owner-lease", zero: false),
-            IdleTimeout = Time("idle-timeout", zero: false),
-            DrainTimeout = Time("drain-timeout", zero: true),
-            MaxQuestions = (int)Positive("max-questions", txn.ReadInt("max-questions")),
+            MaxSessions = txn.Count("max-sessions"),
+            MaxSessionBytes = txn.Size("max-session-size"),
+            MaxSessionsBytes = txn.Size("max-sessions-size", auto: ResourceBudget.From(system).SessionBytes),
+            MaxWaiting = txn.Count("max-waiting"),
+            MaxResponseBytes = txn.Size32("max-response-size"),
+            OwnerLease = txn.PositiveTime("owner-lease"),
+            IdleTimeout = txn.PositiveTime("idle-timeout"),
+            DrainTimeout = txn.TimeOrZero("drain-timeout"),
+            MaxQuestions = txn.Count("max-questions"),
         };
-
-        TimeSpan Time(string key, bool zero)
-        {
-            var time = txn.ReadTimeSpan(key);
-            return (time > TimeSpan.Zero || zero && time == TimeSpan.Zero)
-                ? time
-                : throw new ArgumentException(
-                    $"tikv.txn.{key} = {txn.GetString(key)} is not allowed, it must be positive{(zero ? " or 0" : "")}"
-                );
-        }
-
-        long Positive(string key, long? value) =>
-            value > 0
-                ? value.Value
-                : throw new ArgumentException(
-                    $"tikv.txn.{key} = {txn.GetString(key)} is not allowed, it must be positive"
-                );
     }
 }

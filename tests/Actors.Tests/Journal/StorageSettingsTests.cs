@@ -27,12 +27,12 @@ public sealed class StorageSettingsTests
         var config = ConfigurationFactory.ParseString("tikv.storage.data.write-buffer-size = 1");
         Assert.Contains(
             "write-buffer-size = 1",
-            Assert.Throws<ArgumentException>(() => StorageSettings.From(config)).Message
+            Assert.Throws<ConfigurationException>(() => StorageSettings.From(config)).Message
         );
         config = ConfigurationFactory.ParseString("tikv.storage.journal.replay-chunk-events = 0");
         Assert.Contains(
             "replay-chunk-events = 0",
-            Assert.Throws<ArgumentException>(() => StorageSettings.From(config)).Message
+            Assert.Throws<ConfigurationException>(() => StorageSettings.From(config)).Message
         );
         config = ConfigurationFactory.ParseString("tikv.storage.data.write-buffer-size = 4 MiB");
         Assert.Equal(4 << 20, StorageSettings.From(config).Data.WriteBufferBytes);
@@ -87,7 +87,7 @@ public sealed class StorageSettingsTests
         Assert.Contains(
             setting,
             Assert
-                .Throws<ArgumentException>(() => ResourceBudget.From(ConfigurationFactory.ParseString(setting)))
+                .Throws<ConfigurationException>(() => ResourceBudget.From(ConfigurationFactory.ParseString(setting)))
                 .Message
         );
 }

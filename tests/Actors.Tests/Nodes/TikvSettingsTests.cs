@@ -21,13 +21,14 @@ public sealed partial class TikvSettingsTests
         Assert.False(settings.PdEnabled);
         Assert.Equal(TimeSpan.FromSeconds(1), settings.Peer.Raft.ElectionTimeout);
         Assert.Equal((8 << 20) + (64 << 10), settings.Peer.MaxEntryBytes);
-        var e = Assert.Throws<ArgumentException>(() => TikvSettings.From(TikvSettings.Reference()));
+        var e = Assert.Throws<ConfigurationException>(() => TikvSettings.From(TikvSettings.Reference()));
         Assert.Contains("tikv.data-directory", e.Message);
     }
 
     [Theory]
     [InlineData("tikv.pd.api-version = v9", "v9")]
-    [InlineData("tikv.pd.initial-stores = 0", "initial-stores")]
+    [InlineData("tikv.pd.initial-stores = 0", "tikv.pd.initial-stores = 0")]
+    [InlineData("tikv.pd.store-limit = many", "tikv.pd.store-limit = many")]
     [InlineData("tikv.raft.election-timeout-ticks = -1", "election-timeout-ticks")]
     [InlineData("tikv.region.max-entry-size = 0", "max-entry-size")]
     [InlineData("tikv.store.tick-interval = 0s", "tick-interval")]
@@ -38,7 +39,7 @@ public sealed partial class TikvSettingsTests
     [InlineData("tikv.meta.members = [\"127.0.0.1:2551\"]", "meta.members")]
     [InlineData("tikv.meta.members = [\"1@a:1\", \"1@b:1\"]", "meta.members")]
     public void Error_of_an_invalid_setting_names_it(string hocon, string named) =>
-        Assert.Contains(named, Assert.Throws<ArgumentException>(() => Parse(hocon)).Message);
+        Assert.Contains(named, Assert.Throws<ConfigurationException>(() => Parse(hocon)).Message);
 
     [Fact]
     public void Store_labels_are_parsed_as_keys_and_values() =>
@@ -81,10 +82,6 @@ public sealed partial class TikvSettingsTests
 
     private static string Here([CallerFilePath] string path = "") => path;
 
-    [GeneratedRegex(
-        """(?:Count|Bytes|SizeOrAuto|Positive|NotNegative|Ticks|Ratio|ReadBoolean|GetString|GetDouble)"""
-            + """\((?<section>\w+), "(?<key>[a-z.-]+)"|"""
-            + """(?<section>pd|raft|config)\.(?:ReadBoolean|ReadInt|GetStringList|GetString|GetDouble)\("(?<key>[a-z.-]+)"\)"""
-    )]
+    [GeneratedRegex("""\b(?<section>config|pd|store|raft|region)(\.(?!Section)\w+\(|, )"(?<key>[a-z.-]+)"[,)]""")]
     private static partial Regex Read();
 }

@@ -47,7 +47,7 @@ public class SessionIdsTests
     public void Session_settings_have_defaults_and_refuse_invalid_values()
     {
         Assert.Equal(TimeSpan.FromSeconds(10), SessionSettings.Read(Config.Empty).OwnerLease);
-        var wrong = Assert.Throws<ArgumentException>(() =>
+        var wrong = Assert.Throws<ConfigurationException>(() =>
             SessionSettings.Read(ConfigurationFactory.ParseString("tikv.txn.owner-lease = 0s"))
         );
         Assert.Contains("tikv.txn.owner-lease", wrong.Message, StringComparison.Ordinal);
