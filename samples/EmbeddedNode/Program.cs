@@ -2,18 +2,15 @@
 // Hyperion message.
 //     dotnet run --project samples/EmbeddedNode
 
-using System.Text;
 using Akka.Actor;
 using Akka.Cluster.Sharding;
 using Akka.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
-using TiKvActors.Actors.Serialization;
-using TiKvActors.Actors.Sharding;
 using TiKvActors.Client;
 using TiKvActors.Hosting;
-using TiKvActors.Protocol.Keys;
+using TiKvActors.Hosting.Sharding;
 
 var builder = Host.CreateApplicationBuilder(args);
 builder.Logging.SetMinimumLevel(LogLevel.Warning);
@@ -65,5 +62,5 @@ internal sealed class Person : ReceiveActor
     public static IActorRef All(ActorSystem system) => ClusterSharding.Get(system).ShardRegion("person");
 
     public static ShardingEnvelope To(string name, object message) =>
-        new(Shards.EntityId(KeyMode.Raw, KeyspaceId.Default, Encoding.UTF8.GetBytes(name), name), message);
+        new(Shards.EntityId(KeyMode.Raw, name, name), message);
 }

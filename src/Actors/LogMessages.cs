@@ -524,19 +524,4 @@ internal static class LogMessages
             "TKA608 Removing {Address} from the cluster: its port refuses connections, so its process has ended",
             address
         );
-
-    public static void ShardNotWithLeader(
-        this ILoggingAdapter log,
-        string entityType,
-        string shardId,
-        string address,
-        string? leader
-    ) =>
-        log.Info(
-            "TKA701 Placing shard {ShardId} of {EntityType} on {Address}, away from the leader of its data: {Reason}",
-            shardId,
-            entityType,
-            address,
-            leader is null ? "the leader is unknown" : $"the leader's node {leader} accepts no shards"
-        );
 }

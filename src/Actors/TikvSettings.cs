@@ -205,7 +205,7 @@ public sealed partial record TikvSettings
 
     /// <summary>Reads only <c>tikv.meta</c>, for a system that may have no store.</summary>
     /// <exception cref="ConfigurationException">A value is out of its range; the message names the key.</exception>
-    internal static MetaSettings ReadMeta(Config system)
+    public static MetaSettings ReadMeta(Config system)
     {
         var config = new SettingsSection(system.WithFallback(Reference()), "tikv");
         var calls = new MetaCallSettings(
@@ -238,7 +238,7 @@ public sealed partial record TikvSettings
 
     /// <summary>Reads only <c>tikv.sharding</c>, for a system that may have no store.</summary>
     /// <exception cref="ConfigurationException">A value is out of its range; the message names the key.</exception>
-    internal static ShardingSettings ReadSharding(Config system)
+    public static ShardingSettings ReadSharding(Config system)
     {
         var config = new SettingsSection(system.WithFallback(Reference()), "tikv");
         return new ShardingSettings(
@@ -449,7 +449,7 @@ public sealed partial record TikvSettings
 /// some members that it asks. Empty if the node doesn't use the group.
 /// </param>
 /// <param name="DataDirectory">Empty on a system without a store.</param>
-internal sealed record MetaSettings(
+public sealed record MetaSettings(
     IReadOnlyList<MetaMember> Members,
     MetaCallSettings Calls,
     string DataDirectory,
@@ -459,7 +459,7 @@ internal sealed record MetaSettings(
 internal sealed record LinkSettings(int BatchBytes, int MaxWaiting, bool Compresses);
 
 /// <param name="PassivateIdleAfter">Zero if idle entities are never stopped.</param>
-internal sealed record ShardingSettings(
+public sealed record ShardingSettings(
     TimeSpan LeaderTimeout,
     TimeSpan RetryInterval,
     TimeSpan MoveTimeout,

@@ -5,7 +5,8 @@ using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 namespace TiKvActors.Hosting;
 
 /// <summary>
-/// The log events of this project, each with a stable id: TKA1xx for nodes, TKA8xx for transaction sessions.
+/// The log events of this project, each with a stable id: TKA1xx for nodes, TKA7xx for shards, TKA8xx for transaction
+/// sessions.
 /// </summary>
 internal static partial class LogMessages
 {
@@ -24,6 +25,21 @@ internal static partial class LogMessages
 
     [LoggerMessage(191, LogLevel.Warning, "TKA191 Stopping the application, because its node has left the cluster")]
     public static partial void NodeLeft(this ILogger log);
+
+    public static void ShardNotWithLeader(
+        this ILoggingAdapter log,
+        string entityType,
+        string shardId,
+        string address,
+        string? leader
+    ) =>
+        log.Info(
+            "TKA701 Placing shard {ShardId} of {EntityType} on {Address}, away from the leader of its data: {Reason}",
+            shardId,
+            entityType,
+            address,
+            leader is null ? "the leader is unknown" : $"the leader's node {leader} accepts no shards"
+        );
 
     public static void SessionsNotStarted(this ILoggingAdapter log, Exception cause) =>
         log.Error(

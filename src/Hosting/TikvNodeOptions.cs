@@ -8,6 +8,7 @@ using Microsoft.Extensions.Configuration;
 using TiKvActors.Actors;
 using TiKvActors.Client;
 using TiKvActors.Hosting.Grpc;
+using TiKvActors.Hosting.Nodes;
 using TiKvActors.Hosting.Sessions;
 using TiKvActors.Protocol;
 

@@ -1,3 +1,5 @@
+using TiKvActors.Actors.Membership;
+
 namespace TiKvActors.Hosting;
 
 /// <summary>The roles of cluster members (<c>akka.cluster.roles</c>).</summary>
@@ -9,7 +11,7 @@ public static class TikvRoles
     public const string Pd = "pd";
 
     /// <summary>The node has a store.</summary>
-    public const string Store = "store";
+    public const string Store = TikvMembership.StoreRole;
 
     /// <summary>The node only uses the cluster.</summary>
     public const string Client = "client";

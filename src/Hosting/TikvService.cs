@@ -5,8 +5,10 @@ using Akka.Configuration;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Client;
+using TiKvActors.Hosting.Applications;
 using TiKvActors.Hosting.Grpc;
 using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Hosting.Nodes;
 
 namespace TiKvActors.Hosting;
 
@@ -86,7 +88,7 @@ public sealed class TikvService
     /// started yet.
     /// </summary>
     /// <param name="cancellationToken">Ends the wait, which has no time limit of its own.</param>
-    /// <exception cref="Storage.StorageException">
+    /// <exception cref="Exception">
     /// The node's files are damaged, or belong to another cluster.
     /// </exception>
     /// <exception cref="InvalidOperationException">The node has stopped.</exception>

@@ -6,6 +6,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Options;
 using TiKvActors.Client;
+using TiKvActors.Hosting.Applications;
 
 namespace TiKvActors.Hosting;
 

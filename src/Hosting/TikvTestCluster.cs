@@ -51,7 +51,6 @@ public sealed class TikvTestCluster : IAsyncDisposable
     /// <returns>The cluster. The caller must dispose of it.</returns>
     /// <exception cref="ArgumentOutOfRangeException">The number of nodes is not positive.</exception>
     /// <exception cref="ConfigurationException">An option of a node is invalid.</exception>
-    /// <exception cref="Storage.StorageException">The temporary directory cannot be used.</exception>
     /// <exception cref="ServerErrorException">
     /// A keyspace cannot be created, for example because its name is invalid.
     /// </exception>

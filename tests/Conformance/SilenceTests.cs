@@ -3,6 +3,7 @@ using Grpc.Core;
 using TiKvActors.Hosting;
 using TiKvActors.Hosting.Grpc;
 using TiKvActors.Hosting.Grpc.Services;
+using TiKvActors.Hosting.Nodes;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Protocol.Tikvpb;

@@ -1,4 +1,5 @@
 using TiKvActors.Host.Terminal;
+using TiKvActors.Hosting.Nodes;
 
 namespace TiKvActors.Hosting.Tests;
 

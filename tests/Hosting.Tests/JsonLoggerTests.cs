@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using Akka.Configuration;
 using Akka.Event;
+using TiKvActors.Hosting.Nodes;
 
 namespace TiKvActors.Hosting.Tests;
 

@@ -1,5 +1,5 @@
 using Akka.Configuration;
-using TiKvActors.Actors.Serialization;
+using TiKvActors.Hosting.Nodes;
 
 namespace TiKvActors.Hosting.Tests;
 

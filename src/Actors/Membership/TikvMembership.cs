@@ -19,6 +19,9 @@ public sealed class TikvMembership : IExtension
     /// </summary>
     public const string SystemName = "tikv";
 
+    /// <summary>The role of the members that have a store.</summary>
+    public const string StoreRole = "store";
+
     private readonly TaskCompletionSource<RestartReason> _restartNeeded = new(
         TaskCreationOptions.RunContinuationsAsynchronously
     );

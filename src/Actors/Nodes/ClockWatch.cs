@@ -1,6 +1,6 @@
 using Akka.Actor;
 using Akka.Cluster;
-using TiKvActors.Actors.Sharding;
+using TiKvActors.Actors.Membership;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
 
@@ -68,7 +68,7 @@ internal sealed class ClockWatch : UntypedActor, IWithTimers
     {
         if (
             member.Address == _cluster.SelfAddress
-            || !(member.HasRole(PdSingleton.Role) || member.HasRole(TikvSharding.Role))
+            || !(member.HasRole(PdSingleton.Role) || member.HasRole(TikvMembership.StoreRole))
         )
             return;
         if (member.Status is MemberStatus.Joining or MemberStatus.WeaklyUp or MemberStatus.Up)

@@ -75,7 +75,7 @@ public static class PortSecurity
     /// </summary>
     /// <param name="what">Names the feature that needs this, in the error.</param>
     /// <exception cref="ConfigurationException">Other machines can connect without a valid certificate.</exception>
-    internal static void CheckNoStrangers(Settings system, string what)
+    public static void CheckNoStrangers(Settings system, string what)
     {
         var tcp = system.Config.GetConfig(ActorProtocol);
         var hasMutualTls = tcp.GetBoolean("enable-ssl", false) && RequiresCertificates(system);

@@ -7,10 +7,10 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Nodes;
-using TiKvActors.Hosting;
 using TiKvActors.Hosting.Grpc.Endpoints;
 using TiKvActors.Hosting.Grpc.Guards;
 using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Hosting.Nodes;
 using TiKvActors.Protocol;
 using TiKvActors.Storage.Resources;
 

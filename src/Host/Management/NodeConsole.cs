@@ -1,8 +1,8 @@
 using Akka.Event;
 using Microsoft.AspNetCore.Http;
 using TiKvActors.Client;
-using TiKvActors.Hosting;
 using TiKvActors.Hosting.Grpc.Guards;
+using TiKvActors.Hosting.Nodes;
 using TiKvActors.WebConsole;
 
 namespace TiKvActors.Host.Management;

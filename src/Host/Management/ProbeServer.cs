@@ -1,7 +1,7 @@
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
-using TiKvActors.Hosting;
 using TiKvActors.Hosting.Grpc.Web;
+using TiKvActors.Hosting.Nodes;
 using TiKvActors.Storage.Resources;
 
 namespace TiKvActors.Host.Management;

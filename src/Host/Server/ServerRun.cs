@@ -7,6 +7,7 @@ using TiKvActors.Host.Terminal;
 using TiKvActors.Hosting;
 using TiKvActors.Hosting.Grpc;
 using TiKvActors.Hosting.Grpc.Endpoints;
+using TiKvActors.Hosting.Nodes;
 using TiKvActors.Protocol;
 using TiKvActors.Storage;
 

@@ -6,6 +6,7 @@ using Akka.Configuration.Hocon;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Host.Management;
 using TiKvActors.Hosting;
+using TiKvActors.Hosting.Nodes;
 
 namespace TiKvActors.Host.Terminal;
 

@@ -2,9 +2,8 @@ using System.Globalization;
 using System.Security.Cryptography;
 using System.Text;
 using Akka.Cluster.Sharding;
-using TiKvActors.Actors.Sharding;
+using TiKvActors.Hosting.Sharding;
 using TiKvActors.Protocol;
-using TiKvActors.Protocol.Keys;
 
 namespace TiKvActors.Hosting.Sessions;
 
@@ -28,7 +27,7 @@ internal static class SessionIds
     private static readonly PlacementShards _ranges = new(PlacementShards.MaxPrefixBytes);
 
     public static string Near(ReadOnlySpan<byte> regionStart, string id) =>
-        _ranges.EntityId(KeyMode.Txn, KeyspaceId.Default, regionStart, id);
+        _ranges.EntityId(KeyMode.Txn, regionStart.ToArray(), id);
 
     /// <param name="attempt">Each attempt leads to a different shard.</param>
     public static string OnAnyNode(string id, uint attempt = 0)

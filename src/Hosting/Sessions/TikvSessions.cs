@@ -2,14 +2,14 @@ using Akka;
 using Akka.Actor;
 using Akka.Event;
 using TiKvActors.Actors.Nodes;
-using TiKvActors.Actors.Sharding;
 using TiKvActors.Client;
+using TiKvActors.Hosting.Sharding;
 
 namespace TiKvActors.Hosting.Sessions;
 
 /// <summary>
 /// Provides transactions for actors that send plain messages to <c>/user/tikv/txn</c> (docs/concepts/transactions.md).
-/// <see cref="TikvHost"/> starts it. Needs a cluster and its meta group.
+/// <see cref="Nodes.TikvHost"/> starts it. Needs a cluster and its meta group.
 /// </summary>
 internal sealed class TikvSessions : IExtension
 {

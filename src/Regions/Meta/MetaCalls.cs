@@ -8,7 +8,7 @@ namespace TiKvActors.Regions.Meta;
 /// </param>
 /// <param name="AttemptTimeout">How long a call waits for one member before it tries another.</param>
 /// <param name="RetryBackoff">The delay between attempts if no leader is found.</param>
-internal sealed record MetaCallSettings(TimeSpan Deadline, TimeSpan AttemptTimeout, TimeSpan RetryBackoff);
+public sealed record MetaCallSettings(TimeSpan Deadline, TimeSpan AttemptTimeout, TimeSpan RetryBackoff);
 
 /// <summary>
 /// Manages calls to the meta group. Each call is attempted until a member answers or the call's deadline passes. If an

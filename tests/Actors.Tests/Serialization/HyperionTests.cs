@@ -8,6 +8,7 @@ using Akka.Actor.Setup;
 using Akka.Configuration;
 using TiKvActors.ActorProtocol;
 using TiKvActors.Actors.Serialization;
+using TiKvActors.Hosting;
 using TiKvActors.Protocol.Kvrpcpb;
 
 namespace TiKvActors.Actors.Tests.Serialization;

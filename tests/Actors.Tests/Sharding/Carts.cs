@@ -1,7 +1,5 @@
-using System.Text;
 using Akka.Actor;
-using TiKvActors.Actors.Sharding;
-using TiKvActors.Protocol.Keys;
+using TiKvActors.Hosting.Sharding;
 
 namespace TiKvActors.Actors.Tests.Sharding;
 
@@ -18,8 +16,7 @@ public sealed class Carts : ExtensionIdProvider<Carts.Entities>
 
     public override Entities CreateExtension(ExtendedActorSystem system) => new(system);
 
-    public static string Of(string customer) =>
-        _shards.EntityId(KeyMode.Raw, KeyspaceId.Default, Encoding.UTF8.GetBytes(customer), name: customer);
+    public static string Of(string customer) => _shards.EntityId(KeyMode.Raw, customer, name: customer);
 
     public sealed class Entities(ActorSystem system) : IExtension
     {

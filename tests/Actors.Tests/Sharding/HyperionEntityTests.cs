@@ -1,10 +1,9 @@
 using Akka.Actor;
 using Akka.Cluster;
 using Akka.Cluster.Sharding;
-using TiKvActors.Actors.Serialization;
-using TiKvActors.Actors.Sharding;
 using TiKvActors.Actors.Tests.Cluster;
-using TiKvActors.Protocol.Keys;
+using TiKvActors.Hosting;
+using TiKvActors.Hosting.Sharding;
 using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Actors.Tests.Sharding;
@@ -56,7 +55,7 @@ public sealed class HyperionEntityTests
                     .StartAsync("cart", _ => Props.Create<Cart>(), new PlacementExtractor(shards))
             )
         );
-        var cart = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8, name: "ada");
+        var cart = shards.EntityId(KeyMode.Raw, "ada", name: "ada");
 
         // The cart lives on one of the nodes, so one of these requests and its answer cross the network.
         Assert.Equal([new("pear", 2)], (await AddAsync(regions[0], "pear", 2)).Lines);

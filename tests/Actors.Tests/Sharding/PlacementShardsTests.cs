@@ -1,6 +1,6 @@
 using FsCheck;
 using FsCheck.Fluent;
-using TiKvActors.Actors.Sharding;
+using TiKvActors.Hosting.Sharding;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
@@ -83,7 +83,7 @@ public sealed class PlacementShardsTests
         Holds(_places.Zip(Gen.Elements("", "1", "a-b", "r00000061")), pair =>
         {
             var (place, name) = pair;
-            var id = _four.EntityId(place.Mode, place.Keyspace, place.Key, name);
+            var id = _four.EntityId(place.Mode, place.Key, name, place.Keyspace.Value);
             return id.StartsWith(place.Shard, StringComparison.Ordinal)
                 && id.EndsWith(name, StringComparison.Ordinal)
                 && _four.ShardIdOf(id) == place.Shard;
@@ -116,7 +116,7 @@ public sealed class PlacementShardsTests
     [Fact]
     public void Extractor_finds_entity_and_shard_by_the_entity_id()
     {
-        var id = _four.EntityId(KeyMode.Raw, KeyspaceId.Default, "ab"u8, "1");
+        var id = _four.EntityId(KeyMode.Raw, "ab", "1");
         var extractor = new PlacementExtractor(
             _four,
             m => (m as string)?.Split(' ')[0],

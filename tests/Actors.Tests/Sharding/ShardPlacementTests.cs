@@ -1,5 +1,5 @@
 using Akka.Cluster;
-using TiKvActors.Actors.Sharding;
+using TiKvActors.Hosting.Sharding;
 
 namespace TiKvActors.Actors.Tests.Sharding;
 

@@ -6,8 +6,9 @@ using Akka.Cluster.Sharding;
 using Akka.Configuration;
 using TiKvActors.Actors.Membership;
 using TiKvActors.Actors.Meta;
-using TiKvActors.Actors.Sharding;
 using TiKvActors.Actors.Tests.Cluster;
+using TiKvActors.Hosting;
+using TiKvActors.Hosting.Sharding;
 using TiKvActors.Protocol;
 using TiKvActors.Regions;
 using AkkaCluster = Akka.Cluster.Cluster;
@@ -89,7 +90,7 @@ public sealed partial class ShardingTests : IAsyncLifetime
     {
         var oldest = AkkaCluster
             .Get(_client)
-            .State.Members.Where(m => m.HasRole(TikvSharding.Role))
+            .State.Members.Where(m => m.HasRole(TikvRoles.Store))
             .Order(Member.AgeOrdering)
             .First();
         var first = _cluster.Nodes.Single(n => n.Port == oldest.Address.Port);

@@ -4,6 +4,7 @@ using System.Text;
 using Akka.Configuration;
 using TiKvActors.Client;
 using TiKvActors.Hosting;
+using TiKvActors.Hosting.Nodes;
 using Xunit.Abstractions;
 using Way = TiKvActors.ClusterSupport.TapNetwork.Way;
 

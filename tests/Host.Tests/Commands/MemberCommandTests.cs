@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Text.Json;
 using TiKvActors.Host.Commands;
 using TiKvActors.Hosting;
+using TiKvActors.Hosting.Nodes;
 
 namespace TiKvActors.Host.Tests.Commands;
 

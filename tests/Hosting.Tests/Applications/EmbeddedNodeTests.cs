@@ -7,10 +7,9 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
-using TiKvActors.Actors.Sharding;
 using TiKvActors.Client;
 using TiKvActors.Hosting.Grpc.Web;
-using TiKvActors.Protocol.Keys;
+using TiKvActors.Hosting.Sharding;
 using AkkaCluster = Akka.Cluster.Cluster;
 using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 
@@ -164,7 +163,7 @@ public sealed class EmbeddedNodeTests : IDisposable
     public async Task Entity_saves_its_state_with_the_client_while_the_node_stops()
     {
         var shards = new PlacementShards(prefixBytes: 8);
-        var id = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8.ToArray(), "ada");
+        var id = shards.EntityId(KeyMode.Raw, "ada", "ada");
         foreach (var expected in new[] { "nothing", "saved" })
         {
             using var host = _application.Build(services =>

@@ -5,10 +5,8 @@ using Akka.Hosting;
 using Akka.Remote.Hosting;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
-using TiKvActors.Actors.Serialization;
-using TiKvActors.Actors.Sharding;
 using TiKvActors.Client;
-using TiKvActors.Protocol.Keys;
+using TiKvActors.Hosting.Sharding;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
@@ -74,22 +72,25 @@ public sealed class EmbeddedTlsTests : IDisposable
         IHost Member(string name, Action<TikvNodeOptions> place) =>
             _application.Build(services =>
                 services.AddAkka("tikv", akka => akka.AddHocon("akka.loglevel = ERROR", HoconAddMode.Append)
-                        .WithTikvMembership(node =>
-                        {
-                            place(node);
-                            node.Settings = TlsOfNode(name, "127.0.0.1");
-                            node.Setups.Add(TikvHyperion.Allow(typeof(AddItem), typeof(Added)));
-                            node.WithActors(
-                                (system, client) =>
-                                    TikvSharding
-                                        .Get(system)
-                                        .StartAsync(
-                                            "cart",
-                                            _ => Props.Create(() => new Cart(client)),
-                                            new PlacementExtractor(shards)
-                                        )
-                            );
-                        }))
+                        .WithTikv(
+                            node =>
+                            {
+                                place(node);
+                                node.Settings = TlsOfNode(name, "127.0.0.1");
+                                node.Setups.Add(TikvHyperion.Allow(typeof(AddItem), typeof(Added)));
+                                node.WithActors(
+                                    (system, client) =>
+                                        TikvSharding
+                                            .Get(system)
+                                            .StartAsync(
+                                                "cart",
+                                                _ => Props.Create(() => new Cart(client)),
+                                                new PlacementExtractor(shards)
+                                            )
+                                );
+                            },
+                            shareActorSystem: true
+                        ))
             );
         using var first = Member("first", _application.Place);
         using var second = Member("second", node =>
@@ -103,7 +104,7 @@ public sealed class EmbeddedTlsTests : IDisposable
         var system = second.Services.GetRequiredService<ActorSystem>();
         await system.GetTikv().ReadyAsync().WaitAsync(TestApplication.Patience);
 
-        var id = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8.ToArray(), "ada");
+        var id = shards.EntityId(KeyMode.Raw, "ada", "ada");
         var added = await ClusterSharding
             .Get(system)
             .ShardRegion("cart")
@@ -146,11 +147,14 @@ public sealed class EmbeddedTlsTests : IDisposable
     private async Task RefusedAsync(string named, Action<AkkaConfigurationBuilder> later)
     {
         using var host = _application.Build(services => services.AddAkka("tikv", akka => later(
-                    akka.WithTikvMembership(node =>
-                    {
-                        _application.Place(node);
-                        node.Settings = TlsOfNode("node", "127.0.0.1");
-                    })
+                    akka.WithTikv(
+                        node =>
+                        {
+                            _application.Place(node);
+                            node.Settings = TlsOfNode("node", "127.0.0.1");
+                        },
+                        shareActorSystem: true
+                    )
                 )));
         var refusal = await Assert.ThrowsAnyAsync<Exception>(() => host.StartAsync());
         Assert.Contains(named, refusal.GetBaseException().Message, StringComparison.Ordinal);

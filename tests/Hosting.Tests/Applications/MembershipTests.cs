@@ -8,7 +8,6 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using TiKvActors.Actors.Nodes;
-using TiKvActors.Actors.Serialization;
 using TiKvActors.Client;
 using AkkaCluster = Akka.Cluster.Cluster;
 
@@ -34,7 +33,7 @@ public sealed class MembershipTests : IDisposable
             services.AddAkka("tikv", akka =>
                 akka.AddHocon(ClusterSharding.DefaultConfig(), HoconAddMode.Prepend)
                     .AddHocon("akka.loglevel = ERROR, tikv.pd.api-version = v1", HoconAddMode.Append)
-                    .WithTikvMembership(_application.Place)
+                    .WithTikv(_application.Place, shareActorSystem: true)
             )
         );
         await host.StartAsync();
@@ -53,7 +52,7 @@ public sealed class MembershipTests : IDisposable
         Assert.NotEqual(0, Environment.ExitCode);
 
         using var again = _application.Build(services =>
-            services.AddAkka("tikv", akka => akka.WithTikvMembership(_application.Place))
+            services.AddAkka("tikv", akka => akka.WithTikv(_application.Place, shareActorSystem: true))
         );
         await again.StartAsync();
         Assert.Equal(
@@ -66,25 +65,28 @@ public sealed class MembershipTests : IDisposable
 
     [Fact]
     public Task System_with_another_name_learns_why_it_cannot_join() =>
-        RefusedAsync("must all be named \"tikv\"", "shop", akka => akka.WithTikvMembership(_application.Place));
+        RefusedAsync("must all be named \"tikv\"", "shop", akka =>
+            akka.WithTikv(_application.Place, shareActorSystem: true)
+        );
 
     [Fact]
     public Task Later_call_that_changes_the_address_is_refused() =>
         RefusedAsync("has changed akka.remote.dot-netty.tcp.port", "tikv", akka =>
-            akka.WithTikvMembership(_application.Place).WithRemoting("127.0.0.1", 0)
+            akka.WithTikv(_application.Place, shareActorSystem: true).WithRemoting("127.0.0.1", 0)
         );
 
     [Fact]
     public Task Seed_nodes_are_refused() =>
         RefusedAsync("seed-nodes must be empty", "tikv", akka =>
             akka.WithClustering(new ClusterOptions { SeedNodes = ["akka.tcp://tikv@127.0.0.1:1"] })
-                .WithTikvMembership(_application.Place)
+                .WithTikv(_application.Place, shareActorSystem: true)
         );
 
     [Fact]
     public Task Later_defaults_of_Akka_that_replace_the_serializers_are_refused() =>
         RefusedAsync("has changed akka.actor.serializers.", "tikv", akka =>
-            akka.WithTikvMembership(_application.Place).AddHocon(ConfigurationFactory.Default(), HoconAddMode.Prepend)
+            akka.WithTikv(_application.Place, shareActorSystem: true)
+                .AddHocon(ConfigurationFactory.Default(), HoconAddMode.Prepend)
         );
 
     [Fact]
@@ -92,10 +94,10 @@ public sealed class MembershipTests : IDisposable
     {
         const string Refusal = "only one SerializationSetup";
         await RefusedAsync(Refusal, "tikv", akka =>
-            akka.AddSetup(TikvHyperion.Allow(typeof(Note))).WithTikvMembership(WithHyperion)
+            akka.AddSetup(TikvHyperion.Allow(typeof(Note))).WithTikv(WithHyperion, shareActorSystem: true)
         );
         await RefusedAsync(Refusal, "tikv", akka =>
-            akka.WithTikvMembership(WithHyperion).AddSetup(TikvHyperion.Allow(typeof(Note)))
+            akka.WithTikv(WithHyperion, shareActorSystem: true).AddSetup(TikvHyperion.Allow(typeof(Note)))
         );
 
         void WithHyperion(TikvNodeOptions node)

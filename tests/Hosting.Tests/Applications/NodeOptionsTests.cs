@@ -77,7 +77,7 @@ public sealed class NodeOptionsTests : IDisposable
     public Task Member_refuses_an_unknown_setting_in_the_HOCON_of_the_application() =>
         RefusedAsync("tikv.stor is not a setting", services =>
             services.AddAkka("tikv", akka =>
-                akka.AddHocon("tikv.stor = 1", HoconAddMode.Append).WithTikvMembership(Somewhere)
+                akka.AddHocon("tikv.stor = 1", HoconAddMode.Append).WithTikv(Somewhere, shareActorSystem: true)
             )
         );
 

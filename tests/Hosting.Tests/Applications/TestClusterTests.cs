@@ -1,10 +1,8 @@
 using Akka.Actor;
 using Akka.Cluster.Sharding;
 using Akka.Configuration;
-using TiKvActors.Actors.Serialization;
-using TiKvActors.Actors.Sharding;
 using TiKvActors.Client;
-using TiKvActors.Protocol.Keys;
+using TiKvActors.Hosting.Sharding;
 
 namespace TiKvActors.Hosting.Tests.Applications;
 
@@ -68,7 +66,7 @@ public class TestClusterTests
                 }
             )
             .WaitAsync(TestApplication.Patience);
-        var id = shards.EntityId(KeyMode.Raw, KeyspaceId.Default, "ada"u8.ToArray(), "ada");
+        var id = shards.EntityId(KeyMode.Raw, "ada", "ada");
         foreach (var node in cluster.Nodes)
         {
             var item = new AddItem("pear");

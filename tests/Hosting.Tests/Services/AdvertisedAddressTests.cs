@@ -2,6 +2,7 @@ using Akka.Configuration;
 using Grpc.Net.Client;
 using TiKvActors.Client;
 using TiKvActors.Host.Playground;
+using TiKvActors.Hosting.Nodes;
 using TiKvActors.Protocol.Pdpb;
 
 namespace TiKvActors.Hosting.Tests.Services;

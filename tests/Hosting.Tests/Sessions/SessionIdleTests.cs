@@ -2,6 +2,7 @@ using System.Globalization;
 using Akka.Configuration;
 using Google.Protobuf;
 using TiKvActors.Client;
+using TiKvActors.Hosting.Nodes;
 using TiKvActors.Protocol;
 using Kind = TiKvActors.Protocol.TxnSessionError.Types.Kind;
 

@@ -1,6 +1,6 @@
 using Akka.Configuration;
-using TiKvActors.Actors.Sharding;
 using TiKvActors.Hosting.Sessions;
+using TiKvActors.Hosting.Sharding;
 
 namespace TiKvActors.Hosting.Tests.Sessions;
 

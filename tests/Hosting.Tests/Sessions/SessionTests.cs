@@ -5,6 +5,7 @@ using Akka.Configuration;
 using Google.Protobuf;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Client;
+using TiKvActors.Hosting.Nodes;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;

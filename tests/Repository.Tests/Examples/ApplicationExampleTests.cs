@@ -1,16 +1,12 @@
 using Akka.Actor;
-using Akka.Cluster;
 using Akka.Cluster.Hosting;
 using Akka.Hosting;
 using Akka.Remote.Hosting;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Logging;
-using TiKvActors.Actors.Membership;
-using TiKvActors.Actors.Nodes;
 using TiKvActors.Client;
 using TiKvActors.Hosting;
-using AkkaCluster = Akka.Cluster.Cluster;
 
 namespace TiKvActors.Repository.Tests.Examples;
 
@@ -68,40 +64,6 @@ public sealed class ApplicationExampleTests : IDisposable
         await cluster.Client.Raw.PutAsync("key", "value");
         // end
         Assert.Equal("value", await cluster.Client.Raw.GetStringAsync("key"));
-    }
-
-    [Fact]
-    public async Task Member_that_was_downed_joins_again_with_a_new_actor_system()
-    {
-        var options = new TikvNodeOptions { Settings = "akka.loglevel = OFF" };
-        _application.Place(options);
-        var config = options.ToConfig();
-        var system = ActorSystem.Create("tikv", config);
-        try
-        {
-            _ = Tikv.Get(system);
-            await IsUpAsync();
-            AkkaCluster.Get(system).Down(AkkaCluster.Get(system).SelfAddress);
-            await ReplaceAsync().WaitAsync(TestApplication.Patience);
-            await IsUpAsync();
-        }
-        finally
-        {
-            await system.Terminate();
-        }
-
-        async Task ReplaceAsync()
-        {
-            // begin
-            var reason = await TikvMembership.Get(system).RestartNeeded; // never completes if you stop the system yourself
-            await system.Terminate();
-            system = ActorSystem.Create("tikv", config);
-            _ = Tikv.Get(system); // on a client: TikvMembership.Get(system)
-            // end
-        }
-
-        Task IsUpAsync() =>
-            Eventually.TrueAsync(() => AkkaCluster.Get(system).SelfMember.Status == MemberStatus.Up, "the node is up");
     }
 
     private static WebApplicationBuilder NewBuilder()

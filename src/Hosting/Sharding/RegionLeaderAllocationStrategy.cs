@@ -3,9 +3,10 @@ using Akka.Actor;
 using Akka.Cluster;
 using Akka.Cluster.Sharding;
 using Akka.Event;
+using TiKvActors.Actors;
 using TiKvActors.Regions;
 
-namespace TiKvActors.Actors.Sharding;
+namespace TiKvActors.Hosting.Sharding;
 
 /// <summary>
 /// Places entities near the leader of their data: a shard of <see cref="PlacementShards"/> goes to the node that leads
@@ -16,7 +17,7 @@ namespace TiKvActors.Actors.Sharding;
 /// wait too. One instance serves one entity type. Thread-safe.
 /// </summary>
 /// <param name="typeName">The name of the entity type, which requests for moves use.</param>
-public sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSystemDependentAllocationStrategy
+internal sealed class RegionLeaderAllocationStrategy(string typeName) : IActorSystemDependentAllocationStrategy
 {
     private readonly MonotonicClock _clock = new(TimeProvider.System);
     private readonly Lock _gate = new();

@@ -4,7 +4,7 @@ using TiKvActors.Actors.Nodes;
 using TiKvActors.Protocol;
 using TiKvActors.Protocol.Pdpb;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Nodes;
 
 /// <summary>Describes whether a node is ready to use, and what is still missing.</summary>
 /// <param name="StorageOpen">The node's engines are open. Always true on a client.</param>

@@ -2,7 +2,7 @@ using TiKvActors.Client;
 using TiKvActors.Client.Transport;
 using TiKvActors.Hosting.Grpc.Web;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Nodes;
 
 /// <summary>The TLS settings of clients that run on the same machine as a node.</summary>
 internal static class ClientTls

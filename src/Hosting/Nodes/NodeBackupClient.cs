@@ -5,7 +5,7 @@ using TiKvActors.Backup.Logs;
 using TiKvActors.Client;
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Nodes;
 
 /// <summary>
 /// Calls the backup library for PD. Each call opens what it needs, so an idle node has no client and doesn't load the

@@ -1,7 +1,7 @@
 using Akka.Configuration;
 using Akka.Configuration.Hocon;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Nodes;
 
 /// <summary>Parses settings that a user has written, and refuses the mistakes that Akka.NET would ignore.</summary>
 internal static class StrictHocon

@@ -7,7 +7,7 @@ using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Logging;
 using Microsoft.Extensions.Logging.Abstractions;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Applications;
 
 /// <summary>
 /// Ties a node to an actor system of Akka.Hosting. The node starts when it is first asked for, so actors that were
@@ -16,7 +16,7 @@ namespace TiKvActors.Hosting;
 internal static class AttachedNode
 {
     public const string SecondNode =
-        "the application already has a node: call only one of AddTiKvActors, WithTikv and WithTikvMembership, and only once";
+        "the application already has a node: call either AddTiKvActors or WithTikv, and only once";
 
     /// <exception cref="InvalidOperationException">The application has no node.</exception>
     public static TikvService Of(ActorSystem system)

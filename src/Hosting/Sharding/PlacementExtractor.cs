@@ -1,6 +1,6 @@
 using Akka.Cluster.Sharding;
 
-namespace TiKvActors.Actors.Sharding;
+namespace TiKvActors.Hosting.Sharding;
 
 /// <summary>
 /// Extracts ids for entities that are named by <see cref="PlacementShards.EntityId"/>. <see cref="ShardingEnvelope"/>s
@@ -16,12 +16,16 @@ public sealed class PlacementExtractor(
     Func<object, object>? entityMessage = null
 ) : IMessageExtractor
 {
+    /// <inheritdoc/>
     public string? EntityId(object message) => entityId?.Invoke(message);
 
+    /// <inheritdoc/>
     public object EntityMessage(object message) => entityMessage?.Invoke(message) ?? message;
 
+    /// <inheritdoc/>
     public string? ShardId(object message) => EntityId(message) is { } id ? ShardId(id, message) : null;
 
+    /// <inheritdoc/>
     /// <returns>Empty if the id doesn't belong to these shards.</returns>
     public string ShardId(string entityId, object? messageHint = null) => shards.ShardIdOf(entityId) ?? "";
 }

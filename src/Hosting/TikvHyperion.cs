@@ -1,8 +1,10 @@
 using System.Runtime.Serialization;
 using Akka.Actor;
 using Akka.Serialization;
+using TiKvActors.Actors.Serialization;
+using TiKvActors.Hosting.Serialization;
 
-namespace TiKvActors.Actors.Serialization;
+namespace TiKvActors.Hosting;
 
 /// <summary>
 /// Lets an application send its own classes and records between nodes with Hyperion, for example to the entities of
@@ -10,8 +12,7 @@ namespace TiKvActors.Actors.Serialization;
 /// </summary>
 public static class TikvHyperion
 {
-    /// <summary>The identifier of the serializer.</summary>
-    public const int SerializerId = 999;
+    internal const int SerializerId = 999;
 
     /// <summary>
     /// Creates the setup of an actor system that sends and accepts the listed types of messages. Use the same list on

@@ -17,7 +17,7 @@ using TiKvActors.Hosting.Sessions;
 using TiKvActors.Hosting.Watches;
 using TiKvActors.Storage;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Nodes;
 
 /// <summary>
 /// Runs a node in this process. The node is an actor system. If that can no longer be a member of its cluster, for

@@ -9,7 +9,7 @@ using TiKvActors.Actors.Nodes;
 using AkkaLevel = Akka.Event.LogLevel;
 using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Applications;
 
 /// <summary>
 /// Writes the log of a node's actor system to an <see cref="ILogger"/>. Akka.Hosting's logger would use the same

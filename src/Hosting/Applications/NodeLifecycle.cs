@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Hosting;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Applications;
 
 /// <summary>
 /// Starts the node before all services of the host, and stops it after them, in whatever order they were added.

@@ -5,7 +5,7 @@ using System.Reflection;
 using System.Runtime.CompilerServices;
 using Akka.Actor;
 
-namespace TiKvActors.Actors.Serialization;
+namespace TiKvActors.Hosting.Serialization;
 
 /// <summary>
 /// The types that Hyperion may create: those that the application lists, and those of their fields. Of .NET's own types

@@ -8,7 +8,7 @@ using Akka.Configuration;
 using Akka.Event;
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Nodes;
 
 /// <summary>
 /// Prints a node's log as one JSON object per line (<c>tikv.monitoring.log-format</c>). It replaces Akka's printer for

@@ -7,11 +7,12 @@ using Akka.Serialization;
 using TiKvActors.Actors;
 using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Workarounds;
+using TiKvActors.Hosting.Nodes;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Applications;
 
 /// <summary>
-/// Makes an actor system of Akka.Hosting a node itself (<see cref="TikvAkkaExtensions.WithTikvMembership"/>).
+/// Makes an actor system of Akka.Hosting a node itself (<c>shareActorSystem</c>).
 /// </summary>
 /// <param name="serializers">
 /// The setup with the serializers that the application has given so far; null if it has given none.
@@ -107,8 +108,8 @@ internal sealed class MemberSetup(NodePlan plan, SerializationSetup? serializers
             var actual = TextOf(system.Settings.Config.GetValue(key));
             if (actual != needed)
                 throw new ConfigurationException(
-                    $"a call after WithTikvMembership has changed {key} from \"{needed}\" to \"{actual}\": "
-                        + $"move that call before WithTikvMembership, and set the node's address and roles in {nameof(TikvNodeOptions)}"
+                    $"a call after WithTikv has changed {key} from \"{needed}\" to \"{actual}\": "
+                        + $"move that call before WithTikv, and set the node's address and roles in {nameof(TikvNodeOptions)}"
                 );
         }
     }

@@ -7,7 +7,7 @@ using Hyperion;
 using Hyperion.SerializerFactories;
 using Hyperion.ValueSerializers;
 
-namespace TiKvActors.Actors.Serialization;
+namespace TiKvActors.Hosting.Serialization;
 
 /// <summary>
 /// Writes and reads messages with Hyperion, but only the allowed types, and only to a limited depth. Thread-safe.

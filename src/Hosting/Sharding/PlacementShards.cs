@@ -1,17 +1,21 @@
 using System.Buffers.Binary;
 using System.Globalization;
 using Google.Protobuf;
+using TiKvActors.Client;
 using TiKvActors.Protocol.Keys;
 using TiKvActors.Protocol.Kvrpcpb;
 
-namespace TiKvActors.Actors.Sharding;
+namespace TiKvActors.Hosting.Sharding;
 
 /// <summary>
 /// Whether a key is raw or transactional. The values are the letters that API V2 puts before its keys.
 /// </summary>
 public enum KeyMode
 {
+    /// <summary>A raw key.</summary>
     Raw = 'r',
+
+    /// <summary>A transactional key.</summary>
     Txn = 'x',
 }
 
@@ -28,7 +32,7 @@ public enum KeyMode
 /// </summary>
 public sealed class PlacementShards
 {
-    public const int MaxPrefixBytes = 32;
+    internal const int MaxPrefixBytes = 32;
 
     private const int KeyspaceBytes = 3;
     private const int HeadLength = 1 + 2 * KeyspaceBytes;
@@ -36,8 +40,9 @@ public sealed class PlacementShards
 
     private readonly int _prefixBytes;
 
+    /// <summary>Defines the shards of an entity type.</summary>
     /// <param name="prefixBytes">
-    /// The number of a key's first bytes that determine its shard: 1 to <see cref="MaxPrefixBytes"/>.
+    /// The number of a key's first bytes that determine its shard: 1 to 32.
     /// </param>
     public PlacementShards(int prefixBytes)
     {
@@ -47,10 +52,10 @@ public sealed class PlacementShards
     }
 
     /// <summary>The length of every shard id, in characters.</summary>
-    public int IdLength => HeadLength + 2 * _prefixBytes;
+    internal int IdLength => HeadLength + 2 * _prefixBytes;
 
     /// <param name="keyspace">The default keyspace if the API mode has no keyspaces.</param>
-    public string ShardId(KeyMode mode, KeyspaceId keyspace, ReadOnlySpan<byte> userKey)
+    internal string ShardId(KeyMode mode, KeyspaceId keyspace, ReadOnlySpan<byte> userKey)
     {
         Span<byte> prefix = stackalloc byte[_prefixBytes];
         prefix.Clear();
@@ -62,9 +67,11 @@ public sealed class PlacementShards
     /// Returns an id for an entity that should live near a key: the id of the key's shard, and a name that is unique in
     /// that shard.
     /// </summary>
-    public string EntityId(KeyMode mode, KeyspaceId keyspace, ReadOnlySpan<byte> userKey, string name) =>
-        $"{ShardId(mode, keyspace, userKey)}{Separator}{name}";
+    /// <param name="keyspace">The id of the key's keyspace.</param>
+    public string EntityId(KeyMode mode, TikvBytes key, string name, uint keyspace = 0) =>
+        $"{ShardId(mode, new KeyspaceId(keyspace), key.Span)}{Separator}{name}";
 
+    /// <summary>Returns the shard of an entity.</summary>
     /// <returns>Null if the id was not made by <see cref="EntityId"/> with this prefix length.</returns>
     public string? ShardIdOf(string entityId) =>
         entityId.Length > IdLength && entityId[IdLength] == Separator && IsShardId(entityId[..IdLength])
@@ -72,15 +79,15 @@ public sealed class PlacementShards
             : null;
 
     /// <summary>Whether the text is an id made by <see cref="ShardId"/>, with any prefix length.</summary>
-    public static bool IsShardId(string text) => TryParse(text, out _, out _, out _);
+    internal static bool IsShardId(string text) => TryParse(text, out _, out _, out _);
 
     /// <summary>Returns the smallest user key in a shard's range; empty for the start of the keyspace.</summary>
     /// <exception cref="FormatException">The text is not the id of a shard.</exception>
-    public static ByteString StartOf(string shardId) => ByteString.CopyFrom(Parse(shardId).Start);
+    internal static ByteString StartOf(string shardId) => ByteString.CopyFrom(Parse(shardId).Start);
 
     /// <summary>Returns the region key (<see cref="RawKeySpace"/>) of <see cref="StartOf"/>.</summary>
     /// <exception cref="FormatException">The text is not the id of a shard.</exception>
-    public static ByteString RegionKeyOf(string shardId, APIVersion apiVersion)
+    internal static ByteString RegionKeyOf(string shardId, APIVersion apiVersion)
     {
         var (mode, keyspace, start) = Parse(shardId);
         if (apiVersion != APIVersion.V2)

@@ -4,7 +4,7 @@ using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Pdpb;
 using TiKvActors.Regions;
 
-namespace TiKvActors.Actors.Sharding;
+namespace TiKvActors.Hosting.Sharding;
 
 /// <summary>Asks PD which node leads the region where a shard's range begins. Thread-safe.</summary>
 /// <param name="retryInterval">How long to wait before PD is asked again if it didn't know the leader.</param>

@@ -4,7 +4,7 @@ using System.Net.Sockets;
 using Akka.Configuration;
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Nodes;
 
 /// <summary>
 /// Resolves the host names of a node before its actor system starts. Where containers come and go, a node often starts

@@ -1,6 +1,6 @@
 using Akka.Cluster;
 
-namespace TiKvActors.Actors.Sharding;
+namespace TiKvActors.Hosting.Sharding;
 
 /// <param name="Address">host:port</param>
 internal readonly record struct ShardMember(string Address, MemberStatus Status, bool IsReachable)

@@ -7,7 +7,7 @@ using TiKvActors.Hosting.Grpc.Services;
 using TiKvActors.Protocol.Kvrpcpb;
 using TiKvActors.Protocol.Routing;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Nodes;
 
 /// <summary>
 /// The transport of a client in a node's process. Requests for the node's own store go straight to its actors; all

@@ -1,6 +1,6 @@
 using System.Text.RegularExpressions;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Nodes;
 
 /// <summary>
 /// Finds errors that Akka.NET's HOCON parser silently accepts: brackets that don't match, and strings without an end.

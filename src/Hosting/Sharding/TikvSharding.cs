@@ -3,21 +3,19 @@ using Akka.Actor;
 using Akka.Cluster;
 using Akka.Cluster.Sharding;
 using Akka.Configuration;
+using TiKvActors.Actors;
 using TiKvActors.Protocol;
 
-namespace TiKvActors.Actors.Sharding;
+namespace TiKvActors.Hosting.Sharding;
 
 /// <summary>
-/// Runs entity types whose entities live on the stores' nodes, near their data
-/// (<see cref="RegionLeaderAllocationStrategy"/>). It uses Akka.Cluster.Sharding, whose coordinator persists its state
+/// Runs entity types whose entities live on the stores' nodes, near their data.
+/// It uses Akka.Cluster.Sharding, whose coordinator persists its state
 /// in the replicated journal. Entities are not remembered: an entity that was stopped, or whose node died, starts again
 /// with its next message. Thread-safe.
 /// </summary>
 public sealed class TikvSharding : IExtension
 {
-    /// <summary>The role of the members that host entities.</summary>
-    public const string Role = "store";
-
     private const string JournalPlugin = "akka.persistence.journal.replicated";
     private const string SnapshotPlugin = "akka.persistence.snapshot-store.replicated";
 
@@ -38,14 +36,15 @@ public sealed class TikvSharding : IExtension
         system.SystemActorOf(ShardMoveReceiver.Props(Accept), NodePaths.ShardMovesName);
     }
 
+    /// <summary>Returns the extension of a node's actor system.</summary>
     /// <exception cref="ConfigurationException">The actor system doesn't use Akka.Cluster.</exception>
     /// <exception cref="ArgumentException">There is no meta group.</exception>
     public static TikvSharding Get(ActorSystem system) => system.WithExtension<TikvSharding, Provider>();
 
     /// <summary>
-    /// Starts an entity type on this node. A node without the role <see cref="Role"/> gets only a proxy to the entities
-    /// on other nodes. Call this on every node that hosts or uses the entities, with the same name, extractor and stop
-    /// message, and again after the actor system has been restarted.
+    /// Starts an entity type on this node. A node without the role <see cref="TikvRoles.Store"/> gets only a proxy to
+    /// the entities on other nodes. Call this on every node that hosts or uses the entities, with the same name,
+    /// extractor and stop message, and again after the actor system has been restarted.
     /// </summary>
     /// <param name="entityProps">Returns the props of the entity with the given id.</param>
     /// <param name="extractor">
@@ -71,7 +70,7 @@ public sealed class TikvSharding : IExtension
         var sharding = ClusterSharding.Get(_system);
         var given = ClusterShardingSettings.Create(_system).WithPassivateIdleAfter(_settings.PassivateIdleAfter);
         var settings = (tune?.Invoke(given) ?? given)
-            .WithRole(Role)
+            .WithRole(TikvRoles.Store)
             .WithStateStoreMode(StateStoreMode.Persistence)
             .WithRememberEntities(false)
             .WithJournalPluginId(JournalPlugin)
@@ -104,7 +103,7 @@ public sealed class TikvSharding : IExtension
         if (chosen is { Count: 0 })
             return null;
         if (OldestMember() is not { } oldest)
-            return $"no member with the role {Role} is up";
+            return $"no member with the role {TikvRoles.Store} is up";
         var request = new MoveShardsRequest { TypeName = typeName, ShardIds = { chosen ?? [] } };
         try
         {
@@ -129,7 +128,7 @@ public sealed class TikvSharding : IExtension
     /// </summary>
     private Address? OldestMember() =>
         _cluster
-            .State.Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(Role))
+            .State.Members.Where(m => m.Status == MemberStatus.Up && m.HasRole(TikvRoles.Store))
             .Order(Member.AgeOrdering)
             .FirstOrDefault()
             ?.Address;
@@ -145,7 +144,7 @@ public sealed class TikvSharding : IExtension
         return new MoveShardsResponse();
     }
 
-    public sealed class Provider : ExtensionIdProvider<TikvSharding>
+    private sealed class Provider : ExtensionIdProvider<TikvSharding>
     {
         public override TikvSharding CreateExtension(ExtendedActorSystem system) => new(system);
     }

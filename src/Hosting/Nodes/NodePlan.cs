@@ -6,7 +6,7 @@ using TiKvActors.Actors.Nodes;
 using TiKvActors.Actors.Serialization;
 using TiKvActors.Hosting.Grpc;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Nodes;
 
 /// <summary>What a node's actor system is created from, and the settings of its ports for clients.</summary>
 internal sealed record NodePlan(Config Config, IReadOnlyList<Setup> Setups, GrpcNodeSettings Grpc)

@@ -1,6 +1,6 @@
 using Microsoft.Extensions.Diagnostics.HealthChecks;
 
-namespace TiKvActors.Hosting;
+namespace TiKvActors.Hosting.Applications;
 
 /// <summary>Reports whether the node is ready, and otherwise what is missing.</summary>
 internal sealed class NodeHealthCheck(TikvService node) : IHealthCheck
