@@ -1,29 +1,24 @@
-using System.Text.RegularExpressions;
 using Google.Protobuf;
 using TiKvActors.Protocol.Metapb;
 using TiKvActors.Protocol.Serialization;
 
 namespace TiKvActors.Protocol.Tests;
 
-public partial class ManifestsTests
+public class ManifestsTests
 {
-    private static readonly string WirePage = File.ReadAllText(Path.Combine(Checkout.Root, "docs/internals/wire.md"));
+    [Fact]
+    public void Manifests_never_change() =>
+        GoldenFile
+            .Open("tests/Protocol.Tests/manifests.txt")
+            .Compare(string.Concat(Manifests.All.Select(row => $"{row.Manifest} {row.Message.FullName}\n")));
 
     [Fact]
-    public void Documented_manifests_match_the_code()
+    public void Numbers_of_fields_added_to_kvproto_never_change()
     {
-        var documented = ManifestRow().Matches(WirePage).Select(m => $"{m.Groups[1]} {m.Groups[2]}");
-        Assert.Equal(documented, Manifests.All.Select(row => $"{row.Manifest} {row.Message.FullName}"));
-    }
-
-    [Fact]
-    public void Documentation_lists_every_field_added_to_kvproto()
-    {
-        var documented = OwnFieldRow().Matches(WirePage).Select(m => $"{m.Groups[1]} {m.Groups[2]}");
-        Assert.Equal(
-            documented.Order(),
-            WireFactsTests.OwnFieldsOfKvproto.Select(f => $"{f.FullName} {f.FieldNumber}").Order()
-        );
+        var lines = WireFactsTests.OwnFieldsOfKvproto.Select(field => $"{field.FullName} {field.FieldNumber}\n");
+        GoldenFile
+            .Open("tests/Protocol.Tests/own-fields.txt")
+            .Compare(string.Concat(lines.Order(StringComparer.Ordinal)));
     }
 
     [Fact]
@@ -109,10 +104,4 @@ public partial class ManifestsTests
         );
         Assert.Contains("\"nope\"", Assert.Throws<ArgumentException>(() => Manifests.MessageOf("nope")).Message);
     }
-
-    [GeneratedRegex(@"^\| `(\w+)` \| `([\w.]+)` \|$", RegexOptions.Multiline)]
-    private static partial Regex ManifestRow();
-
-    [GeneratedRegex(@"^\| `([\w.]+)` \| (\d+) \|", RegexOptions.Multiline)]
-    private static partial Regex OwnFieldRow();
 }

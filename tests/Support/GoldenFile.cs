@@ -29,14 +29,15 @@ internal sealed class GoldenFile
     /// <param name="execute">
     /// Executes a command and returns its output. An empty output is recorded as <c>ok</c>.
     /// </param>
-    public void Check(Func<string, string> execute)
+    public void Check(Func<string, string> execute) => Compare(Run(File.ReadAllText(_path), execute));
+
+    /// <summary>Compares the whole file with a text of any format.</summary>
+    public void Compare(string actual)
     {
-        var recorded = File.ReadAllText(_path);
-        var printed = Run(recorded, execute);
         if (Environment.GetEnvironmentVariable("TKV_REWRITE") == "1")
-            File.WriteAllText(_path, printed);
+            File.WriteAllText(_path, actual);
         else
-            Assert.Equal(recorded, printed);
+            Assert.Equal(File.ReadAllText(_path), actual);
     }
 
     private static string Run(string text, Func<string, string> execute)

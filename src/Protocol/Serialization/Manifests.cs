@@ -10,11 +10,11 @@ namespace TiKvActors.Protocol.Serialization;
 /// <summary>
 /// The manifests of all messages that are sent or persisted on their own. They never change, because journals contain
 /// them and nodes of different versions exchange them. Add a new message with a manifest that was never used, also to
-/// the table in docs/internals/wire.md.
+/// tests/Protocol.Tests/manifests.txt.
 /// </summary>
 public static class Manifests
 {
-    /// <summary>The table, in the order of docs/internals/wire.md.</summary>
+    /// <summary>The table. docs/internals/wire.md explains the first letters.</summary>
     public static IReadOnlyList<(string Manifest, MessageDescriptor Message)> All { get; } =
     [
         ("BC", BatchCommandsRequest.Descriptor),
@@ -363,8 +363,7 @@ public static class Manifests
         ByType.TryGetValue(message.GetType(), out var manifest)
             ? manifest
             : throw new ArgumentException(
-                $"{message.GetType()} has no manifest, so it cannot be sent or persisted by itself: "
-                    + "docs/internals/wire.md lists the messages that can",
+                $"{message.GetType()} has no manifest, so it cannot be sent or persisted by itself",
                 nameof(message)
             );
 
