@@ -12,6 +12,9 @@ internal sealed partial class Scrape(string page)
     public Dictionary<string, string> Types { get; } =
         TypeLine().Matches(page).ToDictionary(m => m.Groups[1].Value, m => m.Groups[2].Value);
 
+    public Dictionary<string, string> Descriptions { get; } =
+        HelpLine().Matches(page).ToDictionary(m => m.Groups[1].Value, m => m.Groups[2].Value);
+
     public ILookup<string, Series> ByName { get; } =
         SeriesLine()
             .Matches(page)
@@ -36,6 +39,9 @@ internal sealed partial class Scrape(string page)
 
     [GeneratedRegex(@"^# TYPE (\w+) (\w+)$", RegexOptions.Multiline)]
     private static partial Regex TypeLine();
+
+    [GeneratedRegex(@"^# HELP (\w+) (.+)$", RegexOptions.Multiline)]
+    private static partial Regex HelpLine();
 
     [GeneratedRegex(@"^(\w+)(?:\{(.*)\})? (\S+)", RegexOptions.Multiline)]
     private static partial Regex SeriesLine();

@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.CommandLine.Completions;
 using System.CommandLine.Help;
 using System.CommandLine.Invocation;
 using System.Globalization;
@@ -38,10 +39,13 @@ internal static class CommandHelp
 
     public static string Summary(Command command) => (command.Description ?? "").Split('\n')[0];
 
-    public static string Syntax(Option option) =>
-        option.Arity.MinimumNumberOfValues == 0
-            ? option.Name
-            : $"{option.Name} <{option.HelpName ?? option.Name.TrimStart('-')}>";
+    public static string Syntax(Option option)
+    {
+        if (option.Arity.MinimumNumberOfValues == 0)
+            return option.Name;
+        var choices = option.GetCompletions(CompletionContext.Empty).Select(choice => choice.Label);
+        return $"{option.Name} <{option.HelpName ?? string.Join('|', choices.DefaultIfEmpty("VALUE"))}>";
+    }
 
     public static string Describe(Option option) =>
         option.HasDefaultValue && option.ValueType != typeof(bool)

@@ -1,5 +1,6 @@
 using System.Text.RegularExpressions;
 using TiKvActors.Client;
+using TiKvActors.Repository.Tests.Reference;
 
 namespace TiKvActors.Repository.Tests.Metrics;
 
@@ -13,7 +14,7 @@ public partial class MetricNameTests(SharedPlayground cluster)
     private static readonly string[] _targetLabels = ["instance", "job"];
 
     [Fact]
-    public async Task Nodes_have_the_metrics_and_labels_that_deploy_and_the_docs_name()
+    public async Task Reference_guides_and_deploy_name_the_metrics_that_nodes_have()
     {
         await using var client = await TikvClient.ConnectAsync(cluster.Endpoint);
         await MixedLoad.RunAsync(client);
@@ -33,6 +34,7 @@ public partial class MetricNameTests(SharedPlayground cluster)
         );
         await client.Admin.Feeds.RemoveAsync("metrics");
 
+        MetricsPage.Create(scrape).Check();
         var variable = DeployFiles.Dashboard["templating"]!["list"]!.AsArray().Single(v => $"{v!["name"]}" == "node")!;
         var queries = DeployFiles
             .PanelQueries.Concat(DeployFiles.Alerts)
@@ -46,7 +48,8 @@ public partial class MetricNameTests(SharedPlayground cluster)
             where !scrape.Types.ContainsKey(cited.Groups[1].Value)
             select $"{page}: {cited.Groups[1].Value}"
         );
-        Assert.Equal(Describe(scrape), Documented());
+        var ofNodes = scrape.ByName.Where(metric => !metric.Key.StartsWith("dotnet_", StringComparison.Ordinal));
+        Assert.All(ofNodes, metric => Assert.Contains("node", scrape.LabelsOf(metric.Key)));
         CheckValues(scrape);
     }
 
@@ -116,26 +119,6 @@ public partial class MetricNameTests(SharedPlayground cluster)
             yield return $"its metrics have no label {label}";
     }
 
-    /// <summary>Returns the name, type and labels of each metric of the nodes. Counters without the usual suffix count as gauges.</summary>
-    private static IEnumerable<string> Describe(Scrape scrape) =>
-        from metric in scrape.Types
-        where !metric.Key.StartsWith("dotnet_", StringComparison.Ordinal)
-        let labels = scrape.LabelsOf(metric.Value == "histogram" ? $"{metric.Key}_count" : metric.Key)
-        orderby metric.Key
-        select $"{metric.Key} {metric.Value} {string.Join(',', labels.Order())}";
-
-    /// <inheritdoc cref="Describe"/>
-    private static IEnumerable<string> Documented() =>
-        from Match row in MetricRow()
-            .Matches(File.ReadAllText(Path.Combine(Checkout.Root, "docs/operating/monitoring.md")))
-        let name = row.Groups[1].Value
-        let type = row.Groups[2].Value == "counter" && !name.EndsWith("_total", StringComparison.Ordinal)
-            ? "gauge"
-            : row.Groups[2].Value
-        let labels = row.Groups[3].Value.Split([' ', ',', '`'], StringSplitOptions.RemoveEmptyEntries).Append("node")
-        orderby name
-        select $"{name} {type} {string.Join(',', labels.Order())}";
-
     [GeneratedRegex(@"(?<![""|\w])(up|(?:tikv|pd|akka|dotnet)_\w+)\b(?:\{([^}]*)\})?")]
     private static partial Regex Selector();
 
@@ -150,7 +133,4 @@ public partial class MetricNameTests(SharedPlayground cluster)
 
     [GeneratedRegex(@"`((?:tikv|pd|akka|dotnet)_\w*[a-z])[`{]")]
     private static partial Regex CitedMetric();
-
-    [GeneratedRegex(@"^\| `(\w+)`(?: \*)? \| (gauge|counter|histogram) \|([^|]*)\|", RegexOptions.Multiline)]
-    private static partial Regex MetricRow();
 }
