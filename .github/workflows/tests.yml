@@ -36,3 +36,20 @@ jobs:
       - name: Run the full tier
         if: env.FULL == 'true'
         run: sudo --preserve-env env "PATH=$PATH" ./tkv test --full
+
+  docs:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-dotnet@v4
+        with:
+          global-json-file: global.json
+      - run: ./tkv docs
+      - uses: actions/upload-artifact@v4
+        with:
+          name: site
+          path: artifacts/docs/site
+          include-hidden-files: true

@@ -1,0 +1,5 @@
+# Leaves out the members that every type inherits.
+apiRules:
+  - exclude:
+      uidRegex: ^System\.(Object|ValueType|Exception)$
+      type: Type

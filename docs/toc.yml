@@ -1,0 +1,61 @@
+- name: Start
+  items:
+    - href: start/getting-started.md
+    - href: start/cluster.md
+- name: Concepts
+  items:
+    - href: concepts/overview.md
+    - href: concepts/transactions.md
+    - href: concepts/glossary.md
+- name: Coding
+  items:
+    - href: coding/dotnet.md
+    - href: start/applications.md
+    - href: coding/watch.md
+    - href: coding/persistence.md
+    - href: coding/locks.md
+    - href: coding/cache.md
+    - href: coding/clients.md
+    - href: coding/sql.md
+    - href: coding/etcd.md
+- name: Operating
+  items:
+    - href: operating/production.md
+    - href: operating/kubernetes.md
+    - href: operating/configuration.md
+    - href: operating/tls.md
+    - href: operating/access.md
+    - href: operating/nodes.md
+    - href: operating/upgrades.md
+    - href: operating/console.md
+    - href: operating/monitoring.md
+    - href: operating/troubleshooting.md
+    - href: operating/recovery.md
+    - href: operating/backup.md
+    - href: operating/backup-schedules.md
+    - href: operating/log-backup.md
+    - href: operating/replicas.md
+    - href: operating/scheduling.md
+    - href: operating/sites.md
+    - href: ../SECURITY.md
+- name: Reference
+  items:
+    - href: reference/commands.md
+    - href: reference/settings.md
+    - href: reference/metrics.md
+    - href: reference/log-events.md
+    - href: reference/http.md
+    - href: ../bench/README.md
+    - href: ../CHANGELOG.md
+- name: Internals
+  items:
+    - href: internals/architecture.md
+    - href: internals/performance.md
+    - href: internals/wire.md
+    - href: internals/backup.md
+    - href: internals/feeds.md
+    - href: internals/timeline.md
+    - href: internals/testing.md
+    - href: internals/regressions.md
+    - href: internals/adr/README.md
+    - href: ../CONTRIBUTING.md
