@@ -1,4 +1,4 @@
-# Alerts for a cluster of TiKvActors. docs/operating/monitoring.md explains the metrics.
+# Alerts for a cluster of TiKvActors. docs/reference/metrics.md explains the metrics.
 groups:
   - name: tikv-availability
     rules:

@@ -7,7 +7,7 @@ namespace TiKvActors.Actors.Dispatchers;
 /// A fixed pool of threads for one dispatcher, whose actors may block on the disk. To use it, set this type as
 /// <c>executor</c> in the dispatcher's settings, and the number of threads as <c>threads</c>. Idle threads sleep. The
 /// threads of Akka.NET's own pool (<c>fork-join-executor</c>) keep looking for work, which costs more than the work
-/// itself if several nodes share a machine (bench/README.md).
+/// itself if several nodes share a machine.
 /// </summary>
 public sealed class DedicatedThreads(Config config, IDispatcherPrerequisites prerequisites)
     : ExecutorServiceConfigurator(config, prerequisites)

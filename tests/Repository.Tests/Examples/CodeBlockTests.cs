@@ -15,7 +15,6 @@ public sealed partial class CodeBlockTests
         ("README.md", "WebApplication.CreateBuilder", "PackageTests builds and runs it from the page"),
         ("docs/operating/tls.md", "tikv.tls", "TlsTests and WalkthroughTests start nodes with it from the page"),
         ("docs/operating/access.md", "\"caller\"", "AccessExampleTests compares it with a line of a real audit log"),
-        ("docs/operating/scheduling.md", "-->", "a diagram"),
         ("docs/coding/clients.md", "txnkv.NewClient", "run by hand with v2.0.7, because the tests need no Go"),
     ];
 
