@@ -66,7 +66,7 @@ internal static class CommandsPage
 
     private static string[] Row(Option option) =>
         [
-            $"`{CommandHelp.Syntax(option)}`",
+            Code(CommandHelp.Syntax(option)),
             ReferencePage.Prose(CommandHelp.Describe(option)) + (option.Required ? " (required)" : ""),
         ];
 
@@ -81,6 +81,12 @@ internal static class CommandsPage
         var meaning = argument.Description ?? "";
         if (argument.HasDefaultValue && argument.GetDefaultValue() is string { Length: > 0 } value)
             meaning += $" [default: {value}]";
-        return [$"`{syntax}`", ReferencePage.Prose(meaning)];
+        return [Code(syntax), ReferencePage.Prose(meaning)];
     }
+
+    /// <summary>
+    /// Between backticks in a table, GitHub needs a bar to be escaped, but docfx would show the backslash.
+    /// </summary>
+    private static string Code(string text) =>
+        text.Contains('|') ? $"<code>{ReferencePage.Prose(text)}</code>" : $"`{text}`";
 }
